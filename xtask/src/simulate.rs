@@ -5,7 +5,7 @@ use crate::harness;
 use crate::invocation::Invocation;
 
 /// The test that runs a given number of schedules.
-const MARATHON: &str = "simulator::marathon";
+const MARATHON: &str = "engine::simulator::marathon";
 /// The variable with the number of schedules.
 const RUNS: &str = "HEALTH_SIM_RUNS";
 /// The variable with the seed of the first schedule.

@@ -1,5 +1,9 @@
 //! The check trait, and checks from closures.
 
+pub(crate) mod blocking;
+pub(crate) mod options;
+pub(crate) mod registration;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,9 +11,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use tokio::time::timeout_at;
 
+use crate::check::registration::Registration;
 use crate::clock;
-use crate::outcome::{IntoOutcome, Outcome};
-use crate::registration::Registration;
+use crate::model::outcome::{IntoOutcome, Outcome};
 
 /// A health check. For a closure, see [`check_fn`].
 ///

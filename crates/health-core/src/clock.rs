@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::moment::{Moment, nanos};
+use crate::model::moment::{Moment, nanos};
 
 /// Converts between `Instant` and [`Moment`].
 #[derive(Clone, Copy, Debug)]
@@ -84,11 +84,6 @@ impl WallClock {
 
 /// How often the wall clock is read. A smaller deviation is a gradual adjustment, and is ignored.
 const STEP: Duration = Duration::from_secs(1);
-
-/// Corrects a time that was read before the clock was set back.
-pub(crate) fn set_back(time: SystemTime, by: Duration) -> SystemTime {
-    time.checked_sub(by).unwrap_or(time)
-}
 
 /// The wall clock, for display.
 pub(crate) fn wall() -> SystemTime {

@@ -1,21 +1,25 @@
 //! Locks the engine, passes it the time, and carries out its effects.
 
+pub(crate) mod log;
+pub(crate) mod runner;
+pub(crate) mod tasks;
+
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use tokio::sync::{Notify, broadcast, watch};
 
-use crate::aggregate::Aggregation;
 use crate::clock::{self, Clock, WallClock};
+use crate::driver::log::PendingLogs;
 use crate::engine::Engine;
 use crate::engine::effect::{Effect, LogLine};
-use crate::event::Event;
-use crate::log::PendingLogs;
-use crate::moment::{Moment, Now, nanos};
-use crate::redact::Redaction;
-use crate::report::{Identity, Report};
-use crate::section::Sections;
+use crate::integration::section::Sections;
+use crate::model::aggregation::Aggregation;
+use crate::model::event::Event;
+use crate::model::moment::{Moment, Now, nanos};
+use crate::model::report::{Identity, Report};
+use crate::sanitize::redact::Redaction;
 use crate::verdict::Verdicts;
 
 /// How many events are kept for a slow subscriber.

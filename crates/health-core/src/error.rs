@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-use crate::section::MAX_SECTIONS;
-use crate::spec::MAX_NAME;
+use crate::integration::section::MAX_SECTIONS;
+use crate::model::spec::MAX_NAME;
 
 /// Why a call was refused. A refused call changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -1,26 +1,29 @@
 //! The handle on a node.
 
+pub(crate) mod builder;
+pub(crate) mod subscription;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use crate::builder::HealthBuilder;
+use crate::check::registration::Registration;
 use crate::driver::Shared;
+use crate::driver::log::PendingLogs;
+use crate::driver::tasks::{self, Tasks};
 use crate::engine::Engine;
 use crate::error::Error;
-use crate::event::Subscription;
-use crate::group::Group;
-use crate::history::History;
-use crate::log::PendingLogs;
-use crate::moment::Moment;
-use crate::registration::Registration;
-use crate::report::Report;
+use crate::health::builder::HealthBuilder;
+use crate::health::subscription::Subscription;
+use crate::integration::section::{Section, SectionSpec, SectionState};
+use crate::model::group::Group;
+use crate::model::history::History;
+use crate::model::moment::Moment;
+use crate::model::report::Report;
+use crate::model::state::CheckState;
+use crate::model::status::{Lifecycle, Probe};
 use crate::reporter::{Reporter, ReporterSpec};
-use crate::section::{Section, SectionSpec, SectionState};
-use crate::state::CheckState;
-use crate::status::{Lifecycle, Probe};
-use crate::tasks::{self, Tasks};
 use crate::verdict::Verdict;
 
 /// How long `stop` waits for tasks that do not end when they are aborted.

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 use crate::check::{Check, CheckContext};
-use crate::outcome::Outcome;
+use crate::model::outcome::Outcome;
 
 /// Runs `check` once; a panic in it becomes an outcome with the cause `panic`.
 ///

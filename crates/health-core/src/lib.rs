@@ -38,67 +38,35 @@
 //!
 //! The feature `testing` adds a check whose result a test sets.
 
-// What users name.
-mod blocking;
-mod builder;
 mod check;
-mod error;
-mod event;
-mod exclusion;
-mod group;
-mod guard;
-mod health;
-mod history;
-pub mod integration;
-mod options;
-mod outcome;
-mod registration;
-mod report;
-mod reporter;
-mod section;
-mod spec;
-mod state;
-mod status;
-mod verdict;
-
-// Decisions. They run no task and read no clock.
-mod aggregate;
-mod engine;
-mod hysteresis;
-mod moment;
-mod tallies;
-mod wording;
-
-// What is removed from a result before it is stored.
-mod evidence;
-mod redact;
-
-// The lock around the engine, the tasks, the clocks and the log.
 mod clock;
 mod driver;
+mod engine;
+mod error;
+mod health;
+pub mod integration;
 mod isolation;
-mod log;
-mod runner;
-mod tasks;
-
-#[cfg(test)]
-mod simulator;
+mod model;
+mod reporter;
+mod sanitize;
+mod verdict;
 
 #[cfg(feature = "testing")]
 pub mod testing;
 
-pub use aggregate::Aggregation;
-pub use blocking::{BlockingPool, blocking_fn};
-pub use builder::HealthBuilder;
+pub use check::blocking::{BlockingPool, blocking_fn};
+pub use check::registration::Registration;
 pub use check::{Check, CheckContext, check_fn, check_fn_with_state};
 pub use error::Error;
-pub use event::{Event, EventKind, Subscription};
-pub use group::Group;
 pub use health::Health;
-pub use outcome::{CheckError, Outcome};
-pub use registration::Registration;
-pub use report::Report;
+pub use health::builder::HealthBuilder;
+pub use health::subscription::Subscription;
+pub use model::aggregation::Aggregation;
+pub use model::event::{Event, EventKind};
+pub use model::group::Group;
+pub use model::outcome::{CheckError, Outcome};
+pub use model::report::Report;
+pub use model::state::CheckState;
+pub use model::status::{CheckStatus, Impact, NodeStatus, Probe, Probes, Status};
 pub use reporter::{Reporter, ReporterSpec};
-pub use state::CheckState;
-pub use status::{CheckStatus, Impact, NodeStatus, Probe, Probes, Status};
 pub use verdict::Verdict;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::check::options::common_options;
 use crate::driver::Shared;
 use crate::engine::Key;
-use crate::evidence::Evidence;
-use crate::options::common_options;
-use crate::outcome::Outcome;
-use crate::spec::Spec;
-use crate::status::{Cause, CheckStatus, Kind, Status};
+use crate::model::outcome::Outcome;
+use crate::model::spec::Spec;
+use crate::model::status::{Cause, CheckStatus, Kind, Status};
+use crate::sanitize::Evidence;
 
 /// How a reporter is registered: see [`Registration`](crate::Registration) for
 /// what impact, probes and thresholds mean.

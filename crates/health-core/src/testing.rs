@@ -28,8 +28,8 @@ use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::check::check_fn;
-use crate::outcome::Outcome;
-use crate::registration::Registration;
+use crate::check::registration::Registration;
+use crate::model::outcome::Outcome;
 
 /// Sets the outcome of a check made by [`manual`]. Clones control the same check.
 #[derive(Clone, Debug)]

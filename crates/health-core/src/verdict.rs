@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::aggregate::Aggregation;
-use crate::moment::Moment;
-use crate::status::{Lifecycle, NodeStatus, Probe};
-use crate::wording;
+use crate::engine::messages;
+use crate::model::aggregation::Aggregation;
+use crate::model::moment::Moment;
+use crate::model::status::{Lifecycle, NodeStatus, Probe};
 
 /// The answer of a probe.
 ///
@@ -92,7 +92,7 @@ impl ScopeVerdict {
         let message = if answer == fresh {
             Arc::clone(&self.message)
         } else {
-            wording::stale(status).into()
+            messages::stale(status).into()
         };
         Verdict {
             passing,
@@ -122,8 +122,8 @@ mod tests {
         };
         for (now, status, passing, message) in [
             (9, Healthy, true, "fine"),
-            (10, Degraded, true, wording::stale(Degraded)),
-            (20, Unhealthy, false, wording::stale(Unhealthy)),
+            (10, Degraded, true, messages::stale(Degraded)),
+            (20, Unhealthy, false, messages::stale(Unhealthy)),
         ] {
             let found = verdict.at(Moment(now));
             let found = (found.status, found.passing, &*found.message);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::event::Event;
-use crate::state::CheckState;
-use crate::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
+use crate::model::event::Event;
+use crate::model::state::CheckState;
+use crate::model::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
 
 /// The driver carries out effects in order, and under the engine's lock.
 #[derive(Debug)]

@@ -5,14 +5,14 @@ use std::time::{Duration, SystemTime};
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::clock::set_back;
-use crate::evidence::Evidence;
-use crate::history::History;
-use crate::hysteresis::Hysteresis;
-use crate::moment::{Moment, Now};
-use crate::spec::Spec;
-use crate::state::CheckState;
-use crate::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes, Status};
+use crate::model::history::History;
+use crate::model::hysteresis::Hysteresis;
+use crate::model::moment::set_back;
+use crate::model::moment::{Moment, Now};
+use crate::model::spec::Spec;
+use crate::model::state::CheckState;
+use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes, Status};
+use crate::sanitize::Evidence;
 
 use super::effect::LogLine;
 use super::runs::{OVERDUE, Run};

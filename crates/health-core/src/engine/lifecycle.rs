@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::error::Error;
-use crate::event::EventKind;
-use crate::moment::{Moment, Now};
-use crate::state::CheckState;
-use crate::status::Lifecycle;
+use crate::model::event::EventKind;
+use crate::model::moment::{Moment, Now};
+use crate::model::state::CheckState;
+use crate::model::status::Lifecycle;
 
 use super::Engine;
 use super::effect::{Effect, LogLine};

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use super::transition_log::{Change, QUIET, TransitionLog};
-use crate::moment::Moment;
-use crate::status::{NodeStatus, Probe};
+use crate::model::moment::Moment;
+use crate::model::status::{NodeStatus, Probe};
 
 use super::effect::LogLine;
 

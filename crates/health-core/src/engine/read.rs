@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::history::History;
-use crate::moment::Now;
-use crate::report::Report;
-use crate::state::CheckState;
-use crate::status::{NodeStatus, Probe};
+use crate::model::history::History;
+use crate::model::moment::Now;
+use crate::model::report::Report;
+use crate::model::state::CheckState;
+use crate::model::status::{NodeStatus, Probe};
 use crate::verdict::{ScopeVerdict, Verdicts};
 
 use super::Engine;

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use crate::error::Error;
-use crate::event::EventKind;
-use crate::group::{Group, Members};
-use crate::moment::{Moment, Now};
-use crate::spec::{Spec, validate_name};
-use crate::state::CheckState;
-use crate::status::{CheckStatus, Impact, Lifecycle, Probe, Status};
+use crate::model::event::EventKind;
+use crate::model::group::{Group, Members};
+use crate::model::moment::{Moment, Now};
+use crate::model::spec::{Spec, validate_name};
+use crate::model::state::CheckState;
+use crate::model::status::{CheckStatus, Impact, Lifecycle, Probe, Status};
 
 use super::Engine;
 use super::effect::Effect;
 use super::entry::{Entry, Key};
+use super::schedule;
 use super::scope::{Scope, ScopeKind};
-use super::slots;
 
 /// The key of a check or reporter, and what wakes its task.
 type Added = (Key, Arc<Notify>);
@@ -130,7 +130,8 @@ impl Engine {
             if started && entry.enabled {
                 entry.expect_result(unknown, now.mono);
                 if !entry.is_reporter() {
-                    let jitter = slots::jitter(seed ^ key.0, entry.started_runs, entry.spec.jitter);
+                    let jitter =
+                        schedule::jitter(seed ^ key.0, entry.started_runs, entry.spec.jitter);
                     let delay = entry.spec.initial_delay.saturating_add(jitter);
                     entry.starts_at = now.mono.after(delay);
                 }

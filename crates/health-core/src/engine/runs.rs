@@ -6,16 +6,16 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::error::Error;
-use crate::event::EventKind;
-use crate::evidence::Evidence;
-use crate::moment::{Moment, Now};
-use crate::state::CheckState;
-use crate::status::{Cause, CheckStatus, Lifecycle, Status};
+use crate::model::event::EventKind;
+use crate::model::moment::{Moment, Now};
+use crate::model::state::CheckState;
+use crate::model::status::{Cause, CheckStatus, Lifecycle, Status};
+use crate::sanitize::Evidence;
 
 use super::Engine;
 use super::effect::Effect;
 use super::entry::{Entry, Key, Validity};
-use super::slots;
+use super::schedule;
 
 /// How long after its deadline a run is reported as failed, if its task has not reported it. Then
 /// the check blocks its thread.
@@ -227,8 +227,8 @@ impl Engine {
 /// When a check starts next, after a run that has ended now.
 fn next_start(entry: &Entry, began: Moment, seed: u64, now: Moment) -> Moment {
     let (spec, key) = (&entry.spec, entry.key.0);
-    let jitter = |most| slots::jitter(seed ^ key, entry.started_runs, most);
-    let regular = slots::next_slot(entry.index, spec.interval, now).after(jitter(spec.jitter));
+    let jitter = |most| schedule::jitter(seed ^ key, entry.started_runs, most);
+    let regular = schedule::next_slot(entry.index, spec.interval, now).after(jitter(spec.jitter));
     // Replicas that see the same outage must not confirm it in step.
     let confirming = entry.confirms_after().map_or(Moment::NEVER, |interval| {
         now.after(interval.saturating_sub(jitter(interval / 4)))

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::aggregate::Aggregation;
-use crate::group::{Group, Members};
-use crate::moment::Moment;
-use crate::report::Report;
-use crate::state::CheckState;
-use crate::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
-use crate::tallies::Tallies;
+use crate::engine::messages;
+use crate::model::aggregation::Aggregation;
+use crate::model::group::{Group, Members};
+use crate::model::moment::Moment;
+use crate::model::report::Report;
+use crate::model::state::CheckState;
+use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
+use crate::model::tallies::Tallies;
 use crate::verdict::ScopeVerdict;
-use crate::wording;
 
 use super::entry::{Entry, Key};
 use super::lifecycle::Node;
@@ -235,24 +235,24 @@ impl Scope {
     fn message(&self, node: &Node) -> Arc<str> {
         let [(_, passing), ..] = self.verdict.answers;
         let failing = self.failing.iter().map(|(_, name)| name.as_ref());
-        let checks = || wording::checks(&self.tallies, failing);
+        let checks = || messages::checks(&self.tallies, failing);
         match (node.lifecycle, self.probe()) {
             (Lifecycle::Starting, Some(Probe::Live)) if passing => "alive, starting".into(),
             (Lifecycle::Starting, Some(Probe::Live)) => checks(),
             (Lifecycle::Starting, _) => {
-                wording::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
+                messages::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
-                wording::stale(NodeStatus::Stopping).into()
+                messages::stale(NodeStatus::Stopping).into()
             }
             (Lifecycle::Stopping, _) => "stopping".into(),
             (Lifecycle::Stopped, _) => "stopped".into(),
             (_, Some(Probe::Startup)) => "started".into(),
             (_, Some(Probe::Live)) if self.tallies.total() == 0 => "alive".into(),
-            _ if self.is_empty_group() => wording::EMPTY_GROUP.into(),
+            _ if self.is_empty_group() => messages::EMPTY_GROUP.into(),
             _ => match self.verdict.aggregation {
                 Aggregation::Quorum(needed) if (1..needed).contains(&self.tallies.total()) => {
-                    wording::too_few(&self.tallies, needed)
+                    messages::too_few(&self.tallies, needed)
                 }
                 _ => checks(),
             },

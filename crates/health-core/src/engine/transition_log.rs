@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::moment::Moment;
+use crate::model::moment::Moment;
 
 /// The least time between two lines about the same thing.
 pub(crate) const QUIET: Duration = Duration::from_secs(10);

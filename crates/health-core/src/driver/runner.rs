@@ -1,0 +1,78 @@
+//! The tasks: one for each check, and one sweeper.
+//!
+//! Each check is polled on its own task, its panics are caught, and it is dropped at its
+//! deadline. The engine decides when to run and what a result means.
+
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout_at};
+
+use crate::check::{Check, CheckContext};
+use crate::clock::Clock;
+use crate::driver::Shared;
+use crate::engine::Key;
+use crate::engine::NextStep;
+use crate::isolation::contained;
+use crate::model::moment::Moment;
+use crate::model::outcome::Outcome;
+use crate::sanitize::Evidence;
+
+/// Runs one check on its schedule, until it is unregistered.
+pub(crate) async fn run_check(
+    shared: Arc<Shared>,
+    key: Key,
+    wake: Arc<Notify>,
+    check: Arc<dyn Check>,
+) {
+    loop {
+        let mut next = shared.update(|engine, now| engine.begin(key, now));
+        if let NextStep::Run {
+            number,
+            deadline,
+            due_next,
+        } = next
+        {
+            if due_next {
+                // The runtime may run the sweeper, which was just woken, on this thread.
+                // Let it run first: the check may block the thread.
+                yield_now().await;
+            }
+            let cx = CheckContext::new(shared.clock.instant(deadline));
+            let outcome = run_once(check.as_ref(), &cx).await;
+            let evidence = Evidence::new(outcome, &shared.redaction);
+            next = shared.update(|engine, now| engine.finish(key, number, evidence, now));
+        }
+        match next {
+            NextStep::Gone => return,
+            NextStep::Run { .. } => {}
+            NextStep::Wait(until) => wait(until, &wake, &shared.clock).await,
+        }
+    }
+}
+
+async fn run_once(check: &dyn Check, cx: &CheckContext) -> Outcome {
+    match contained(|| cx.in_time(check.check(cx))).await {
+        Ok(Some(outcome)) => outcome,
+        Ok(None) => Outcome::timeout("no result in time"),
+        Err(text) => Outcome::panicked(&text),
+    }
+}
+
+async fn wait(until: Moment, wake: &Notify, clock: &Clock) {
+    if until == Moment::NEVER {
+        wake.notified().await;
+    } else {
+        // The caller asks the engine again in both cases.
+        let _ = timeout_at(Instant::from_std(clock.instant(until)), wake.notified()).await;
+    }
+}
+
+/// Runs the engine whenever something is due, such as a result that becomes stale.
+pub(crate) async fn run_sweeper(shared: Arc<Shared>) {
+    loop {
+        let next = shared.sweep();
+        wait(next, &shared.wake_sweeper, &shared.clock).await;
+    }
+}

@@ -1,0 +1,115 @@
+//! Owns the tasks of a node, so that they end with it.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::check::Check;
+use crate::driver::Shared;
+use crate::driver::runner;
+use crate::engine::Key;
+
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+#[derive(Default)]
+pub(crate) struct Tasks {
+    runtime: Option<Handle>,
+    running: JoinSet<()>,
+    /// Those of the running tasks that run a check.
+    checks: HashMap<Key, AbortHandle>,
+    /// The tasks that `start` starts. Those of checks have a key.
+    unstarted: Vec<(Option<Key>, Task)>,
+}
+
+impl Tasks {
+    /// Runs a check immediately, or from `start` on.
+    pub(crate) fn add_check(
+        &mut self,
+        shared: &Arc<Shared>,
+        (key, wake): (Key, Arc<Notify>),
+        check: Arc<dyn Check>,
+    ) {
+        let task = runner::run_check(Arc::clone(shared), key, wake, check);
+        self.add(Some(key), Box::pin(task));
+    }
+
+    /// Runs a task immediately, or from `start` on.
+    pub(crate) fn add(&mut self, check: Option<Key>, task: Task) {
+        // The set keeps tasks that have ended until they are joined.
+        while self.running.try_join_next().is_some() {}
+        let Some(runtime) = &self.runtime else {
+            self.unstarted.push((check, task));
+            return;
+        };
+        let handle = self.running.spawn_on(task, runtime);
+        if let Some(key) = check {
+            self.checks.insert(key, handle);
+        }
+    }
+
+    /// Ends the task of a check, and drops a run in progress.
+    pub(crate) fn remove_check(&mut self, key: Key) {
+        self.unstarted.retain(|(check, _)| *check != Some(key));
+        if let Some(task) = self.checks.remove(&key) {
+            task.abort();
+        }
+    }
+
+    /// Starts all tasks. A second call, which is possible after a shutdown has begun, has no effect.
+    pub(crate) fn start(&mut self, shared: &Arc<Shared>, runtime: Handle) {
+        if self.runtime.is_some() {
+            return;
+        }
+        self.runtime = Some(runtime);
+        self.add(None, Box::pin(runner::run_sweeper(Arc::clone(shared))));
+        for (check, task) in std::mem::take(&mut self.unstarted) {
+            self.add(check, task);
+        }
+    }
+
+    /// Takes all tasks out, to be ended by [`end`].
+    pub(crate) fn take(&mut self) -> JoinSet<()> {
+        self.checks.clear();
+        self.unstarted.clear();
+        std::mem::take(&mut self.running)
+    }
+}
+
+/// Aborts the tasks and waits until they have ended, but at most for `timeout`: a task that blocks its
+/// thread cannot be aborted.
+pub(crate) async fn end(mut set: JoinSet<()>, timeout: Duration) {
+    set.abort_all();
+    let _ = tokio::time::timeout(timeout, async { while set.join_next().await.is_some() {} }).await;
+}
+
+impl fmt::Debug for Tasks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tasks")
+            .field("running", &self.running.len())
+            .field("unstarted", &self.unstarted.len())
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::health::Health;
+
+    #[tokio::test]
+    async fn tasks_that_have_ended_are_removed() {
+        let health = Health::new();
+        health.start().unwrap();
+        let before = health.tasks().running.len();
+        for _ in 0..100 {
+            health.spawn(async {});
+            tokio::task::yield_now().await;
+        }
+        assert!(health.tasks().running.len() <= before + 2);
+    }
+}

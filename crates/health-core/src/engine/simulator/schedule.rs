@@ -1,0 +1,496 @@
+//! A random schedule, with a model of the evidence that each check has given.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use fastrand::Rng;
+use tokio::sync::Notify;
+
+use crate::engine::effect::Effect;
+use crate::engine::{Engine, Key, NextStep};
+use crate::model::aggregation::Aggregation;
+use crate::model::group::Group;
+use crate::model::hysteresis::Thresholds;
+use crate::model::moment::{Moment, Now};
+use crate::model::report::Identity;
+use crate::model::spec::Spec;
+use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Status};
+use crate::sanitize::Evidence;
+use crate::verdict::Verdicts;
+
+/// Few names, so that schedules also use names that are taken or not registered.
+const NAMES: [&str; 6] = ["api", "cache", "db", "disk", "queue", "tls"];
+
+/// The engine reports the timeout of a run that is late by this much.
+const OVERDUE: Duration = Duration::from_millis(100);
+
+pub(super) struct Schedule {
+    random: Rng,
+    /// Intervals, timeouts and delays are multiples of this.
+    unit: Duration,
+    pub(super) now: Moment,
+    pub(super) engine: Engine,
+    /// What probes read.
+    pub(super) verdicts: Verdicts,
+    pub(super) started_at: Option<Moment>,
+    pub(super) checks: BTreeMap<&'static str, CheckModel>,
+    pub(super) groups: Vec<Group>,
+    tasks: Vec<Task>,
+    last_event: u64,
+}
+
+/// The expected state of a check or reporter.
+pub(super) struct CheckModel {
+    key: Key,
+    reporter: bool,
+    pub(super) spec: Spec,
+    pub(super) enabled: bool,
+    /// When it was registered or enabled.
+    pub(super) since: Moment,
+    /// When the latest result becomes stale; `None`: there is no result yet.
+    pub(super) valid_until: Option<Moment>,
+    /// Whether the latest result came without a valid one before it. Thresholds do not apply to it.
+    pub(super) is_first_result: bool,
+}
+
+/// The task that runs a check.
+struct Task {
+    name: &'static str,
+    key: Key,
+    wake: Arc<Notify>,
+    /// When its timer fires, or its run ends.
+    next: Moment,
+    run: Option<Run>,
+}
+
+struct Run {
+    number: u64,
+    deadline: Moment,
+    /// Its result does not count any more.
+    abandoned: bool,
+}
+
+impl Schedule {
+    pub(super) fn new(seed: u64) -> Self {
+        let mut random = Rng::with_seed(seed);
+        let units = [
+            Duration::from_millis(10),
+            Duration::from_secs(1),
+            Duration::from_hours(1),
+        ];
+        let unit = pick(&mut random, &units);
+        let engine = Engine::new(
+            aggregation(&mut random),
+            Identity::default(),
+            SystemTime::UNIX_EPOCH,
+        );
+        Self {
+            random,
+            unit,
+            now: Moment(0),
+            verdicts: engine.verdicts(),
+            engine,
+            started_at: None,
+            checks: BTreeMap::new(),
+            groups: Vec::new(),
+            tasks: Vec::new(),
+            last_event: 0,
+        }
+    }
+
+    pub(super) fn run(mut self) {
+        for _ in 0..self.random.u32(20..140) {
+            match self.random.u32(0..100) {
+                0..58 => self.continue_next_task(),
+                58..60 => self.wake_any_task(),
+                60..67 => self.register(),
+                67..70 => self.replace(),
+                70 => self.unregister(),
+                71..74 => self.toggle(),
+                74..84 => self.report(),
+                84..89 => self.run_now(),
+                89 => self.keep_ready(),
+                90 => self.add_group(),
+                91..95 => self.start(),
+                95 if self.random.bool() => self.shut_down(),
+                _ => self.pass_time(),
+            }
+            self.check_invariants();
+        }
+    }
+
+    /// Takes one step of the engine, and carries out its effects as the driver does.
+    pub(super) fn step<R>(&mut self, step: impl FnOnce(&mut Engine, Now) -> R) -> R {
+        let now = Now {
+            mono: self.now,
+            wall: SystemTime::UNIX_EPOCH + Duration::from_nanos(self.now.0),
+        };
+        self.engine.catch_up(now);
+        self.time_out_runs();
+        let result = step(&mut self.engine, now);
+        if let Some(verdicts) = self.engine.changed_verdicts() {
+            let (from, to) = (self.verdicts.lifecycle, verdicts.lifecycle);
+            assert!(from <= to, "the lifecycle went back from {from} to {to}");
+            self.verdicts = verdicts;
+        }
+        for effect in self.engine.take_effects() {
+            match effect {
+                Effect::Wake(wake) => {
+                    let mut tasks = self.tasks.iter_mut();
+                    let task = tasks.find(|task| Arc::ptr_eq(&task.wake, &wake));
+                    if let Some(task) = task.filter(|task| task.run.is_none()) {
+                        task.next = self.now;
+                    }
+                }
+                Effect::Emit(event) => {
+                    assert_eq!(
+                        event.seq,
+                        self.last_event + 1,
+                        "event numbers are not consecutive"
+                    );
+                    self.last_event = event.seq;
+                }
+                Effect::Finished { .. } | Effect::Log(_) => {}
+            }
+        }
+        result
+    }
+
+    /// A run whose task is blocked counts as a timeout, and its result does not count any more.
+    fn time_out_runs(&mut self) {
+        for task in &mut self.tasks {
+            if let Some(run) = &mut task.run
+                && !run.abandoned
+                && run.deadline.after(OVERDUE) <= self.now
+            {
+                run.abandoned = true;
+                let check = self.checks.get_mut(task.name);
+                if let Some(check) = check.filter(|check| check.key == task.key) {
+                    check.record_result(self.now);
+                }
+            }
+        }
+    }
+
+    fn continue_next_task(&mut self) {
+        let tasks = self.tasks.iter().enumerate();
+        match tasks.min_by_key(|(_, task)| task.next) {
+            Some((index, task)) if task.next != Moment::NEVER => {
+                self.now = self.now.max(task.next);
+                match &task.run {
+                    Some(run) => self.finish(index, run.number),
+                    None => self.begin(index),
+                }
+            }
+            _ => self.pass_time(),
+        }
+    }
+
+    /// A task may ask for a run at any time.
+    fn wake_any_task(&mut self) {
+        if !self.tasks.is_empty() {
+            let index = self.random.usize(..self.tasks.len());
+            self.begin(index);
+        }
+    }
+
+    fn begin(&mut self, index: usize) {
+        let key = self.tasks[index].key;
+        let begin = self.step(|engine, now| engine.begin(key, now));
+        let task = &mut self.tasks[index];
+        match begin {
+            NextStep::Run {
+                number, deadline, ..
+            } => {
+                let name = task.name;
+                assert!(task.run.is_none(), "two runs of {name} overlap");
+                let check = self.checks.get(name).filter(|check| check.key == key);
+                assert!(
+                    check.is_some_and(|check| check.enabled),
+                    "{name} runs, but is disabled or unregistered"
+                );
+                let timeout = deadline.since(self.now);
+                task.next = match self.random.u32(0..20) {
+                    0..16 => self.now.after(up_to(&mut self.random, timeout)),
+                    // It blocks its thread, and answers late.
+                    16..19 => deadline.after(up_to(&mut self.random, timeout * 4)),
+                    _ => Moment::NEVER,
+                };
+                task.run = Some(Run {
+                    number,
+                    deadline,
+                    abandoned: false,
+                });
+            }
+            _ if task.run.is_some() => {}
+            NextStep::Wait(until) => task.next = until,
+            NextStep::Gone => {
+                self.tasks.swap_remove(index);
+            }
+        }
+    }
+
+    fn finish(&mut self, index: usize, number: u64) {
+        let Task { name, key, .. } = self.tasks[index];
+        let result = self.result();
+        let next = self.step(|engine, now| engine.finish(key, number, result, now));
+        let task = &mut self.tasks[index];
+        let counts = task.run.take().is_some_and(|run| !run.abandoned);
+        task.next = match next {
+            NextStep::Wait(until) => until,
+            _ => self.now,
+        };
+        let check = self.checks.get_mut(name);
+        if let Some(check) = check.filter(|check| counts && check.key == key) {
+            check.record_result(self.now);
+        }
+    }
+
+    fn register(&mut self) {
+        let (name, mut spec) = self.spec();
+        if self.random.bool() {
+            let registered = self.step(|engine, now| engine.register(spec.clone(), now));
+            if let Ok((key, wake)) = registered {
+                self.add_check(name, spec, key, wake);
+            }
+        } else {
+            spec.thresholds = Thresholds::default();
+            let registered = self.step(|engine, now| engine.register_reporter(spec.clone(), now));
+            if let Ok(key) = registered {
+                let model = CheckModel::new(key, true, spec, self.now);
+                self.checks.insert(name, model);
+            }
+        }
+    }
+
+    fn replace(&mut self) {
+        let (name, spec) = self.spec();
+        if let Ok((old, (key, wake))) = self.step(|engine, now| engine.replace(spec.clone(), now)) {
+            self.remove_task(old);
+            self.add_check(name, spec, key, wake);
+        }
+    }
+
+    fn add_check(&mut self, name: &'static str, spec: Spec, key: Key, wake: Arc<Notify>) {
+        let model = CheckModel::new(key, false, spec, self.now);
+        self.checks.insert(name, model);
+        self.tasks.push(Task {
+            name,
+            key,
+            wake,
+            next: self.started_at.map_or(Moment::NEVER, |_| self.now),
+            run: None,
+        });
+    }
+
+    fn unregister(&mut self) {
+        let name = pick(&mut self.random, &NAMES);
+        if let Ok(key) = self.step(|engine, now| engine.unregister(name, now)) {
+            self.checks.remove(name);
+            self.remove_task(key);
+        }
+    }
+
+    /// An aborted task may still call `finish`. The engine must ignore its result.
+    fn remove_task(&mut self, key: Key) {
+        self.tasks
+            .retain(|task| task.key != key || task.run.is_some());
+    }
+
+    fn toggle(&mut self) {
+        let (name, enabled) = (pick(&mut self.random, &NAMES), self.random.bool());
+        let _ = self.step(|engine, now| engine.set_enabled(name, enabled, now));
+        let check = self.checks.get_mut(name);
+        let Some(check) = check.filter(|check| check.enabled != enabled) else {
+            return;
+        };
+        check.enabled = enabled;
+        check.since = self.now;
+        // A report that never expires stays valid, because no later one may come.
+        if check.valid_until != Some(Moment::NEVER) {
+            check.valid_until = None;
+        }
+        for task in self.tasks.iter_mut().filter(|task| task.key == check.key) {
+            if let Some(run) = &mut task.run {
+                run.abandoned = true;
+            }
+        }
+    }
+
+    fn report(&mut self) {
+        let name = pick(&mut self.random, &NAMES);
+        let Some(&CheckModel { key, .. }) = self.checks.get(name).filter(|check| check.reporter)
+        else {
+            return;
+        };
+        let is_beat = self.random.u32(0..4) == 0;
+        let ending = match self.random.u32(0..10) {
+            0 => Some(CheckStatus::Stopping),
+            1 => Some(CheckStatus::Stopped),
+            _ => None,
+        };
+        let result = self.result();
+        self.step(|engine, now| {
+            if is_beat {
+                engine.beat(key, now);
+            } else {
+                engine.report(key, result, ending, now);
+            }
+        });
+        let Some(check) = self.checks.get_mut(name) else {
+            return;
+        };
+        if !is_beat {
+            check.record_result(self.now);
+            if ending.is_some() {
+                check.valid_until = Some(Moment::NEVER);
+            }
+        } else if check.enabled && check.valid_until.is_some_and(|at| at != Moment::NEVER) {
+            check.extend_validity(self.now);
+        }
+    }
+
+    fn run_now(&mut self) {
+        let name = pick(&mut self.random, &NAMES);
+        drop(self.step(|engine, _| engine.run_now(name)));
+    }
+
+    fn keep_ready(&mut self) {
+        let name = pick(&mut self.random, &NAMES);
+        let reason = self.random.bool().then(|| "budget".into());
+        self.step(|engine, now| engine.keep_ready(name, reason, now));
+    }
+
+    fn add_group(&mut self) {
+        let name = pick(&mut self.random, &["left", "right"]);
+        let group = if self.random.bool() {
+            Group::tagged(name, "tag")
+        } else {
+            Group::listed(name, [pick(&mut self.random, &NAMES)])
+        };
+        let group = group.aggregation(aggregation(&mut self.random));
+        if self
+            .step(|engine, now| engine.group(group.clone(), now))
+            .is_ok()
+        {
+            self.groups.push(group);
+        }
+    }
+
+    fn start(&mut self) {
+        let can_start = self.started_at.is_none() && self.engine.lifecycle() == Lifecycle::Starting;
+        if can_start && self.step(Engine::start).is_ok() {
+            self.started_at = Some(self.now);
+            for task in &mut self.tasks {
+                task.next = self.now;
+            }
+        }
+    }
+
+    fn shut_down(&mut self) {
+        if self.random.bool() {
+            let deadline = self.now.after(self.unit * 20);
+            self.step(|engine, now| engine.begin_shutdown(deadline, now));
+        } else {
+            self.step(Engine::stopped);
+            self.tasks.retain(|task| task.run.is_some());
+            for run in self.tasks.iter_mut().filter_map(|task| task.run.as_mut()) {
+                run.abandoned = true;
+            }
+        }
+    }
+
+    /// Nothing runs for a while, for example because the process is suspended.
+    fn pass_time(&mut self) {
+        let most = self.unit * pick(&mut self.random, &[4, 4, 4, 1_000, 100_000]);
+        self.now = self.now.after(up_to(&mut self.random, most));
+    }
+
+    fn result(&mut self) -> Evidence {
+        use Status::{Degraded, Healthy, Unhealthy};
+        let statuses = [Healthy, Healthy, Healthy, Degraded, Unhealthy, Unhealthy];
+        let status = pick(&mut self.random, &statuses);
+        Evidence::plain(status, Cause::Reported, "")
+    }
+
+    fn spec(&mut self) -> (&'static str, Spec) {
+        let (random, unit) = (&mut self.random, self.unit);
+        let name = pick(random, &NAMES);
+        let mut spec = Spec::new(name);
+        spec.interval = unit * random.u32(1..=20);
+        spec.timeout = unit * random.u32(1..=8);
+        spec.initial_delay = unit * pick(random, &[0, 0, 1, 5]);
+        spec.jitter = unit * pick(random, &[0, 0, 1, 3]);
+        spec.max_age = random
+            .bool()
+            .then(|| spec.interval + unit * random.u32(0..10));
+        spec.thresholds = Thresholds {
+            down: random.u32(1..=3),
+            up: random.u32(1..=3),
+        };
+        spec.impact = pick(random, Impact::ALL);
+        for probe in [Probe::Live, Probe::Startup] {
+            if random.u32(0..4) == 0 {
+                spec.probes = spec.probes.with(probe);
+            }
+        }
+        spec.history = random.usize(1..10);
+        spec.enabled = random.u32(0..10) > 0;
+        if random.bool() {
+            spec.tags.push("tag".to_owned());
+        }
+        (name, spec)
+    }
+}
+
+impl CheckModel {
+    fn new(key: Key, reporter: bool, spec: Spec, now: Moment) -> Self {
+        Self {
+            key,
+            reporter,
+            enabled: spec.enabled,
+            spec,
+            since: now,
+            valid_until: None,
+            is_first_result: false,
+        }
+    }
+
+    pub(super) fn is_valid(&self, now: Moment) -> bool {
+        self.valid_until.is_some_and(|until| now < until)
+    }
+
+    fn record_result(&mut self, now: Moment) {
+        self.is_first_result = !self.is_valid(now);
+        self.extend_validity(now);
+    }
+
+    fn extend_validity(&mut self, now: Moment) {
+        let max_age = match self.spec.max_age {
+            None if self.reporter => Duration::MAX,
+            None => self.spec.interval * 3 + self.spec.timeout + self.spec.jitter,
+            Some(max_age) => max_age,
+        };
+        self.valid_until = Some(now.after(max_age));
+    }
+}
+
+fn pick<T: Copy>(random: &mut Rng, options: &[T]) -> T {
+    options[random.usize(..options.len())]
+}
+
+fn up_to(random: &mut Rng, most: Duration) -> Duration {
+    most.mul_f64(random.f64())
+}
+
+fn aggregation(random: &mut Rng) -> Aggregation {
+    let aggregations = [
+        Aggregation::WorstOf,
+        Aggregation::WorstOf,
+        Aggregation::Any,
+        Aggregation::Quorum(2),
+        Aggregation::score(),
+    ];
+    pick(random, &aggregations)
+}

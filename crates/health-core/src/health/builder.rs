@@ -1,0 +1,109 @@
+//! The options of a `Health`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use crate::driver::Shared;
+use crate::health::Health;
+use crate::model::aggregation::Aggregation;
+use crate::model::report::Identity;
+use crate::sanitize::line;
+use crate::sanitize::redact::Redaction;
+
+/// The longest node id and the longest version, in bytes: the longest name of a host has 253.
+pub const MAX_IDENTITY: usize = 256;
+
+/// The options of a [`Health`].
+#[derive(Default)]
+#[must_use = "call `build`"]
+pub struct HealthBuilder {
+    node_id: String,
+    version: String,
+    aggregation: Aggregation,
+    redaction: Redaction,
+}
+
+impl HealthBuilder {
+    /// The node's name in reports; empty by default. Like a message it is redacted, put on one line
+    /// and cut, with `…`, at [`MAX_IDENTITY`] bytes.
+    pub fn node_id(mut self, node_id: impl Into<String>) -> Self {
+        self.node_id = node_id.into();
+        self
+    }
+
+    /// The service's version in reports; empty by default, and limited like the node id.
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.version = version.into();
+        self
+    }
+
+    /// How the checks become the status of the node; worst-of by default.
+    /// Liveness is always worst-of.
+    pub fn aggregation(mut self, aggregation: Aggregation) -> Self {
+        self.aggregation = aggregation;
+        self
+    }
+
+    /// Masks the values of keys that contain `key` (case and separators aside), in addition to the built-in
+    /// keys such as `password` and `token`.
+    ///
+    /// ```
+    /// use health_core::{Health, ReporterSpec};
+    ///
+    /// let health = Health::builder().secret_key("ssn").build();
+    /// let queue = health.reporter(ReporterSpec::new("queue"))?;
+    /// queue.set_unhealthy("rejected: ssn=123 password=hunter2");
+    /// assert_eq!(health.check("queue").unwrap().message, "rejected: ssn=*** password=***");
+    /// # Ok::<(), health_core::Error>(())
+    /// ```
+    pub fn secret_key(mut self, key: &str) -> Self {
+        self.redaction = self.redaction.secret_key(key);
+        self
+    }
+
+    /// Builds the node, which is not started yet.
+    pub fn build(self) -> Health {
+        let [node_id, version] = [self.node_id, self.version].map(|text| {
+            let shown = line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
+            Arc::from(&*shown)
+        });
+        let identity = Identity { node_id, version };
+        let shared = Shared::new(self.aggregation, identity, self.redaction);
+        Health::from_shared(Arc::new(shared))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn identity_is_bounded() {
+        let long = |length: usize| "é".repeat(length / 2);
+        for (given, kept) in [
+            (String::new(), String::new()),
+            ("node-1".to_owned(), "node-1".to_owned()),
+            ("a \"b\" \\".to_owned(), "a \"b\" \\".to_owned()),
+            (long(MAX_IDENTITY), long(MAX_IDENTITY)),
+            (long(MAX_IDENTITY + 2), long(MAX_IDENTITY - 4) + "…"),
+            (long(50 << 20), long(MAX_IDENTITY - 4) + "…"),
+            ("two\nlines\u{202e}".to_owned(), "two lines ".to_owned()),
+            (
+                "pg://me:hunter2@db".to_owned(),
+                Redaction::default().text("pg://me:hunter2@db").into_owned(),
+            ),
+        ] {
+            let named = Health::builder().node_id(given.as_str()).build();
+            let versioned = Health::builder().version(given).build();
+            assert_eq!(
+                {
+                    let it = named.report();
+                    (it.node_id.to_string(), it.version.to_string())
+                },
+                (kept.clone(), String::new())
+            );
+            assert_eq!(&*versioned.report().version, kept);
+            assert!(!kept.contains("hunter2"));
+        }
+    }
+}

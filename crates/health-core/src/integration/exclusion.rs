@@ -1,0 +1,140 @@
+//! Decides whether a probe or group would pass without some of its checks.
+
+use crate::health::Health;
+use crate::model::aggregation::Aggregation;
+use crate::model::report::Report;
+use crate::model::state::CheckState;
+use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
+use crate::model::tallies::{SCORE_ONE, Tallies};
+
+/// For `health-http`.
+#[doc(hidden)]
+impl Health {
+    /// Whether `probe` would pass if the `excluded` checks were healthy, according to `report`.
+    ///
+    /// Without checks to exclude this is the verdict. Exclusions have no effect while the status is starting or
+    /// stopping.
+    pub fn passes_without(
+        &self,
+        probe: Probe,
+        report: &Report,
+        excluded: impl Fn(&str) -> bool,
+    ) -> bool {
+        let verdict = self.verdict(probe);
+        let of_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
+        let aggregation = self.shared().verdicts.load().probe(probe).aggregation;
+        let impact = |check: &CheckState| check.impact_for(probe);
+        verdict.passing || of_checks && passes(aggregation, report, impact, excluded)
+    }
+
+    /// Like [`passes_without`](Self::passes_without), for a group and the report on it; `None` if there
+    /// is no such group. A group without any other check that counts fails.
+    pub fn group_passes_without(
+        &self,
+        name: &str,
+        report: &Report,
+        excluded: impl Fn(&str) -> bool,
+    ) -> Option<bool> {
+        let aggregation = self.shared().verdicts.load().group(name)?.aggregation;
+        let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
+        let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
+        let of_checks = report.lifecycle == Lifecycle::Running
+            && report.checks.iter().any(|check| counts(check));
+        let impact = |check: &CheckState| Some(check.spec.impact);
+        Some(passing || of_checks && passes(aggregation, report, impact, &excluded))
+    }
+}
+
+/// Whether the checks of `report` pass if those that are `excluded` count as healthy. `impact` returns
+/// the impact of a check, or `None` if it does not count.
+fn passes(
+    aggregation: Aggregation,
+    report: &Report,
+    impact: impl Fn(&CheckState) -> Option<Impact>,
+    excluded: impl Fn(&str) -> bool,
+) -> bool {
+    let mut tallies = Tallies::EMPTY;
+    for check in &report.checks {
+        let Some(impact) = impact(check).filter(|_| check.counted) else {
+            continue;
+        };
+        if excluded(check.name()) {
+            tallies.add(impact, Some(Status::Healthy), SCORE_ONE);
+        } else {
+            tallies.add(impact, check.effective, check.score);
+        }
+    }
+    aggregation.status(&tallies) != Status::Unhealthy
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::group::Group;
+    use crate::reporter::{Reporter, ReporterSpec};
+
+    fn node(aggregation: Aggregation) -> (Health, Vec<Reporter>) {
+        let health = Health::builder().aggregation(aggregation).build();
+        let parts = ["a", "b", "c"].map(|name| {
+            let part = health.reporter(ReporterSpec::new(name).critical()).unwrap();
+            part.set_healthy();
+            part
+        });
+        (health, parts.into())
+    }
+
+    #[tokio::test]
+    async fn excluded_checks_count_as_healthy() {
+        for (aggregation, failing, excluded, passes) in [
+            (Aggregation::WorstOf, &["a"][..], &[][..], false),
+            (Aggregation::WorstOf, &["a"], &["a"], true),
+            (Aggregation::WorstOf, &["a", "b"], &["a"], false),
+            (Aggregation::WorstOf, &["a", "b"], &["b", "a"], true),
+            (Aggregation::WorstOf, &[], &["unknown"], true),
+            // An excluded check still counts towards a quorum.
+            (Aggregation::Quorum(3), &[], &["a", "b", "c"], true),
+            (Aggregation::Quorum(3), &["a"], &["b"], false),
+            (Aggregation::Quorum(3), &["a"], &["a"], true),
+        ] {
+            let case = format!("{aggregation:?} {failing:?} {excluded:?}");
+            let (health, parts) = node(aggregation);
+            health
+                .group(Group::listed("all", ["a", "b", "c"]).aggregation(aggregation))
+                .unwrap();
+            health.start().unwrap();
+            for part in parts
+                .iter()
+                .zip(["a", "b", "c"])
+                .filter(|(_, n)| failing.contains(n))
+            {
+                part.0.set_unhealthy("gone");
+            }
+            let report = health.report();
+            let is_excluded = |name: &str| excluded.contains(&name);
+            assert_eq!(
+                health.passes_without(Probe::Ready, &report, is_excluded),
+                passes,
+                "{case}"
+            );
+            let group = health.group_report("all").unwrap();
+            assert_eq!(
+                health.group_passes_without("all", &group, is_excluded),
+                Some(passes),
+                "{case}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_starting_or_stopping_never_passes() {
+        let (health, parts) = node(Aggregation::WorstOf);
+        let passes = |probe| health.passes_without(probe, &health.report(), |_| true);
+        assert!(!passes(Probe::Ready) && passes(Probe::Live) && !passes(Probe::Startup));
+        health.start().unwrap();
+        assert!(passes(Probe::Ready) && passes(Probe::Startup));
+        health.begin_shutdown_within(std::time::Duration::ZERO);
+        assert!(!passes(Probe::Ready) && !passes(Probe::Health) && passes(Probe::Startup));
+        assert!(!passes(Probe::Live), "past its deadline");
+        drop(parts);
+    }
+}

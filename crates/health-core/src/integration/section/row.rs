@@ -1,0 +1,108 @@
+//! The rows of a section: typed values, never markup.
+
+use serde::Serialize;
+
+use crate::model::status::CheckStatus;
+
+/// One row of a section: a name, with a status, a message and fields if wanted.
+///
+/// ```
+/// use health_core::{CheckStatus, integration::{Field, Row}};
+///
+/// let row = Row::new("standby-1")
+///     .status(CheckStatus::Degraded)
+///     .message("lag 12.3 s, growing 0.61 s/s")
+///     .field("lag", Field::Seconds(12.3))
+///     .field("behind", Field::Bytes(1_720));
+/// ```
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Row {
+    /// What the row describes.
+    pub name: String,
+    /// Its status, if it has one.
+    pub status: Option<CheckStatus>,
+    /// A sentence for people.
+    pub message: String,
+    /// Its fields, in the order given. A text named `state` is shown in place of the status's
+    /// name, such as `draining`.
+    pub fields: Vec<NamedField>,
+}
+
+/// A field with its name.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct NamedField {
+    /// The name.
+    pub name: String,
+    /// The value.
+    #[serde(flatten)]
+    pub field: Field,
+}
+
+/// A value with its unit. A number that is not finite is shown as unknown.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(tag = "kind", content = "value", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Field {
+    /// A text.
+    Text(String),
+    /// A count or a plain number.
+    Number(f64),
+    /// A time in seconds.
+    Seconds(f64),
+    /// A size in bytes.
+    Bytes(u64),
+    /// A share from 0 to 1, shown as a bar.
+    Share(f64),
+    /// Values over time, shown as a chart.
+    Series(Series),
+}
+
+/// Values over time, with a forecast and limits if wanted.
+///
+/// Times are seconds from now: negative in the past, positive in the future.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Series {
+    /// Its unit, such as `s`; empty if it has none.
+    pub unit: String,
+    /// `[time, value]`, the oldest first.
+    pub points: Vec<[f64; 2]>,
+    /// `[time, lower, expected, upper]`, the nearest first.
+    pub forecast: Vec<[f64; 4]>,
+    /// Limits, drawn as lines, with their names.
+    pub limits: Vec<(String, f64)>,
+}
+
+impl Row {
+    /// A row with a name only.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            status: None,
+            message: String::new(),
+            fields: Vec::new(),
+        }
+    }
+
+    /// Sets the status.
+    pub fn status(mut self, status: CheckStatus) -> Self {
+        self.status = Some(status);
+        self
+    }
+
+    /// A sentence for people.
+    pub fn message(mut self, message: impl Into<String>) -> Self {
+        self.message = message.into();
+        self
+    }
+
+    /// Adds a field.
+    pub fn field(mut self, name: impl Into<String>, field: Field) -> Self {
+        self.fields.push(NamedField {
+            name: name.into(),
+            field,
+        });
+        self
+    }
+}

@@ -1,0 +1,191 @@
+//! Aggregates the statuses of many checks into one.
+
+use crate::model::status::Status;
+use crate::model::tallies::Tallies;
+
+/// How the checks of a node or group become one status. A node without checks is healthy; a group in which no
+/// check counts is unhealthy.
+///
+/// ```
+/// use health_core::{Aggregation, Health};
+/// // Two of the checks that count must be healthy.
+/// let health = Health::builder().aggregation(Aggregation::Quorum(2)).build();
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Aggregation {
+    /// The worst of what each check contributes (see [`Impact::node_status`](crate::Impact::node_status)).
+    #[default]
+    WorstOf,
+    /// Healthy if any check that counts is healthy, else degraded if any is, else unhealthy.
+    Any,
+    /// Healthy with at least this many healthy checks, degraded with at least this many healthy or degraded
+    /// ones, else unhealthy. 0 means 1.
+    Quorum(u32),
+    /// By the weighted mean of the scores.
+    Score {
+        /// The lowest score that is healthy; 0.95 by default.
+        healthy: f64,
+        /// The lowest score that is degraded; 0.75 by default.
+        degraded: f64,
+    },
+}
+
+impl Aggregation {
+    /// Score thresholds with the defaults 0.95 and 0.75.
+    pub const fn score() -> Self {
+        Self::Score {
+            healthy: 0.95,
+            degraded: 0.75,
+        }
+    }
+
+    /// The status that `tallies` amount to; healthy if no check counts.
+    pub(crate) fn status(&self, tallies: &Tallies) -> Status {
+        if tallies.total() == 0 {
+            return Status::Healthy;
+        }
+        let healthy = tallies.counted(Some(Status::Healthy));
+        let serving = healthy + tallies.counted(Some(Status::Degraded));
+        match self {
+            Self::WorstOf => worst_of(tallies),
+            Self::Any => at_least(1, healthy, serving),
+            Self::Quorum(needed) => at_least((*needed).max(1), healthy, serving),
+            Self::Score { healthy, degraded } => by_score(tallies.score(), *healthy, *degraded),
+        }
+    }
+
+    pub(crate) fn reads_scores(&self) -> bool {
+        matches!(self, Self::Score { .. })
+    }
+}
+
+fn worst_of(tallies: &Tallies) -> Status {
+    tallies
+        .iter()
+        .map(|(impact, status, _)| impact.node_status(status))
+        .max()
+        .unwrap_or(Status::Healthy)
+}
+
+fn at_least(needed: u32, healthy: u32, serving: u32) -> Status {
+    if healthy >= needed {
+        Status::Healthy
+    } else if serving >= needed {
+        Status::Degraded
+    } else {
+        Status::Unhealthy
+    }
+}
+
+/// A threshold that is NaN is never reached, so the status is unhealthy.
+fn by_score(score: f64, healthy: f64, degraded: f64) -> Status {
+    if score >= healthy {
+        Status::Healthy
+    } else if score >= degraded {
+        Status::Degraded
+    } else {
+        Status::Unhealthy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::status::Impact;
+    use proptest::prelude::*;
+
+    fn tallies(cells: &[(Impact, Option<Status>)]) -> Tallies {
+        cells.iter().fold(Tallies::EMPTY, |sum, (impact, status)| {
+            sum.with(*impact, *status)
+        })
+    }
+
+    #[test]
+    fn tables() {
+        use Impact::{Critical as C, Informational as I, NonCritical as N};
+        use Status::{Degraded as D, Healthy as H, Unhealthy as U};
+        let score = Aggregation::score();
+        let worst = Aggregation::WorstOf;
+        for (aggregation, cells, expected) in [
+            (&worst, vec![], H),
+            (&worst, vec![(N, Some(U))], D),
+            (&worst, vec![(N, None)], D),
+            (&worst, vec![(C, None)], U),
+            (&worst, vec![(I, None), (I, Some(U)), (C, Some(H))], H),
+            (&worst, vec![(C, Some(D)), (C, Some(U))], U),
+            (&Aggregation::Any, vec![], H),
+            (&Aggregation::Any, vec![(C, Some(U)), (N, Some(H))], H),
+            (&Aggregation::Any, vec![(C, Some(U)), (N, Some(D))], D),
+            (&Aggregation::Any, vec![(C, None)], U),
+            (&Aggregation::Any, vec![(I, Some(U))], H),
+            (
+                &Aggregation::Quorum(2),
+                vec![(C, Some(H)), (C, Some(H)), (C, Some(U))],
+                H,
+            ),
+            (
+                &Aggregation::Quorum(2),
+                vec![(C, Some(H)), (C, Some(D)), (C, Some(U))],
+                D,
+            ),
+            (
+                &Aggregation::Quorum(2),
+                vec![(C, Some(H)), (C, None), (C, Some(U))],
+                U,
+            ),
+            (&score, vec![(C, Some(H))], H),
+            (
+                &score,
+                vec![(C, Some(H)), (C, Some(H)), (C, Some(H)), (C, Some(U))],
+                D,
+            ),
+            (&score, vec![(C, Some(H)), (C, Some(U))], U),
+            (
+                &Aggregation::Score {
+                    healthy: f64::NAN,
+                    degraded: f64::NAN,
+                },
+                vec![(C, Some(H))],
+                U,
+            ),
+        ] {
+            assert_eq!(
+                aggregation.status(&tallies(&cells)),
+                expected,
+                "{aggregation:?} {cells:?}"
+            );
+        }
+    }
+
+    fn cell() -> impl Strategy<Value = (Impact, Option<Status>)> {
+        (0..3usize, 0..4usize).prop_map(|(i, s)| (Impact::ALL[i], Status::ALL.get(s).copied()))
+    }
+
+    fn cells() -> impl Strategy<Value = Vec<(Impact, Option<Status>)>> {
+        prop::collection::vec(cell(), 0..12)
+    }
+
+    proptest! {
+        #[test]
+        fn worst_of_is_associative_commutative_idempotent(a in cells(), b in cells(), c in cells()) {
+            let of = |parts: &[&Vec<(Impact, Option<Status>)>]| {
+                let all: Vec<_> = parts.iter().flat_map(|p| p.iter().copied()).collect();
+                Aggregation::WorstOf.status(&tallies(&all))
+            };
+            let join = |x: Status, y: Status| x.max(y);
+            prop_assert_eq!(of(&[&a, &b]), join(of(&[&a]), of(&[&b])));
+            prop_assert_eq!(of(&[&a, &b]), of(&[&b, &a]));
+            prop_assert_eq!(of(&[&a, &a]), of(&[&a]));
+            prop_assert_eq!(join(join(of(&[&a]), of(&[&b])), of(&[&c])), of(&[&a, &b, &c]));
+        }
+
+        #[test]
+        fn one_more_unknown_never_improves(a in cells(), critical: bool) {
+            let impact = if critical { Impact::Critical } else { Impact::NonCritical };
+            let before = tallies(&a);
+            for aggregation in [Aggregation::WorstOf, Aggregation::Any, Aggregation::Quorum(3), Aggregation::score()] {
+                prop_assert!(aggregation.status(&before.with(impact, None)) >= aggregation.status(&before));
+            }
+        }
+    }
+}

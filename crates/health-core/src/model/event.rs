@@ -1,0 +1,76 @@
+//! Events: results, transitions and registrations.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use crate::model::report::Report;
+use crate::model::state::CheckState;
+use crate::model::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
+
+/// An event of a node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Event {
+    /// Its number, from 1. Numbers are consecutive.
+    pub seq: u64,
+    /// When, for display.
+    pub at: SystemTime,
+    /// What has happened.
+    pub kind: EventKind,
+}
+
+/// What happened.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum EventKind {
+    /// A check gave a result, or a reporter reported.
+    Result {
+        /// The state since then.
+        check: Arc<CheckState>,
+    },
+    /// The outward status of a check or reporter changed.
+    Transition {
+        /// The state since then.
+        check: Arc<CheckState>,
+        /// The status before.
+        from: CheckStatus,
+    },
+    /// The answer of a probe changed.
+    Probe {
+        /// The probe.
+        probe: Probe,
+        /// Its status before.
+        from: NodeStatus,
+        /// Its status since.
+        to: NodeStatus,
+        /// Whether it passes since.
+        passing: bool,
+        /// Why, in a sentence.
+        reason: Arc<str>,
+    },
+    /// The subscriber was too slow, and has lost events. The number of this event is that
+    /// of the last one that was lost.
+    Missed {
+        /// How many events were lost.
+        count: u64,
+        /// The present state, which includes the effects of the lost events.
+        report: Arc<Report>,
+    },
+    /// The lifecycle of the node changed.
+    Lifecycle {
+        /// The lifecycle before.
+        from: Lifecycle,
+        /// The lifecycle since then.
+        to: Lifecycle,
+    },
+    /// A check or reporter was registered, replaced, enabled or disabled.
+    Registered {
+        /// The state since then.
+        check: Arc<CheckState>,
+    },
+    /// A check or reporter was unregistered.
+    Unregistered {
+        /// Its name.
+        name: Arc<str>,
+    },
+}

@@ -1,0 +1,180 @@
+//! The latest runs of a check, and figures on them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::model::moment::set_back;
+use crate::model::status::{Cause, Status};
+use crate::model::tallies::SCORE_ONE;
+
+/// One past run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryEntry {
+    /// When it ended.
+    pub at: SystemTime,
+    /// How long it took.
+    pub latency: Duration,
+    /// Its status, before thresholds.
+    pub status: Status,
+    /// Why.
+    pub cause: Cause,
+    /// Its public message; empty when it had none.
+    pub message: Arc<str>,
+}
+
+/// The latest runs of a check.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct History {
+    /// The entries, oldest first.
+    pub entries: VecDeque<HistoryEntry>,
+    /// How many older ones were dropped to keep the bound.
+    pub dropped: u64,
+    bound: usize,
+    /// The sum of the [`points`] of the entries.
+    points: u64,
+}
+
+impl History {
+    /// The share of runs that were healthy, in 0..=1; `None` before the first.
+    #[allow(clippy::cast_precision_loss, reason = "a ratio for display")]
+    pub fn success_rate(&self) -> Option<f64> {
+        let healthy = self
+            .entries
+            .iter()
+            .filter(|e| e.status == Status::Healthy)
+            .count();
+        (!self.entries.is_empty()).then(|| healthy as f64 / self.entries.len() as f64)
+    }
+
+    /// The latency that a share `q` (0..=1) of the runs did not exceed: the
+    /// nearest-rank quantile, always one of the recorded values.
+    /// `None` before the first run, or if `q` is out of range or NaN.
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the rank of a bounded list, and q is checked to be in 0..=1"
+    )]
+    pub fn latency_quantile(&self, q: f64) -> Option<Duration> {
+        let mut latencies: Vec<_> = self.entries.iter().map(|entry| entry.latency).collect();
+        latencies.sort_unstable();
+        let rank = (q * latencies.len() as f64).ceil() as usize;
+        let latency = latencies.get(rank.saturating_sub(1)).copied();
+        latency.filter(|_| (0.0..=1.0).contains(&q))
+    }
+
+    pub(crate) fn new(bound: usize) -> Self {
+        Self {
+            entries: VecDeque::new(),
+            dropped: 0,
+            bound: bound.max(1),
+            points: 0,
+        }
+    }
+
+    pub(crate) fn push(
+        &mut self,
+        at: SystemTime,
+        latency: Duration,
+        (status, cause, message): (Status, Cause, &str),
+    ) {
+        let message = match self.entries.back() {
+            // Equal messages in a row are one allocation.
+            Some(last) if *last.message == *message => Arc::clone(&last.message),
+            _ => message.into(),
+        };
+        if self.entries.len() >= self.bound {
+            self.dropped += 1;
+            self.points -= self.entries.pop_front().map_or(0, |old| points(old.status));
+        }
+        self.points += points(status);
+        if self.entries.len() == self.entries.capacity() {
+            // Doubles, but not beyond the bound.
+            let more = self.entries.len().max(4);
+            self.entries
+                .reserve_exact(more.min(self.bound - self.entries.len()));
+        }
+        self.entries.push_back(HistoryEntry {
+            at,
+            latency,
+            status,
+            cause,
+            message,
+        });
+    }
+
+    pub(crate) fn clock_set_back(&mut self, by: Duration) {
+        for entry in &mut self.entries {
+            entry.at = set_back(entry.at, by);
+        }
+    }
+
+    /// Healthy runs count 1, degraded ones ½, as fixed point; 0 before the first run.
+    pub(crate) fn score(&self) -> u64 {
+        match self.entries.len() as u64 {
+            0 => 0,
+            runs => self.points * SCORE_ONE / (2 * runs),
+        }
+    }
+}
+
+/// Twice the score of a run, as an integer.
+fn points(status: Status) -> u64 {
+    match status {
+        Status::Healthy => 2,
+        Status::Degraded => 1,
+        Status::Unhealthy => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn history(bound: usize, statuses: &[Status]) -> History {
+        let mut history = History::new(bound);
+        for (i, status) in statuses.iter().enumerate() {
+            history.push(
+                SystemTime::UNIX_EPOCH,
+                Duration::from_millis(i as u64),
+                (*status, Cause::Reported, ""),
+            );
+        }
+        history
+    }
+
+    #[test]
+    fn bounded_and_counted() {
+        use Status::{Degraded as D, Healthy as H, Unhealthy as U};
+        let full = history(3, &[U, U, H, D, H]);
+        assert_eq!((full.entries.len(), full.dropped), (3, 2));
+        assert_eq!(full.score(), SCORE_ONE * 5 / 6);
+        assert_eq!(full.success_rate(), Some(2.0 / 3.0));
+        assert_eq!(history(3, &[]).score(), 0, "no evidence is no score");
+        assert_eq!(history(1, &[U, H]).score(), SCORE_ONE);
+        assert!(history(100, &[H; 500]).entries.capacity() <= 100);
+    }
+
+    #[test]
+    fn quantiles_are_nearest_rank() {
+        let full = history(100, &[Status::Healthy; 100]);
+        for (q, expected) in [
+            (0.0, Some(0)),
+            (0.5, Some(49)),
+            (0.99, Some(98)),
+            (1.0, Some(99)),
+            (1.1, None),
+            (f64::NAN, None),
+        ] {
+            assert_eq!(
+                full.latency_quantile(q),
+                expected.map(Duration::from_millis),
+                "{q}"
+            );
+        }
+        assert_eq!(history(3, &[]).latency_quantile(0.5), None);
+    }
+}

@@ -1,0 +1,206 @@
+//! Decides when results in a row change the status of a check. Pure.
+
+use serde::Serialize;
+
+use crate::model::status::Status;
+
+/// How many results in a row it takes to change the effective status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thresholds {
+    /// Consecutive worse results until the status falls; at least 1.
+    pub down: u32,
+    /// Consecutive better results until the status rises; at least 1.
+    pub up: u32,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self { down: 1, up: 1 }
+    }
+}
+
+impl Thresholds {
+    fn needed(self, worse: bool) -> u32 {
+        if worse { self.down } else { self.up }.max(1)
+    }
+}
+
+/// How far a change of status is, while a threshold still holds the old one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Confirmation {
+    /// How many results in a row have disagreed with the status.
+    pub count: u32,
+    /// How many change it.
+    pub needed: u32,
+}
+
+/// The effective status and the run of results that may change it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Hysteresis {
+    effective: Option<Status>,
+    /// Results in a row on one side of `effective`, and the one of them nearest to it.
+    streak: Option<Streak>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Streak {
+    worse: bool,
+    length: u32,
+    nearest: Status,
+    /// Whether the result before it was on the other side of `effective`.
+    reversed: bool,
+}
+
+impl Hysteresis {
+    pub(crate) fn effective(self) -> Option<Status> {
+        self.effective
+    }
+
+    /// How far a change of the effective status is; `None` if the last result agreed with it.
+    pub(crate) fn confirmation(self, thresholds: Thresholds) -> Option<Confirmation> {
+        self.streak.map(|streak| Confirmation {
+            count: streak.length,
+            needed: thresholds.needed(streak.worse),
+        })
+    }
+
+    /// Whether to confirm the last result soon: it disagrees with the effective status. Results that
+    /// alternate between better and worse are not confirmed, because that might never end.
+    pub(crate) fn wants_confirmation(self) -> bool {
+        self.streak
+            .is_some_and(|streak| !streak.reversed || streak.length > 1)
+    }
+
+    /// The first result applies at once. Then: `down` consecutive results worse
+    /// than the effective status lower it to the mildest of them, `up`
+    /// consecutive better ones raise it to the worst of them.
+    pub(crate) fn observe(self, raw: Status, thresholds: Thresholds) -> Self {
+        let Some(effective) = self.effective else {
+            return Self::settled(raw);
+        };
+        if raw == effective {
+            return Self::settled(effective);
+        }
+        let worse = raw > effective;
+        let streak = match self.streak {
+            Some(run) if run.worse == worse => Streak {
+                worse,
+                length: run.length.saturating_add(1),
+                nearest: if worse {
+                    run.nearest.min(raw)
+                } else {
+                    run.nearest.max(raw)
+                },
+                ..run
+            },
+            reversed => Streak {
+                worse,
+                length: 1,
+                nearest: raw,
+                reversed: reversed.is_some(),
+            },
+        };
+        if streak.length < thresholds.needed(worse) {
+            return Self {
+                effective: Some(effective),
+                streak: Some(streak),
+            };
+        }
+        // The last result may go beyond the new status: then it is the first to do so.
+        let beyond = Streak {
+            worse,
+            length: 1,
+            nearest: raw,
+            reversed: false,
+        };
+        Self {
+            effective: Some(streak.nearest),
+            streak: (raw != streak.nearest).then_some(beyond),
+        }
+    }
+
+    fn settled(status: Status) -> Self {
+        Self {
+            effective: Some(status),
+            streak: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Status::{Degraded as D, Healthy as H, Unhealthy as U};
+
+    fn run(results: &[Status], down: u32, up: u32) -> Vec<Status> {
+        let mut state = Hysteresis::default();
+        results
+            .iter()
+            .map(|raw| {
+                state = state.observe(*raw, Thresholds { down, up });
+                state.effective().unwrap()
+            })
+            .collect()
+    }
+
+    #[test]
+    fn tables() {
+        assert_eq!(run(&[U], 3, 2), [U], "the first result applies at once");
+        assert_eq!(
+            run(&[H, U, H, D], 1, 1),
+            [H, U, H, D],
+            "1 and 1 follow the raw status"
+        );
+        assert_eq!(run(&[H, U, U, U], 3, 2), [H, H, H, U]);
+        assert_eq!(
+            run(&[H, U, D, U], 3, 2),
+            [H, H, H, D],
+            "down: the mildest of them"
+        );
+        assert_eq!(run(&[U, H, D], 3, 2), [U, U, D], "up: the worst of them");
+        assert_eq!(
+            run(&[H, U, U, H, U, U], 3, 2),
+            [H; 6],
+            "an equal result breaks the run"
+        );
+        assert_eq!(
+            run(&[D, U, H, U, H], 2, 2),
+            [D; 5],
+            "a better one breaks a worse run"
+        );
+        assert_eq!(
+            run(&[H, U, D, U, U, U], 3, 1),
+            [H, H, H, D, D, U],
+            "then again from the new status, with the result that went beyond it"
+        );
+        assert_eq!(run(&[H, U], 0, 0), [H, U], "zero reads as one");
+    }
+
+    #[test]
+    fn what_is_confirmed_soon() {
+        let thresholds = Thresholds { down: 3, up: 2 };
+        for (results, expected, soon) in [
+            (&[H][..], None, false),
+            (&[U], None, false),
+            (&[H, U], Some((1, 3)), true),
+            (&[H, U, U], Some((2, 3)), true),
+            (&[H, U, U, U], None, false),
+            (&[H, U, D, U], Some((1, 3)), true),
+            (&[H, U, H], None, false),
+            (&[U, H], Some((1, 2)), true),
+            (&[D, U], Some((1, 3)), true),
+            (&[D, U, H], Some((1, 2)), false),
+            (&[D, U, H, U], Some((1, 3)), false),
+            (&[D, U, H, U, U], Some((2, 3)), true),
+        ] {
+            let state = results.iter().fold(Hysteresis::default(), |state, raw| {
+                state.observe(*raw, thresholds)
+            });
+            let confirmation = state.confirmation(thresholds);
+            let shown = confirmation.map(|it| (it.count, it.needed));
+            assert_eq!(shown, expected, "{results:?}");
+            assert_eq!(state.wants_confirmation(), soon, "{results:?}");
+        }
+    }
+}

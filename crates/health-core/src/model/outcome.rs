@@ -1,0 +1,302 @@
+//! The result of one run of a check.
+
+use std::borrow::Cow;
+use std::error::Error;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::model::status::{Cause, Status};
+
+/// The error of a check: any error converts into it with `?`, and so does a text.
+pub type CheckError = Box<dyn Error + Send + Sync>;
+
+/// The result of one run of a check.
+///
+/// The message and the details are public: every client that may read the report sees them. Only the log shows
+/// the error.
+///
+/// ```
+/// use health_core::{Outcome, Status};
+/// let outcome = Outcome::degraded("disk /var 93 % used, limit 90 %").detail("used_bytes", 93);
+/// assert_eq!(outcome.status(), Status::Degraded);
+///
+/// let outcome = Outcome::failed(std::io::Error::other("db01: connection refused"));
+/// assert_eq!(outcome.status(), Status::Unhealthy);
+/// assert_eq!(outcome.message(), "check failed"); // only the log shows the error
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "an outcome has no effect unless a check returns it or a reporter reports it"]
+pub struct Outcome {
+    pub(crate) status: Status,
+    pub(crate) cause: Cause,
+    pub(crate) message: Cow<'static, str>,
+    pub(crate) details: Map<String, Value>,
+    pub(crate) error: Option<Arc<dyn Error + Send + Sync>>,
+}
+
+impl Outcome {
+    /// An outcome of `status` with a public `message`.
+    pub fn new(status: Status, message: impl Into<Cow<'static, str>>) -> Self {
+        Self {
+            status,
+            cause: Cause::Reported,
+            message: message.into(),
+            details: Map::new(),
+            error: None,
+        }
+    }
+
+    /// Healthy, without a message.
+    pub fn healthy() -> Self {
+        Self::new(Status::Healthy, "")
+    }
+
+    /// Degraded: it works, but not as it should. `message` names the remedy.
+    pub fn degraded(message: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(Status::Degraded, message)
+    }
+
+    /// Unhealthy: it does not work. `message` names the remedy.
+    pub fn unhealthy(message: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(Status::Unhealthy, message)
+    }
+
+    /// Unhealthy with the cause `timeout`, for checks that have a deadline of their own and can name what they
+    /// waited for.
+    pub fn timeout(message: impl Into<Cow<'static, str>>) -> Self {
+        Self {
+            cause: Cause::Timeout,
+            ..Self::unhealthy(message)
+        }
+    }
+
+    /// Unhealthy with the public message `check failed`; `error` is for the log only.
+    pub fn failed(error: impl Into<CheckError>) -> Self {
+        Self::unhealthy("check failed").with_error(error)
+    }
+
+    pub(crate) fn panicked(payload: &str) -> Self {
+        Self {
+            cause: Cause::Panic,
+            ..Self::unhealthy("check panicked").with_error(payload.to_owned())
+        }
+    }
+
+    /// Replaces the status.
+    pub fn with_status(mut self, status: Status) -> Self {
+        self.status = status;
+        self
+    }
+
+    /// Replaces the public message.
+    pub fn with_message(mut self, message: impl Into<Cow<'static, str>>) -> Self {
+        self.message = message.into();
+        self
+    }
+
+    /// Adds one public detail; put the unit into the key (`used_bytes`, `latency_ms`).
+    /// A float that is not finite becomes `null`.
+    pub fn detail(mut self, key: impl Into<String>, value: impl Into<Value>) -> Self {
+        self.details.insert(key.into(), value.into());
+        self
+    }
+
+    /// Adds one public detail if it is known.
+    ///
+    /// ```
+    /// use health_core::Outcome;
+    /// let outcome = Outcome::healthy()
+    ///     .detail_if_known("leader", Some("n1"))
+    ///     .detail_if_known("term", None::<u64>);
+    /// assert_eq!(outcome.details().len(), 1);
+    /// ```
+    pub fn detail_if_known(self, key: impl Into<String>, value: Option<impl Into<Value>>) -> Self {
+        match value {
+            Some(value) => self.detail(key, value),
+            None => self,
+        }
+    }
+
+    /// Replaces all details by the fields of `details`, such as a struct that derives
+    /// `Serialize`. A value without fields becomes the one detail `value`; one that cannot be
+    /// serialized becomes the detail `details_error`.
+    ///
+    /// ```
+    /// use health_core::Outcome;
+    /// use serde::Serialize;
+    ///
+    /// #[derive(Serialize)]
+    /// struct Queue { depth: usize, oldest_seconds: f64 }
+    ///
+    /// let outcome = Outcome::healthy().with_details(Queue { depth: 3, oldest_seconds: 0.2 });
+    /// assert_eq!(outcome.details()["depth"], 3);
+    /// ```
+    pub fn with_details(mut self, details: impl Serialize) -> Self {
+        self.details = match serde_json::to_value(details) {
+            Ok(Value::Object(fields)) => fields,
+            Ok(Value::Null) => Map::new(),
+            Ok(value) => Map::from_iter([("value".to_owned(), value)]),
+            Err(error) => Map::from_iter([("details_error".to_owned(), error.to_string().into())]),
+        };
+        self
+    }
+
+    /// The underlying error, for the log only.
+    pub fn with_error(mut self, error: impl Into<CheckError>) -> Self {
+        self.error = Some(Arc::from(error.into()));
+        self
+    }
+
+    /// The status.
+    pub fn status(&self) -> Status {
+        self.status
+    }
+
+    /// Why: [`Cause::Reported`], unless it timed out or panicked.
+    pub fn cause(&self) -> Cause {
+        self.cause
+    }
+
+    /// The public message; empty if there is none.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// The public details.
+    pub fn details(&self) -> &Map<String, Value> {
+        &self.details
+    }
+
+    /// The private error.
+    pub fn error(&self) -> Option<&(dyn Error + Send + Sync)> {
+        self.error.as_deref()
+    }
+}
+
+impl From<Status> for Outcome {
+    fn from(status: Status) -> Self {
+        Self::new(status, "")
+    }
+}
+
+impl From<bool> for Outcome {
+    fn from(healthy: bool) -> Self {
+        if healthy {
+            Self::healthy()
+        } else {
+            Self::unhealthy("check failed")
+        }
+    }
+}
+
+impl From<()> for Outcome {
+    fn from((): ()) -> Self {
+        Self::healthy()
+    }
+}
+
+/// `Ok` passes through; an error is [`failed`](Outcome::failed).
+///
+/// The error has one type, so that `?` works in a closure without an annotation. To return what a
+/// function with another error returns, write `Ok(function().await?)`.
+impl<T: Into<Outcome>> From<Result<T, CheckError>> for Outcome {
+    fn from(result: Result<T, CheckError>) -> Self {
+        match result {
+            Ok(outcome) => outcome.into(),
+            Err(error) => Self::failed(error),
+        }
+    }
+}
+
+/// What a closure may return as a check: anything that converts into an [`Outcome`].
+///
+/// Implement `From<T> for Outcome` to return a type of your own.
+#[diagnostic::on_unimplemented(
+    message = "a check cannot return `{Self}`",
+    note = "a check returns `()`, `bool`, `Status`, `Outcome`, or a `Result` of one of these with a `CheckError`",
+    note = "`?` converts any other error: write `Ok(function().await?)` in place of `function().await`"
+)]
+pub trait IntoOutcome: Into<Outcome> {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Into<Outcome>> IntoOutcome for T {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn conversions() {
+        let io = || std::io::Error::other("secret path");
+        for (outcome, status, message, private) in [
+            (Outcome::from(true), Status::Healthy, "", false),
+            (
+                Outcome::from(false),
+                Status::Unhealthy,
+                "check failed",
+                false,
+            ),
+            (
+                Outcome::from(Ok::<(), CheckError>(())),
+                Status::Healthy,
+                "",
+                false,
+            ),
+            (
+                Outcome::from(Err::<(), _>(io().into())),
+                Status::Unhealthy,
+                "check failed",
+                true,
+            ),
+            (
+                Outcome::from(Ok::<_, CheckError>(Outcome::degraded("slow"))),
+                Status::Degraded,
+                "slow",
+                false,
+            ),
+            (
+                Outcome::from(Ok::<_, CheckError>(false)),
+                Status::Unhealthy,
+                "check failed",
+                false,
+            ),
+            (
+                Outcome::failed("text"),
+                Status::Unhealthy,
+                "check failed",
+                true,
+            ),
+        ] {
+            assert_eq!((outcome.status(), outcome.message()), (status, message));
+            assert_eq!(outcome.error().is_some(), private);
+        }
+    }
+
+    #[test]
+    fn details_are_anything_that_serializes() {
+        let details = |outcome: Outcome| Value::Object(outcome.details);
+        let healthy = Outcome::healthy;
+        for (outcome, expected) in [
+            (healthy().with_details(json!({"a": 1})), json!({"a": 1})),
+            (healthy().with_details(()), json!({})),
+            (healthy().with_details([1, 2]), json!({"value": [1, 2]})),
+            (healthy().with_details(Some("x")), json!({"value": "x"})),
+            (
+                healthy().with_details(BTreeMap::from([([1], 2)])),
+                json!({"details_error": "key must be a string"}),
+            ),
+        ] {
+            assert_eq!(details(outcome), expected);
+        }
+    }
+
+    #[test]
+    fn nan_is_null() {
+        let outcome = Outcome::healthy().detail("ratio", f64::NAN);
+        assert_eq!(outcome.details()["ratio"], Value::Null);
+    }
+}

@@ -1,0 +1,56 @@
+//! The report: an immutable snapshot of the node and its checks.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::model::state::CheckState;
+use crate::model::status::{Lifecycle, NodeStatus};
+
+/// The name and the version of the node.
+#[derive(Debug, Default)]
+pub(crate) struct Identity {
+    pub(crate) node_id: Arc<str>,
+    pub(crate) version: Arc<str>,
+}
+
+/// The state of the node, or of a group of its checks, at one moment.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Report {
+    /// Increases with each change of the node. Reports with the same stamp are the same.
+    pub stamp: u64,
+    /// The status.
+    pub status: NodeStatus,
+    /// A sentence that explains the status.
+    pub message: Arc<str>,
+    /// The lifecycle of the node.
+    pub lifecycle: Lifecycle,
+    /// When this snapshot was taken.
+    pub at: SystemTime,
+    /// How long the node had been up.
+    pub uptime: Duration,
+    /// When the `Health` was made.
+    pub start_time: SystemTime,
+    /// When the latest result arrived; the start time before the first one.
+    pub last_update: SystemTime,
+    /// The version of the service.
+    pub version: Arc<str>,
+    /// The name of the node.
+    pub node_id: Arc<str>,
+    /// All checks and reporters, sorted by name.
+    pub checks: Vec<Arc<CheckState>>,
+    /// The mean [score](CheckState::score) of the checks that count, weighted by impact, in 0..=1; 1 if there are
+    /// none.
+    pub score: f64,
+}
+
+impl Report {
+    /// The check of this name.
+    pub fn check(&self, name: &str) -> Option<&Arc<CheckState>> {
+        let at = self
+            .checks
+            .binary_search_by(|check| check.name().cmp(name))
+            .ok()?;
+        self.checks.get(at)
+    }
+}

@@ -1,0 +1,320 @@
+//! Removes credentials from an outcome and limits its size, before it is stored, logged or served.
+
+pub(crate) mod redact;
+
+use std::borrow::Cow;
+use std::iter::successors;
+use std::sync::Arc;
+
+use serde_json::{Map, Value};
+
+use crate::isolation::catch;
+use crate::model::outcome::Outcome;
+use crate::model::status::{Cause, Status};
+use crate::sanitize::redact::{MASK, Redaction};
+
+/// The longest message, in bytes.
+pub const MAX_MESSAGE: usize = 512;
+/// The most that a check's details take as JSON, in bytes.
+pub const MAX_DETAILS: usize = 4096;
+/// The deepest nesting of details.
+pub const MAX_DEPTH: usize = 8;
+/// Longer texts are cut to this many bytes before they are redacted.
+const MAX_SCANNED: usize = 64 * 1024;
+
+/// The result of one run, as it is stored.
+#[derive(Clone, Debug)]
+pub(crate) struct Evidence {
+    pub(crate) status: Status,
+    pub(crate) cause: Cause,
+    pub(crate) message: Cow<'static, str>,
+    /// `None`: there were none.
+    pub(crate) details: Option<Arc<Map<String, Value>>>,
+    /// How many details (or parts of them) did not fit.
+    pub(crate) details_dropped: u32,
+    /// The private error with its sources, for the log.
+    pub(crate) error: Option<String>,
+}
+
+impl Evidence {
+    /// A result without details or error. `message` must not contain credentials.
+    pub(crate) fn plain(
+        status: Status,
+        cause: Cause,
+        message: impl Into<Cow<'static, str>>,
+    ) -> Self {
+        Self {
+            status,
+            cause,
+            message: message.into(),
+            details: None,
+            details_dropped: 0,
+            error: None,
+        }
+    }
+
+    pub(crate) fn new(outcome: Outcome, redaction: &Redaction) -> Self {
+        // Named one by one, so that the compiler reports a new field that is forgotten here.
+        let Outcome {
+            status,
+            cause,
+            message,
+            details,
+            error,
+        } = outcome;
+        let (details, details_dropped) = if details.is_empty() {
+            (None, 0)
+        } else {
+            let (kept, dropped) = bound_details(details, redaction);
+            (Some(Arc::new(kept)), dropped)
+        };
+        Self {
+            status,
+            cause,
+            message: line(message, redaction, MAX_MESSAGE),
+            details,
+            details_dropped,
+            error: error.map(|error| {
+                // `Display` and `Drop` of the error are code of users.
+                let chain = catch(move || error_chain(error.as_ref()))
+                    .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
+                line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
+            }),
+        }
+    }
+}
+
+/// The texts of an error and of its first eight sources. A source is omitted if the text already ends with it.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    for source in successors(error.source(), |error| error.source()).take(8) {
+        let source = source.to_string();
+        if !text.ends_with(&source) {
+            text = format!("{text}: {source}");
+        }
+    }
+    text
+}
+
+/// `text` redacted, on one line, of at most `bound` bytes.
+pub(crate) fn line(
+    text: Cow<'static, str>,
+    redaction: &Redaction,
+    bound: usize,
+) -> Cow<'static, str> {
+    if text.is_empty() {
+        return text;
+    }
+    let redacted = redaction.text(start_of(&text));
+    let clean = redacted.len() <= bound && !redacted.contains(breaks_line);
+    match redacted {
+        Cow::Borrowed(same) if clean && same.len() == text.len() => text,
+        redacted => {
+            let mut out: String = redacted
+                .chars()
+                .map(|c| if breaks_line(c) { ' ' } else { c })
+                .collect();
+            if out.len() > bound {
+                out.truncate(out.floor_char_boundary(bound.saturating_sub('…'.len_utf8())));
+                out.push('…');
+            }
+            Cow::Owned(out)
+        }
+    }
+}
+
+/// Control characters, line separators, and the marks that reorder text.
+fn breaks_line(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
+}
+
+/// As many details as fit, in order and without secrets, and how many parts were left out.
+fn bound_details(details: Map<String, Value>, redaction: &Redaction) -> (Map<String, Value>, u32) {
+    let mut cleaner = Cleaner {
+        redaction,
+        dropped: 0,
+    };
+    let mut kept = Map::new();
+    let mut room = MAX_DETAILS.saturating_sub("{}".len());
+    for (key, value) in details {
+        let entry = cleaner.entry(&key, value, 1);
+        // `["key",value]` is a byte longer than `"key":value,`.
+        let size = serde_json::to_string(&entry).map_or(usize::MAX, |json| json.len());
+        if size <= room {
+            room -= size;
+            kept.insert(entry.0, entry.1);
+        } else {
+            cleaner.drop_part();
+        }
+    }
+    (kept, cleaner.dropped)
+}
+
+/// Masks secrets in details, and limits their depth and the length of texts.
+struct Cleaner<'a> {
+    redaction: &'a Redaction,
+    /// How many parts were left out.
+    dropped: u32,
+}
+
+impl Cleaner<'_> {
+    fn entry(&mut self, key: &str, value: Value, depth: usize) -> (String, Value) {
+        let is_secret = self.redaction.is_secret(key);
+        let value = match value {
+            Value::Null | Value::Bool(_) => value,
+            value if is_secret => {
+                dismantle(value);
+                Value::from(MASK)
+            }
+            value => self.value(value, depth),
+        };
+        (self.text(key), value)
+    }
+
+    fn value(&mut self, value: Value, depth: usize) -> Value {
+        match value {
+            Value::String(text) => Value::String(self.text(&text)),
+            Value::Array(_) | Value::Object(_) if depth >= MAX_DEPTH => {
+                self.drop_part();
+                dismantle(value);
+                Value::from("…")
+            }
+            Value::Array(items) => items
+                .into_iter()
+                .map(|item| self.value(item, depth + 1))
+                .collect(),
+            Value::Object(map) => map
+                .into_iter()
+                .map(|(key, value)| self.entry(&key, value, depth + 1))
+                .collect(),
+            plain => plain,
+        }
+    }
+
+    fn text(&mut self, text: &str) -> String {
+        if text.len() > MAX_SCANNED {
+            self.drop_part();
+        }
+        self.redaction.text(start_of(text)).into_owned()
+    }
+
+    fn drop_part(&mut self) {
+        self.dropped = self.dropped.saturating_add(1);
+    }
+}
+
+/// As much of a text as is searched for secrets.
+fn start_of(text: &str) -> &str {
+    text.get(..text.floor_char_boundary(MAX_SCANNED))
+        .unwrap_or_default()
+}
+
+/// Drops a value of any depth without recursing.
+fn dismantle(value: Value) {
+    let mut rest = vec![value];
+    while let Some(value) = rest.pop() {
+        match value {
+            Value::Array(items) => rest.extend(items),
+            Value::Object(map) => rest.extend(map.into_iter().map(|(_, value)| value)),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn evidence(outcome: Outcome) -> Evidence {
+        Evidence::new(outcome, &Redaction::default())
+    }
+
+    #[test]
+    fn messages_are_one_bounded_line() {
+        for (message, expected) in [
+            ("plain".to_owned(), "plain".to_owned()),
+            (
+                "a\nb\r\n\tc\u{1b}[31m\0".to_owned(),
+                "a b   c [31m ".to_owned(),
+            ),
+            ("x".repeat(600), format!("{}…", "x".repeat(509))),
+            ("é".repeat(600), format!("{}…", "é".repeat(254))),
+            (
+                "password=hunter2\u{2028}".to_owned(),
+                "password=*** ".to_owned(),
+            ),
+        ] {
+            assert_eq!(evidence(Outcome::unhealthy(message)).message, expected);
+        }
+        let cut = format!("{}postgres://u:{}@h", "x".repeat(480), "s3cret".repeat(20));
+        assert!(
+            !evidence(Outcome::unhealthy(cut)).message.contains("s3cret"),
+            "redacted before it is cut"
+        );
+        let huge = "n".repeat(10_000_000);
+        assert_eq!(
+            evidence(Outcome::unhealthy(huge)).message.len(),
+            MAX_MESSAGE
+        );
+    }
+
+    #[test]
+    fn details_are_bounded_and_counted() {
+        let flood = (0..1000).fold(Outcome::healthy(), |o, i| {
+            o.detail(format!("key{i}"), "x".repeat(100))
+        });
+        let evidence = evidence(flood);
+        let json = serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap();
+        assert!(
+            json.len() <= MAX_DETAILS && json.len() > MAX_DETAILS - 200,
+            "{}",
+            json.len()
+        );
+        assert_eq!(
+            evidence.details_dropped as usize + evidence.details.unwrap().len(),
+            1000
+        );
+    }
+
+    #[test]
+    fn secrets_are_masked_at_any_depth() {
+        let details = serde_json::json!({
+            "url": "http://u:hunter2@h/",
+            "db": {"passwd": "hunter2", "tls": true, "list": [{"auth": {"x": "hunter2"}}, "token=hunter2"]},
+            "secret": 42, "token": null, "password_set": true, "password=hunter2": 1,
+        });
+        let evidence = evidence(Outcome::healthy().with_details(details));
+        let text = serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap();
+        assert!(!text.contains("hunter2") && !text.contains("42"), "{text}");
+        assert!(
+            text.contains("\"token\":null") && text.contains("\"password_set\":true"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn deep_nesting_is_cut() {
+        let deep = (0..100_000).fold(Value::from("hunter2"), |inner, _| Value::Array(vec![inner]));
+        let evidence = evidence(
+            Outcome::healthy()
+                .detail("deep", deep)
+                .detail("password", Value::from(vec![1])),
+        );
+        assert_eq!(
+            serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap(),
+            r#"{"deep":[[[[[[["…"]]]]]]],"password":"***"}"#
+        );
+        assert_eq!(evidence.details_dropped, 1);
+    }
+
+    #[test]
+    fn the_private_error_is_redacted_too() {
+        let error = std::io::Error::other("connect postgres://u:hunter2@db:\nrefused");
+        let evidence = evidence(Outcome::failed(error));
+        assert_eq!(
+            evidence.error.as_deref(),
+            Some("connect postgres://***@db: refused")
+        );
+    }
+}
