@@ -29,8 +29,8 @@ use crate::model::report::{Identity, Report};
 use crate::model::status::{Lifecycle, Probe};
 
 use effect::Effect;
+use entry::Entry;
 pub(crate) use entry::Key;
-use entry::{Due, Entry};
 use lifecycle::Node;
 use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
@@ -145,14 +145,6 @@ impl Engine {
         Some(result)
     }
 
-    /// Changes an entry in a way that affects no probe.
-    fn change_runs<R>(&mut self, key: Key, change: impl FnOnce(&mut Entry) -> R) -> Option<R> {
-        let entry = self.entries.get_mut(&key)?;
-        let result = change(entry);
-        update_timer(&mut self.due, entry);
-        Some(result)
-    }
-
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
         if now.mono < self.next_due() {
@@ -162,16 +154,16 @@ impl Engine {
             && at <= now.mono
         {
             self.due.pop_first();
-            let due = self.change_runs(key, |entry| {
-                entry.scheduled = Moment::NEVER;
-                entry.due_at(now.mono)
-            });
-            match due.flatten() {
-                Some(Due::RunOverdue) => self.abandon_run(key, now),
-                Some(Due::Update) => {
-                    self.change(key, now, |entry| entry.expire(now.mono));
-                }
-                None => {}
+            let Some(entry) = self.entries.get_mut(&key) else {
+                continue;
+            };
+            entry.scheduled = Moment::NEVER;
+            if entry.run_overdue_at().is_some_and(|at| at <= now.mono) {
+                self.abandon_run(key, now);
+            } else if entry.next_change() <= now.mono {
+                self.change(key, now, |entry| entry.expire(now.mono));
+            } else {
+                update_timer(&mut self.due, entry);
             }
         }
         if self.node.shutdown_deadline <= now.mono && !self.node.shutdown_overrun {
@@ -202,14 +194,14 @@ impl Engine {
         let Some(scope) = self.scopes.get_mut(index) else {
             return;
         };
-        let [before, ..] = scope.verdict.answers;
+        let before = scope.verdict.answers.fresh;
         scope.update(&self.node);
         self.verdicts_changed = true;
         self.report = None;
         let Some(probe) = scope.probe() else {
             return;
         };
-        let [(to, passing), ..] = scope.verdict.answers;
+        let (to, passing) = scope.verdict.answers.fresh;
         let reason = Arc::clone(&scope.verdict.message);
         let log = self.probe_logs.iter_mut().find(|log| log.probe() == probe);
         if before == (to, passing) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::engine::messages;
 use crate::model::aggregation::Aggregation;
 use crate::model::moment::Moment;
-use crate::model::status::{Lifecycle, NodeStatus, Probe};
+use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe};
 
 /// The answer of a probe.
 ///
@@ -54,26 +54,63 @@ impl Verdicts {
     }
 }
 
-/// What one probe or group answers: now, and once evidence has run out. A reader compares the
-/// expiries with the clock, so a scheduler that died cannot keep a node healthy.
+/// The verdict of one probe or group, both for now and for when results have expired.
+///
+/// A reader compares the expiries with the clock, so a dead scheduler cannot keep a node healthy.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeVerdict {
     pub(crate) aggregation: Aggregation,
-    /// Status and whether it passes: with all evidence, without that of critical checks, without
-    /// that of non-critical checks, and without any.
-    pub(crate) answers: [(NodeStatus, bool); 4],
-    /// When the first evidence of a critical and of a non-critical check runs out. For liveness of a stopping
-    /// node, the first is the deadline of the shutdown.
-    pub(crate) expiries: [Moment; 2],
+    pub(crate) answers: Answers,
+    pub(crate) expiries: Expiries,
+    /// Explains [`Answers::fresh`].
     pub(crate) message: Arc<str>,
+}
+
+/// The status of a probe, and whether the probe passes.
+pub(crate) type Answer = (NodeStatus, bool);
+
+/// The answer of a probe, depending on which results have expired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Answers {
+    pub(crate) fresh: Answer,
+    pub(crate) critical_expired: Answer,
+    pub(crate) non_critical_expired: Answer,
+    pub(crate) all_expired: Answer,
+}
+
+impl Answers {
+    /// Calls `answer` for each case, with the impacts of the checks whose results have expired.
+    pub(crate) fn from_fn(answer: impl Fn(&[Impact]) -> Answer) -> Self {
+        Self {
+            fresh: answer(&[]),
+            critical_expired: answer(&[Impact::Critical]),
+            non_critical_expired: answer(&[Impact::NonCritical]),
+            all_expired: answer(&[Impact::Critical, Impact::NonCritical]),
+        }
+    }
+}
+
+/// When the first result of each impact expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Expiries {
+    /// For the liveness of a stopping node, this is the deadline of the shutdown.
+    pub(crate) critical: Moment,
+    pub(crate) non_critical: Moment,
+}
+
+impl Expiries {
+    pub(crate) const NEVER: Self = Self {
+        critical: Moment::NEVER,
+        non_critical: Moment::NEVER,
+    };
 }
 
 impl Default for ScopeVerdict {
     fn default() -> Self {
         Self {
             aggregation: Aggregation::WorstOf,
-            answers: [(NodeStatus::Starting, false); 4],
-            expiries: [Moment::NEVER; 2],
+            answers: Answers::from_fn(|_| (NodeStatus::Starting, false)),
+            expiries: Expiries::NEVER,
             message: Arc::default(),
         }
     }
@@ -81,15 +118,15 @@ impl Default for ScopeVerdict {
 
 impl ScopeVerdict {
     pub(crate) fn at(&self, now: Moment) -> Verdict {
-        let [fresh, no_critical, no_other, none] = self.answers;
-        let answer = match self.expiries.map(|expiry| expiry <= now) {
-            [false, false] => fresh,
-            [true, false] => no_critical,
-            [false, true] => no_other,
-            [true, true] => none,
+        let (answers, expiries) = (self.answers, self.expiries);
+        let answer = match (expiries.critical <= now, expiries.non_critical <= now) {
+            (false, false) => answers.fresh,
+            (true, false) => answers.critical_expired,
+            (false, true) => answers.non_critical_expired,
+            (true, true) => answers.all_expired,
         };
         let (status, passing) = answer;
-        let message = if answer == fresh {
+        let message = if answer == answers.fresh {
             Arc::clone(&self.message)
         } else {
             messages::stale(status).into()
@@ -110,13 +147,16 @@ mod tests {
     #[test]
     fn a_reader_notices_expired_evidence() {
         let verdict = ScopeVerdict {
-            answers: [
-                (Healthy, true),
-                (Unhealthy, false),
-                (Degraded, true),
-                (Unhealthy, false),
-            ],
-            expiries: [Moment(20), Moment(10)],
+            answers: Answers {
+                fresh: (Healthy, true),
+                critical_expired: (Unhealthy, false),
+                non_critical_expired: (Degraded, true),
+                all_expired: (Unhealthy, false),
+            },
+            expiries: Expiries {
+                critical: Moment(20),
+                non_critical: Moment(10),
+            },
             message: "fine".into(),
             ..ScopeVerdict::default()
         };

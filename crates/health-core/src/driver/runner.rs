@@ -28,12 +28,7 @@ pub(crate) async fn run_check(
 ) {
     loop {
         let mut next = shared.update(|engine, now| engine.begin(key, now));
-        if let NextStep::Run {
-            number,
-            deadline,
-            due_next,
-        } = next
-        {
+        if let NextStep::Run { deadline, due_next } = next {
             if due_next {
                 // The runtime may run the sweeper, which was just woken, on this thread.
                 // Let it run first: the check may block the thread.
@@ -42,7 +37,7 @@ pub(crate) async fn run_check(
             let cx = CheckContext::new(shared.clock.instant(deadline));
             let outcome = run_once(check.as_ref(), &cx).await;
             let evidence = Evidence::new(outcome, &shared.redaction);
-            next = shared.update(|engine, now| engine.finish(key, number, evidence, now));
+            next = shared.update(|engine, now| engine.finish(key, evidence, now));
         }
         match next {
             NextStep::Gone => return,

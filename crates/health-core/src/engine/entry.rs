@@ -35,14 +35,6 @@ pub(super) enum Validity {
     Stale,
 }
 
-/// What is due.
-pub(super) enum Due {
-    /// A run gave no result in time, and its task is blocked.
-    RunOverdue,
-    /// A result is too old or late, or a log line is due.
-    Update,
-}
-
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) key: Key,
@@ -142,7 +134,8 @@ impl Entry {
         }
     }
 
-    fn run_overdue_at(&self) -> Option<Moment> {
+    /// When the run in progress counts as timed out, even if its task is blocked.
+    pub(super) fn run_overdue_at(&self) -> Option<Moment> {
         let run = self.run.filter(|run| !run.abandoned)?;
         Some(run.deadline.after(OVERDUE))
     }
@@ -154,14 +147,6 @@ impl Entry {
             .flatten()
             .min()
             .unwrap_or(Moment::NEVER)
-    }
-
-    /// What is due at `now`.
-    pub(super) fn due_at(&self, now: Moment) -> Option<Due> {
-        match self.run_overdue_at() {
-            Some(at) if at <= now => Some(Due::RunOverdue),
-            _ => (self.next_change() <= now).then_some(Due::Update),
-        }
     }
 
     pub(super) fn expire(&mut self, now: Moment) {

@@ -98,7 +98,7 @@ impl Engine {
 
 /// Fills in the fields of a report that depend on its checks.
 fn summarize(report: &mut Report, scope: &Scope) {
-    let [(status, _), ..] = scope.verdict.answers;
+    let (status, _) = scope.verdict.answers.fresh;
     report.status = status;
     report.message = Arc::clone(&scope.verdict.message);
     report.score = scope.tallies.score();

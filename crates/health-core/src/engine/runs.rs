@@ -12,10 +12,10 @@ use crate::model::state::CheckState;
 use crate::model::status::{Cause, CheckStatus, Lifecycle, Status};
 use crate::sanitize::Evidence;
 
-use super::Engine;
 use super::effect::Effect;
 use super::entry::{Entry, Key, Validity};
 use super::schedule;
+use super::{Engine, update_timer};
 
 /// How long after its deadline a run is reported as failed, if its task has not reported it. Then
 /// the check blocks its thread.
@@ -31,7 +31,6 @@ pub(crate) struct NextResult {
 /// A run in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
-    number: u64,
     began: Moment,
     pub(super) deadline: Moment,
     /// Its result does not count any more.
@@ -41,9 +40,8 @@ pub(super) struct Run {
 /// What the task of a check does next.
 #[derive(Debug)]
 pub(crate) enum NextStep {
-    /// Run the check, and pass the number to [`Engine::finish`].
+    /// Run the check, and pass its result to [`Engine::finish`].
     Run {
-        number: u64,
         deadline: Moment,
         /// The deadline is the next thing that is due, so the sweeper was woken.
         due_next: bool,
@@ -55,86 +53,66 @@ pub(crate) enum NextStep {
 }
 
 impl Engine {
-    fn runs_checks(&self) -> bool {
-        self.node.started && self.node.lifecycle < Lifecycle::Stopped
-    }
-
     /// Starts a run if it is due or requested, and no other one is in progress.
     pub(crate) fn begin(&mut self, key: Key, now: Now) -> NextStep {
-        if self.node.lifecycle == Lifecycle::Stopped {
+        let next_due = self.next_due();
+        let entry = self.entries.get_mut(&key);
+        let Some(entry) = entry.filter(|_| self.node.lifecycle != Lifecycle::Stopped) else {
             return NextStep::Gone;
+        };
+        if entry.run.is_some() || !entry.enabled || !self.node.started {
+            return NextStep::Wait(Moment::NEVER);
         }
-        let (runs, next_due) = (self.runs_checks(), self.next_due());
-        let begin = self.change_runs(key, |entry| {
-            if entry.run.is_some() || !entry.enabled || !runs {
-                return NextStep::Wait(Moment::NEVER);
-            }
-            if !entry.requested && now.mono < entry.starts_at {
-                return NextStep::Wait(entry.starts_at);
-            }
-            entry.requested = false;
-            entry.started_runs += 1;
-            let (number, deadline) = (entry.started_runs, now.mono.after(entry.spec.timeout));
-            entry.run = Some(Run {
-                number,
-                began: now.mono,
-                deadline,
-                abandoned: false,
-            });
-            NextStep::Run {
-                number,
-                deadline,
-                due_next: deadline.after(OVERDUE) < next_due,
-            }
+        if !entry.requested && now.mono < entry.starts_at {
+            return NextStep::Wait(entry.starts_at);
+        }
+        entry.requested = false;
+        entry.started_runs += 1;
+        let deadline = now.mono.after(entry.spec.timeout);
+        entry.run = Some(Run {
+            began: now.mono,
+            deadline,
+            abandoned: false,
         });
-        begin.unwrap_or(NextStep::Gone)
+        update_timer(&mut self.due, entry);
+        NextStep::Run {
+            deadline,
+            due_next: deadline.after(OVERDUE) < next_due,
+        }
     }
 
     /// Records the result of a run, and returns when the next one starts. A late result is dropped.
-    pub(crate) fn finish(
-        &mut self,
-        key: Key,
-        number: u64,
-        evidence: Evidence,
-        now: Now,
-    ) -> NextStep {
-        let run = self.change_runs(key, |entry| entry.run.take_if(|run| run.number == number));
-        let Some(run) = run else {
+    pub(crate) fn finish(&mut self, key: Key, evidence: Evidence, now: Now) -> NextStep {
+        let entry = self.entries.get_mut(&key);
+        let Some(run) = entry.and_then(|entry| entry.run.take()) else {
             return NextStep::Gone;
-        };
-        let Some(run) = run else {
-            return NextStep::Wait(Moment::NEVER);
         };
         if !run.abandoned {
             self.record(key, evidence, Some(now.mono.since(run.began)), now);
         }
-        let seed = self.seed;
-        let next = self.change_runs(key, |entry| {
-            // If the check was disabled and enabled during the run, its first run is already scheduled.
-            if !run.abandoned || !entry.enabled || entry.has_result() {
-                entry.starts_at = next_start(entry, run.began, seed, now.mono);
-            }
-            if entry.requested {
-                now.mono
-            } else {
-                entry.starts_at
-            }
-        });
-        next.map_or(NextStep::Gone, NextStep::Wait)
+        let Some(entry) = self.entries.get_mut(&key) else {
+            return NextStep::Gone;
+        };
+        // If the check was disabled and enabled during the run, its first run is already scheduled.
+        if !run.abandoned || !entry.enabled || entry.has_result() {
+            entry.starts_at = next_start(entry, run.began, self.seed, now.mono);
+        }
+        if entry.requested {
+            NextStep::Wait(now.mono)
+        } else {
+            NextStep::Wait(entry.starts_at)
+        }
     }
 
     /// Reports the timeout of a run whose task is blocked and cannot report it.
     pub(super) fn abandon_run(&mut self, key: Key, now: Now) {
-        let timed_out = self.change_runs(key, |entry| {
-            let timeout = entry.spec.timeout;
-            let run = entry.run.as_mut()?;
-            run.abandoned = true;
-            Some((timeout, now.mono.since(run.began)))
-        });
-        let Some((timeout, took)) = timed_out.flatten() else {
+        let entry = self.entries.get_mut(&key);
+        let Some(run) = entry.and_then(|entry| entry.run.as_mut()) else {
             return;
         };
-        let message = format!("no result within {timeout:?}");
+        run.abandoned = true;
+        let took = now.mono.since(run.began);
+        let message = format!("no result within {:?}", run.deadline.since(run.began));
         let evidence = Evidence::plain(Status::Unhealthy, Cause::Timeout, message);
         self.record(key, evidence, Some(took), now);
     }
@@ -161,7 +139,9 @@ impl Engine {
         ending: Option<CheckStatus>,
         now: Now,
     ) {
-        self.change_runs(key, |entry| entry.ending = ending);
+        if let Some(entry) = self.entries.get_mut(&key) {
+            entry.ending = ending;
+        }
         self.record(key, evidence, None, now);
     }
 
@@ -187,7 +167,6 @@ impl Engine {
     /// Requests a run, which starts as soon as no other one is in progress. `None` for a reporter,
     /// which never runs.
     pub(crate) fn run_now(&mut self, name: &str) -> Result<Option<NextResult>, Error> {
-        let runs = self.runs_checks();
         let entry = self
             .names
             .get(name)
@@ -201,7 +180,7 @@ impl Engine {
         if !entry.enabled {
             return Err(Error::Disabled(name.to_owned()));
         }
-        if !runs {
+        if !self.node.started || self.node.lifecycle == Lifecycle::Stopped {
             return Err(Error::NotRunning(name.to_owned()));
         }
         if entry.waiting.len() == entry.waiting.capacity() {

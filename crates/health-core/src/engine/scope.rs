@@ -11,7 +11,7 @@ use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
 use crate::model::tallies::Tallies;
-use crate::verdict::ScopeVerdict;
+use crate::verdict::{Answer, Answers, Expiries, ScopeVerdict};
 
 use super::entry::{Entry, Key};
 use super::lifecycle::Node;
@@ -30,14 +30,17 @@ pub(super) struct Scope {
     pub(super) tallies: Tallies,
     /// How many checks can count, also if their first result is pending.
     countable: usize,
-    /// When the evidence of each critical and of each non-critical check runs out.
-    expiries: [BTreeSet<(Moment, Key)>; 2],
+    critical_expiries: ExpiryQueue,
+    non_critical_expiries: ExpiryQueue,
     /// The names of the checks that are not healthy, the worst first.
     pub(super) failing: BTreeSet<(Rank, Arc<str>)>,
     pub(super) verdict: ScopeVerdict,
     /// The last report on the group.
     pub(super) report: Option<Arc<Report>>,
 }
+
+/// Checks in the order in which their results expire.
+type ExpiryQueue = BTreeSet<(Moment, Key)>;
 
 /// The position in a list that starts with the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +66,8 @@ impl Scope {
             kind,
             tallies: Tallies::EMPTY,
             countable: 0,
-            expiries: Default::default(),
+            critical_expiries: ExpiryQueue::new(),
+            non_critical_expiries: ExpiryQueue::new(),
             failing: BTreeSet::new(),
             verdict: ScopeVerdict {
                 aggregation,
@@ -119,8 +123,8 @@ impl Scope {
                 self.failing.insert((rank, Arc::clone(&check.name)));
             }
         }
-        if let Some((expiries, expiry)) = self.expiry_of(check, impact) {
-            expiries.insert(expiry);
+        if let Some((expiries, at)) = self.expiries(impact).zip(check.expires()) {
+            expiries.insert((at, check.key));
         }
     }
 
@@ -134,8 +138,8 @@ impl Scope {
                 self.failing.remove(&(rank, Arc::clone(&check.name)));
             }
         }
-        if let Some((expiries, expiry)) = self.expiry_of(check, impact) {
-            expiries.remove(&expiry);
+        if let Some((expiries, at)) = self.expiries(impact).zip(check.expires()) {
+            expiries.remove(&(at, check.key));
         }
     }
 
@@ -144,20 +148,14 @@ impl Scope {
         check.counted && (check.effective.is_some() || !self.is_live())
     }
 
-    #[allow(clippy::type_complexity, reason = "a set and its item")]
-    fn expiry_of(
-        &mut self,
-        check: &Entry,
-        impact: Impact,
-    ) -> Option<(&mut BTreeSet<(Moment, Key)>, (Moment, Key))> {
-        let at = check.expires().filter(|_| !self.is_live())?;
-        let [critical, other] = &mut self.expiries;
-        let expiries = match impact {
-            Impact::Critical => critical,
-            Impact::NonCritical => other,
-            Impact::Informational => return None,
-        };
-        Some((expiries, (at, check.key)))
+    /// The queue for checks of `impact`; `None` if their expiry cannot change the answer.
+    fn expiries(&mut self, impact: Impact) -> Option<&mut ExpiryQueue> {
+        match impact {
+            _ if self.is_live() => None,
+            Impact::Critical => Some(&mut self.critical_expiries),
+            Impact::NonCritical => Some(&mut self.non_critical_expiries),
+            Impact::Informational => None,
+        }
     }
 
     /// Brings the verdict up to date.
@@ -167,33 +165,25 @@ impl Scope {
         self.update_expiries(node);
     }
 
-    /// Brings the expiries of the verdict up to date; whether they have changed.
+    /// Updates the expiries of the verdict, and returns whether they have changed.
     pub(super) fn update_expiries(&mut self, node: &Node) -> bool {
-        let first = |expiries: &BTreeSet<(Moment, Key)>| expiries.first().map(|(at, _)| *at);
-        let [critical, other] = &self.expiries;
-        let expiries = match (node.lifecycle >= Lifecycle::Stopping, self.is_live()) {
-            (false, _) => [critical, other].map(|it| first(it).unwrap_or(Moment::NEVER)),
-            (true, true) => [node.shutdown_deadline, Moment::NEVER],
-            (true, false) => [Moment::NEVER; 2],
-        };
+        let first = |queue: &ExpiryQueue| queue.first().map_or(Moment::NEVER, |(at, _)| *at);
+        let mut expiries = Expiries::NEVER;
+        if node.lifecycle < Lifecycle::Stopping {
+            expiries.critical = first(&self.critical_expiries);
+            expiries.non_critical = first(&self.non_critical_expiries);
+        } else if self.is_live() {
+            expiries.critical = node.shutdown_deadline;
+        }
         std::mem::replace(&mut self.verdict.expiries, expiries) != expiries
     }
 
-    /// See [`ScopeVerdict::answers`].
-    pub(super) fn answers(&self, node: &Node) -> [(NodeStatus, bool); 4] {
-        use Impact::{Critical, NonCritical};
-        [
-            &[][..],
-            &[Critical],
-            &[NonCritical],
-            &[Critical, NonCritical],
-        ]
-        .map(|expired| self.answer(node, expired))
+    pub(super) fn answers(&self, node: &Node) -> Answers {
+        Answers::from_fn(|expired| self.answer(node, expired))
     }
 
-    /// The status, and whether the probe passes, if the evidence of all checks of the `expired` impacts has run
-    /// out.
-    fn answer(&self, node: &Node, expired: &[Impact]) -> (NodeStatus, bool) {
+    /// The answer if the results of all checks with an impact in `expired` have expired.
+    fn answer(&self, node: &Node, expired: &[Impact]) -> Answer {
         match (node.lifecycle, self.probe()) {
             // A restart would cut the drain short, but a shutdown that hangs has to end.
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) => (
@@ -233,7 +223,7 @@ impl Scope {
 
     /// The sentence that explains what a probe or group answers.
     fn message(&self, node: &Node) -> Arc<str> {
-        let [(_, passing), ..] = self.verdict.answers;
+        let (_, passing) = self.verdict.answers.fresh;
         let failing = self.failing.iter().map(|(_, name)| name.as_ref());
         let checks = || messages::checks(&self.tallies, failing);
         match (node.lifecycle, self.probe()) {
@@ -277,7 +267,13 @@ mod tests {
             scope.tallies = cells
                 .iter()
                 .fold(Tallies::EMPTY, |t, (i, s)| t.with(*i, Some(*s)));
-            scope.answers(&node)
+            let answers = scope.answers(&node);
+            [
+                answers.fresh,
+                answers.critical_expired,
+                answers.non_critical_expired,
+                answers.all_expired,
+            ]
         };
         let fine = &[(Impact::Critical, Status::Healthy)][..];
         let bad = &[(Impact::Critical, Status::Unhealthy)][..];

@@ -65,7 +65,6 @@ struct Task {
 }
 
 struct Run {
-    number: u64,
     deadline: Moment,
     /// Its result does not count any more.
     abandoned: bool,
@@ -179,7 +178,7 @@ impl Schedule {
             Some((index, task)) if task.next != Moment::NEVER => {
                 self.now = self.now.max(task.next);
                 match &task.run {
-                    Some(run) => self.finish(index, run.number),
+                    Some(_) => self.finish(index),
                     None => self.begin(index),
                 }
             }
@@ -200,9 +199,7 @@ impl Schedule {
         let begin = self.step(|engine, now| engine.begin(key, now));
         let task = &mut self.tasks[index];
         match begin {
-            NextStep::Run {
-                number, deadline, ..
-            } => {
+            NextStep::Run { deadline, .. } => {
                 let name = task.name;
                 assert!(task.run.is_none(), "two runs of {name} overlap");
                 let check = self.checks.get(name).filter(|check| check.key == key);
@@ -218,7 +215,6 @@ impl Schedule {
                     _ => Moment::NEVER,
                 };
                 task.run = Some(Run {
-                    number,
                     deadline,
                     abandoned: false,
                 });
@@ -231,10 +227,10 @@ impl Schedule {
         }
     }
 
-    fn finish(&mut self, index: usize, number: u64) {
+    fn finish(&mut self, index: usize) {
         let Task { name, key, .. } = self.tasks[index];
         let result = self.result();
-        let next = self.step(|engine, now| engine.finish(key, number, result, now));
+        let next = self.step(|engine, now| engine.finish(key, result, now));
         let task = &mut self.tasks[index];
         let counts = task.run.take().is_some_and(|run| !run.abandoned);
         task.next = match next {
