@@ -9,7 +9,7 @@ use crate::engine::Key;
 use crate::model::outcome::Outcome;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Kind, Status};
-use crate::sanitize::Evidence;
+use crate::sanitize::Sanitized;
 
 /// How a reporter is registered: see [`Registration`](crate::Registration) for
 /// what impact, probes and thresholds mean.
@@ -114,9 +114,9 @@ impl Reporter {
     }
 
     fn record(&self, outcome: Outcome, ending: Option<CheckStatus>) {
-        let evidence = Evidence::new(outcome, &self.shared.redaction);
+        let result = Sanitized::new(outcome, &self.shared.redaction);
         self.shared
-            .update(|engine, now| engine.report(self.key, evidence, ending, now));
+            .update(|engine, now| engine.report(self.key, result, ending, now));
     }
 }
 
@@ -134,8 +134,8 @@ impl Drop for Reporter {
                 "the part of the service that reported it has ended",
             )
         };
-        let evidence = Evidence::plain(Status::Unhealthy, cause, message);
+        let result = Sanitized::trusted(Status::Unhealthy, cause, message);
         self.shared
-            .update(|engine, now| engine.report(self.key, evidence, Some(ending), now));
+            .update(|engine, now| engine.report(self.key, result, Some(ending), now));
     }
 }

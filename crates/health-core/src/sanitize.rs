@@ -4,7 +4,7 @@ pub(crate) mod redact;
 
 use std::borrow::Cow;
 use std::iter::successors;
-use std::sync::Arc;
+use std::mem::take;
 
 use serde_json::{Map, Value};
 
@@ -22,64 +22,54 @@ pub const MAX_DEPTH: usize = 8;
 /// Longer texts are cut to this many bytes before they are redacted.
 const MAX_SCANNED: usize = 64 * 1024;
 
-/// The result of one run, as it is stored.
+/// An outcome without credentials and of bounded size. The engine accepts no other.
 #[derive(Clone, Debug)]
-pub(crate) struct Evidence {
-    pub(crate) status: Status,
-    pub(crate) cause: Cause,
-    pub(crate) message: Cow<'static, str>,
-    /// `None`: there were none.
-    pub(crate) details: Option<Arc<Map<String, Value>>>,
-    /// How many details (or parts of them) did not fit.
+pub(crate) struct Sanitized {
+    pub(crate) outcome: Outcome,
+    /// How many details, or parts of them, did not fit.
     pub(crate) details_dropped: u32,
-    /// The private error with its sources, for the log.
+    /// The error of the outcome with its sources, as text for the log.
     pub(crate) error: Option<String>,
 }
 
-impl Evidence {
-    /// A result without details or error. `message` must not contain credentials.
-    pub(crate) fn plain(
+impl Sanitized {
+    pub(crate) fn new(mut outcome: Outcome, redaction: &Redaction) -> Self {
+        // Lists every field, so that a new field cannot skip redaction unnoticed.
+        let Outcome {
+            status: _,
+            cause: _,
+            message,
+            details,
+            error,
+        } = &mut outcome;
+        *message = line(take(message), redaction, MAX_MESSAGE);
+        let details_dropped = sanitize_details(details, redaction);
+        let error = error.take().map(|error| {
+            // `Display` and `Drop` of the error are user code.
+            let chain = catch(move || error_chain(error.as_ref()))
+                .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
+            line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
+        });
+        Self {
+            outcome,
+            details_dropped,
+            error,
+        }
+    }
+
+    /// An outcome whose message comes from this crate, and so has no credentials.
+    pub(crate) fn trusted(
         status: Status,
         cause: Cause,
         message: impl Into<Cow<'static, str>>,
     ) -> Self {
         Self {
-            status,
-            cause,
-            message: message.into(),
-            details: None,
+            outcome: Outcome {
+                cause,
+                ..Outcome::new(status, message)
+            },
             details_dropped: 0,
             error: None,
-        }
-    }
-
-    pub(crate) fn new(outcome: Outcome, redaction: &Redaction) -> Self {
-        // Named one by one, so that the compiler reports a new field that is forgotten here.
-        let Outcome {
-            status,
-            cause,
-            message,
-            details,
-            error,
-        } = outcome;
-        let (details, details_dropped) = if details.is_empty() {
-            (None, 0)
-        } else {
-            let (kept, dropped) = bound_details(details, redaction);
-            (Some(Arc::new(kept)), dropped)
-        };
-        Self {
-            status,
-            cause,
-            message: line(message, redaction, MAX_MESSAGE),
-            details,
-            details_dropped,
-            error: error.map(|error| {
-                // `Display` and `Drop` of the error are code of users.
-                let chain = catch(move || error_chain(error.as_ref()))
-                    .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
-                line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
-            }),
         }
     }
 }
@@ -96,7 +86,7 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// `text` redacted, on one line, of at most `bound` bytes.
+/// Redacts `text`, puts it on one line, and cuts it to `bound` bytes.
 pub(crate) fn line(
     text: Cow<'static, str>,
     redaction: &Redaction,
@@ -105,7 +95,7 @@ pub(crate) fn line(
     if text.is_empty() {
         return text;
     }
-    let redacted = redaction.text(start_of(&text));
+    let redacted = redaction.text(scanned_prefix(&text));
     let clean = redacted.len() <= bound && !redacted.contains(breaks_line);
     match redacted {
         Cow::Borrowed(same) if clean && same.len() == text.len() => text,
@@ -129,26 +119,25 @@ fn breaks_line(c: char) -> bool {
         || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
 }
 
-/// As many details as fit, in order and without secrets, and how many parts were left out.
-fn bound_details(details: Map<String, Value>, redaction: &Redaction) -> (Map<String, Value>, u32) {
+/// Masks secrets, and keeps as many details as fit. Returns how many parts were left out.
+fn sanitize_details(details: &mut Map<String, Value>, redaction: &Redaction) -> u32 {
     let mut cleaner = Cleaner {
         redaction,
         dropped: 0,
     };
-    let mut kept = Map::new();
     let mut room = MAX_DETAILS.saturating_sub("{}".len());
-    for (key, value) in details {
+    for (key, value) in take(details) {
         let entry = cleaner.entry(&key, value, 1);
         // `["key",value]` is a byte longer than `"key":value,`.
         let size = serde_json::to_string(&entry).map_or(usize::MAX, |json| json.len());
         if size <= room {
             room -= size;
-            kept.insert(entry.0, entry.1);
+            details.insert(entry.0, entry.1);
         } else {
             cleaner.drop_part();
         }
     }
-    (kept, cleaner.dropped)
+    cleaner.dropped
 }
 
 /// Masks secrets in details, and limits their depth and the length of texts.
@@ -164,7 +153,7 @@ impl Cleaner<'_> {
         let value = match value {
             Value::Null | Value::Bool(_) => value,
             value if is_secret => {
-                dismantle(value);
+                drop_iteratively(value);
                 Value::from(MASK)
             }
             value => self.value(value, depth),
@@ -177,7 +166,7 @@ impl Cleaner<'_> {
             Value::String(text) => Value::String(self.text(&text)),
             Value::Array(_) | Value::Object(_) if depth >= MAX_DEPTH => {
                 self.drop_part();
-                dismantle(value);
+                drop_iteratively(value);
                 Value::from("…")
             }
             Value::Array(items) => items
@@ -196,7 +185,7 @@ impl Cleaner<'_> {
         if text.len() > MAX_SCANNED {
             self.drop_part();
         }
-        self.redaction.text(start_of(text)).into_owned()
+        self.redaction.text(scanned_prefix(text)).into_owned()
     }
 
     fn drop_part(&mut self) {
@@ -205,13 +194,13 @@ impl Cleaner<'_> {
 }
 
 /// As much of a text as is searched for secrets.
-fn start_of(text: &str) -> &str {
+fn scanned_prefix(text: &str) -> &str {
     text.get(..text.floor_char_boundary(MAX_SCANNED))
         .unwrap_or_default()
 }
 
 /// Drops a value of any depth without recursing.
-fn dismantle(value: Value) {
+fn drop_iteratively(value: Value) {
     let mut rest = vec![value];
     while let Some(value) = rest.pop() {
         match value {
@@ -226,8 +215,8 @@ fn dismantle(value: Value) {
 mod tests {
     use super::*;
 
-    fn evidence(outcome: Outcome) -> Evidence {
-        Evidence::new(outcome, &Redaction::default())
+    fn sanitize(outcome: Outcome) -> Sanitized {
+        Sanitized::new(outcome, &Redaction::default())
     }
 
     #[test]
@@ -245,16 +234,22 @@ mod tests {
                 "password=*** ".to_owned(),
             ),
         ] {
-            assert_eq!(evidence(Outcome::unhealthy(message)).message, expected);
+            assert_eq!(
+                sanitize(Outcome::unhealthy(message)).outcome.message,
+                expected
+            );
         }
         let cut = format!("{}postgres://u:{}@h", "x".repeat(480), "s3cret".repeat(20));
         assert!(
-            !evidence(Outcome::unhealthy(cut)).message.contains("s3cret"),
+            !sanitize(Outcome::unhealthy(cut))
+                .outcome
+                .message
+                .contains("s3cret"),
             "redacted before it is cut"
         );
         let huge = "n".repeat(10_000_000);
         assert_eq!(
-            evidence(Outcome::unhealthy(huge)).message.len(),
+            sanitize(Outcome::unhealthy(huge)).outcome.message.len(),
             MAX_MESSAGE
         );
     }
@@ -264,15 +259,15 @@ mod tests {
         let flood = (0..1000).fold(Outcome::healthy(), |o, i| {
             o.detail(format!("key{i}"), "x".repeat(100))
         });
-        let evidence = evidence(flood);
-        let json = serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap();
+        let sanitized = sanitize(flood);
+        let json = serde_json::to_string(&sanitized.outcome.details).unwrap();
         assert!(
             json.len() <= MAX_DETAILS && json.len() > MAX_DETAILS - 200,
             "{}",
             json.len()
         );
         assert_eq!(
-            evidence.details_dropped as usize + evidence.details.unwrap().len(),
+            sanitized.details_dropped as usize + sanitized.outcome.details.len(),
             1000
         );
     }
@@ -284,8 +279,8 @@ mod tests {
             "db": {"passwd": "hunter2", "tls": true, "list": [{"auth": {"x": "hunter2"}}, "token=hunter2"]},
             "secret": 42, "token": null, "password_set": true, "password=hunter2": 1,
         });
-        let evidence = evidence(Outcome::healthy().with_details(details));
-        let text = serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap();
+        let sanitized = sanitize(Outcome::healthy().with_details(details));
+        let text = serde_json::to_string(&sanitized.outcome.details).unwrap();
         assert!(!text.contains("hunter2") && !text.contains("42"), "{text}");
         assert!(
             text.contains("\"token\":null") && text.contains("\"password_set\":true"),
@@ -296,24 +291,24 @@ mod tests {
     #[test]
     fn deep_nesting_is_cut() {
         let deep = (0..100_000).fold(Value::from("hunter2"), |inner, _| Value::Array(vec![inner]));
-        let evidence = evidence(
+        let sanitized = sanitize(
             Outcome::healthy()
                 .detail("deep", deep)
                 .detail("password", Value::from(vec![1])),
         );
         assert_eq!(
-            serde_json::to_string(evidence.details.as_deref().unwrap()).unwrap(),
+            serde_json::to_string(&sanitized.outcome.details).unwrap(),
             r#"{"deep":[[[[[[["…"]]]]]]],"password":"***"}"#
         );
-        assert_eq!(evidence.details_dropped, 1);
+        assert_eq!(sanitized.details_dropped, 1);
     }
 
     #[test]
     fn the_private_error_is_redacted_too() {
         let error = std::io::Error::other("connect postgres://u:hunter2@db:\nrefused");
-        let evidence = evidence(Outcome::failed(error));
+        let sanitized = sanitize(Outcome::failed(error));
         assert_eq!(
-            evidence.error.as_deref(),
+            sanitized.error.as_deref(),
             Some("connect postgres://***@db: refused")
         );
     }

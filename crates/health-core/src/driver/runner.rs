@@ -17,7 +17,7 @@ use crate::engine::NextStep;
 use crate::isolation::contained;
 use crate::model::moment::Moment;
 use crate::model::outcome::Outcome;
-use crate::sanitize::Evidence;
+use crate::sanitize::Sanitized;
 
 /// Runs one check on its schedule, until it is unregistered.
 pub(crate) async fn run_check(
@@ -36,8 +36,8 @@ pub(crate) async fn run_check(
             }
             let cx = CheckContext::new(shared.clock.instant(deadline));
             let outcome = run_once(check.as_ref(), &cx).await;
-            let evidence = Evidence::new(outcome, &shared.redaction);
-            next = shared.update(|engine, now| engine.finish(key, evidence, now));
+            let result = Sanitized::new(outcome, &shared.redaction);
+            next = shared.update(|engine, now| engine.finish(key, result, now));
         }
         match next {
             NextStep::Gone => return,

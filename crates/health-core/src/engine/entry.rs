@@ -12,7 +12,7 @@ use crate::model::moment::{Moment, Now};
 use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes, Status};
-use crate::sanitize::Evidence;
+use crate::sanitize::Sanitized;
 
 use super::effect::LogLine;
 use super::runs::{OVERDUE, Run};
@@ -187,16 +187,13 @@ impl Entry {
     }
 
     /// Records a result.
-    pub(super) fn record(&mut self, evidence: Evidence, latency: Option<Duration>, now: Now) {
-        // Named one by one, so that the compiler reports a new field that is forgotten here.
-        let Evidence {
-            status,
-            cause,
-            message,
-            details,
+    pub(super) fn record(&mut self, result: Sanitized, latency: Option<Duration>, now: Now) {
+        let Sanitized {
+            outcome,
             details_dropped,
             error,
-        } = evidence;
+        } = result;
+        let status = outcome.status;
         self.expire(now.mono);
         if self.validity == Validity::Stale {
             self.hysteresis = Hysteresis::default();
@@ -205,30 +202,13 @@ impl Entry {
         self.hysteresis = self.hysteresis.observe(status, thresholds);
         self.validity = self.validity_of(now.mono);
         self.passed_startup |= status != Status::Unhealthy;
-        self.cause = cause;
+        self.cause = outcome.cause;
         self.error = error;
 
-        let result = (status, cause, message.as_ref());
         self.history
-            .push(now.wall, latency.unwrap_or_default(), result);
+            .push(now.wall, latency.unwrap_or_default(), &outcome);
         let state = Arc::make_mut(&mut self.state);
-        let keeps_details = cause != Cause::Reported || state.reporter;
-        if details.is_some() || !keeps_details {
-            state.details = details;
-            state.details_dropped = details_dropped;
-        }
-        state.raw = Some(status);
-        state.message = message;
-        state.latency = latency.or(state.latency);
-        state.at = Some(now.wall);
-        state.runs += 1;
-        state.totals.count(status, cause);
-        if status == Status::Unhealthy {
-            state.consecutive_failures += 1;
-        } else {
-            state.consecutive_failures = 0;
-            state.last_success = Some(now.wall);
-        }
+        state.record(outcome, details_dropped, latency, now.wall);
         state.score = self.history.score();
     }
 

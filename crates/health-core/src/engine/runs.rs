@@ -10,7 +10,7 @@ use crate::model::event::EventKind;
 use crate::model::moment::{Moment, Now};
 use crate::model::state::CheckState;
 use crate::model::status::{Cause, CheckStatus, Lifecycle, Status};
-use crate::sanitize::Evidence;
+use crate::sanitize::Sanitized;
 
 use super::effect::Effect;
 use super::entry::{Entry, Key, Validity};
@@ -82,13 +82,13 @@ impl Engine {
     }
 
     /// Records the result of a run, and returns when the next one starts. A late result is dropped.
-    pub(crate) fn finish(&mut self, key: Key, evidence: Evidence, now: Now) -> NextStep {
+    pub(crate) fn finish(&mut self, key: Key, result: Sanitized, now: Now) -> NextStep {
         let entry = self.entries.get_mut(&key);
         let Some(run) = entry.and_then(|entry| entry.run.take()) else {
             return NextStep::Gone;
         };
         if !run.abandoned {
-            self.record(key, evidence, Some(now.mono.since(run.began)), now);
+            self.record(key, result, Some(now.mono.since(run.began)), now);
         }
         let Some(entry) = self.entries.get_mut(&key) else {
             return NextStep::Gone;
@@ -113,19 +113,21 @@ impl Engine {
         run.abandoned = true;
         let took = now.mono.since(run.began);
         let message = format!("no result within {:?}", run.deadline.since(run.began));
-        let evidence = Evidence::plain(Status::Unhealthy, Cause::Timeout, message);
-        self.record(key, evidence, Some(took), now);
+        let result = Sanitized::trusted(Status::Unhealthy, Cause::Timeout, message);
+        self.record(key, result, Some(took), now);
     }
 
-    fn record(&mut self, key: Key, evidence: Evidence, latency: Option<Duration>, now: Now) {
-        self.change(key, now, |entry| entry.record(evidence, latency, now));
+    fn record(&mut self, key: Key, result: Sanitized, latency: Option<Duration>, now: Now) {
+        self.change(key, now, |entry| entry.record(result, latency, now));
         let Some(entry) = self.entries.get_mut(&key) else {
             return;
         };
         let check = Arc::clone(&entry.state);
         let waiting = std::mem::take(&mut entry.waiting);
-        let result = Arc::clone(&check);
-        self.emit(EventKind::Result { check: result }, now);
+        let event = EventKind::Result {
+            check: Arc::clone(&check),
+        };
+        self.emit(event, now);
         if !waiting.is_empty() {
             self.effects.push(Effect::Finished { check, waiting });
         }
@@ -135,14 +137,14 @@ impl Engine {
     pub(crate) fn report(
         &mut self,
         key: Key,
-        evidence: Evidence,
+        result: Sanitized,
         ending: Option<CheckStatus>,
         now: Now,
     ) {
         if let Some(entry) = self.entries.get_mut(&key) {
             entry.ending = ending;
         }
-        self.record(key, evidence, None, now);
+        self.record(key, result, None, now);
     }
 
     /// A heartbeat of a reporter.

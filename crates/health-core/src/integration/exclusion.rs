@@ -5,7 +5,7 @@ use crate::model::aggregation::Aggregation;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
-use crate::model::tallies::{SCORE_ONE, Tallies};
+use crate::model::tallies::Tallies;
 
 /// For `health-http`.
 #[doc(hidden)]
@@ -59,7 +59,7 @@ fn passes(
             continue;
         };
         if excluded(check.name()) {
-            tallies.add(impact, Some(Status::Healthy), SCORE_ONE);
+            tallies.add(impact, Some(Status::Healthy), 1.0);
         } else {
             tallies.add(impact, check.effective, check.score);
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::model::moment::set_back;
+use crate::model::outcome::Outcome;
 use crate::model::status::{Cause, Status};
 use crate::model::tallies::SCORE_ONE;
 
@@ -75,12 +76,8 @@ impl History {
         }
     }
 
-    pub(crate) fn push(
-        &mut self,
-        at: SystemTime,
-        latency: Duration,
-        (status, cause, message): (Status, Cause, &str),
-    ) {
+    pub(crate) fn push(&mut self, at: SystemTime, latency: Duration, outcome: &Outcome) {
+        let (status, cause, message) = (outcome.status, outcome.cause, outcome.message());
         let message = match self.entries.back() {
             // Equal messages in a row are one allocation.
             Some(last) if *last.message == *message => Arc::clone(&last.message),
@@ -112,12 +109,11 @@ impl History {
         }
     }
 
-    /// Healthy runs count 1, degraded ones ½, as fixed point; 0 before the first run.
-    pub(crate) fn score(&self) -> u64 {
-        match self.entries.len() as u64 {
-            0 => 0,
-            runs => self.points * SCORE_ONE / (2 * runs),
-        }
+    /// The mean score to six decimals: a healthy run counts 1, a degraded one ½. It is 0 before the first run.
+    #[allow(clippy::cast_precision_loss, reason = "at most a million")]
+    pub(crate) fn score(&self) -> f64 {
+        let runs = self.entries.len().max(1) as u64;
+        (self.points * SCORE_ONE / (2 * runs)) as f64 / SCORE_ONE as f64
     }
 }
 
@@ -140,21 +136,22 @@ mod tests {
             history.push(
                 SystemTime::UNIX_EPOCH,
                 Duration::from_millis(i as u64),
-                (*status, Cause::Reported, ""),
+                &Outcome::from(*status),
             );
         }
         history
     }
 
     #[test]
+    #[allow(clippy::float_cmp, reason = "scores have six decimals")]
     fn bounded_and_counted() {
         use Status::{Degraded as D, Healthy as H, Unhealthy as U};
         let full = history(3, &[U, U, H, D, H]);
         assert_eq!((full.entries.len(), full.dropped), (3, 2));
-        assert_eq!(full.score(), SCORE_ONE * 5 / 6);
+        assert_eq!(full.score(), 0.833_333);
         assert_eq!(full.success_rate(), Some(2.0 / 3.0));
-        assert_eq!(history(3, &[]).score(), 0, "no evidence is no score");
-        assert_eq!(history(1, &[U, H]).score(), SCORE_ONE);
+        assert_eq!(history(3, &[]).score(), 0.0, "no evidence is no score");
+        assert_eq!(history(1, &[U, H]).score(), 1.0);
         assert!(history(100, &[H; 500]).entries.capacity() <= 100);
     }
 

@@ -7,16 +7,16 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Map, Value};
 
 use crate::model::hysteresis::Confirmation;
+use crate::model::outcome::Outcome;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
-use crate::model::tallies::SCORE_ONE;
 
 /// The state of a check or reporter at one moment.
 ///
 /// `status` and `since` are those that are shown. `raw`, `cause`, `message`, `latency` and `at` belong to the latest
 /// result, also while a threshold still holds the status.
+// Not `non_exhaustive`: formats list every field, so that the compiler reports a field that they forget.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct CheckState {
     /// How it is registered. For a reporter, `interval` has no meaning, `timeout` limits the wait for the first
     /// report, and `max_age` is its heartbeat.
@@ -60,7 +60,9 @@ pub struct CheckState {
     pub last_success: Option<SystemTime>,
     /// Whether it counts: a disabled check does not, nor does one that has time for its first result.
     pub counted: bool,
-    pub(crate) score: u64,
+    /// The share of healthy results in its history, in 0..=1. A degraded result counts half. It is 0 before the
+    /// first result.
+    pub score: f64,
 }
 
 /// The results of a check or reporter since it was registered. Each result is in one of the counts.
@@ -80,7 +82,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    pub(crate) fn count(&mut self, status: Status, cause: Cause) {
+    fn count(&mut self, status: Status, cause: Cause) {
         *match (cause, status) {
             (Cause::Timeout, _) => &mut self.timeouts,
             (Cause::Panic, _) => &mut self.panics,
@@ -119,8 +121,44 @@ impl CheckState {
             totals: Totals::default(),
             consecutive_failures: 0,
             last_success: None,
-            score: 0,
+            score: 0.0,
             counted: false,
+        }
+    }
+
+    /// Stores a sanitized outcome as the latest result. The engine then updates `status` and `cause`.
+    pub(crate) fn record(
+        &mut self,
+        outcome: Outcome,
+        details_dropped: u32,
+        latency: Option<Duration>,
+        at: SystemTime,
+    ) {
+        // Lists every field, so that the compiler reports a new one.
+        let Outcome {
+            status,
+            cause,
+            message,
+            details,
+            error: _,
+        } = outcome;
+        let has_details = !details.is_empty() || details_dropped > 0;
+        let keeps_details = cause != Cause::Reported || self.reporter;
+        if has_details || !keeps_details {
+            self.details = has_details.then(|| Arc::new(details));
+            self.details_dropped = details_dropped;
+        }
+        self.raw = Some(status);
+        self.message = message;
+        self.latency = latency.or(self.latency);
+        self.at = Some(at);
+        self.runs += 1;
+        self.totals.count(status, cause);
+        if status == Status::Unhealthy {
+            self.consecutive_failures += 1;
+        } else {
+            self.consecutive_failures = 0;
+            self.last_success = Some(at);
         }
     }
 
@@ -132,13 +170,6 @@ impl CheckState {
     /// Whether there is fresh evidence that it is healthy. Degraded is not healthy.
     pub fn healthy(&self) -> bool {
         self.status == CheckStatus::Healthy
-    }
-
-    /// The share of remembered runs that were healthy (degraded ones count
-    /// half), in 0..=1; 0 before the first.
-    #[allow(clippy::cast_precision_loss, reason = "at most a million")]
-    pub fn score(&self) -> f64 {
-        self.score as f64 / SCORE_ONE as f64
     }
 
     /// Its impact on `probe`; `None` if it does not count for it. If the node is kept ready, a critical check can

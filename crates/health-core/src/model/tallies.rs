@@ -24,11 +24,21 @@ fn column(status: Option<Status>) -> usize {
     status.map_or(3, |known| known as usize)
 }
 
-/// The score of a check whose status is unknown is 0.
-fn score_if_known(status: Option<Status>, score: u64) -> u64 {
-    status.map_or(0, |_| score)
+/// Converts the score of a check. It is 0 if the status is unknown.
+#[allow(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a score is in 0..=1"
+)]
+fn fixed_point(status: Option<Status>, score: f64) -> u64 {
+    status.map_or(0, |_| (score * SCORE_ONE as f64).round() as u64)
 }
 
+#[allow(
+    clippy::indexing_slicing,
+    reason = "both indices come from enums of that size"
+)]
 impl Tallies {
     /// No checks at all.
     pub(crate) const EMPTY: Self = Self {
@@ -38,10 +48,6 @@ impl Tallies {
     };
 
     /// How many checks of `impact` have `status` (`None`: unknown).
-    #[allow(
-        clippy::indexing_slicing,
-        reason = "both indices come from enums of that size"
-    )]
     pub(crate) fn count(&self, impact: Impact, status: Option<Status>) -> u32 {
         self.counts[impact as usize][column(status)]
     }
@@ -80,25 +86,13 @@ impl Tallies {
 
     /// These tallies and one more check.
     pub(crate) fn with(mut self, impact: Impact, status: Option<Status>) -> Self {
-        self.add(
-            impact,
-            status,
-            if status == Some(Status::Healthy) {
-                SCORE_ONE
-            } else {
-                0
-            },
-        );
+        self.add(impact, status, f64::from(status == Some(Status::Healthy)));
         self
     }
 
     /// These tallies if the status of all checks of `impact`, and of one more check, were unknown.
     ///
     /// Only the total score is known, so the highest possible score of those checks is subtracted.
-    #[allow(
-        clippy::indexing_slicing,
-        reason = "both indices come from enums of that size"
-    )]
     pub(crate) fn with_all_unknown(mut self, impact: Impact) -> Self {
         let [healthy, degraded, unhealthy, unknown] = self.counts[impact as usize];
         let known = healthy + degraded + unhealthy;
@@ -108,21 +102,13 @@ impl Tallies {
         self.with(impact, None)
     }
 
-    #[allow(
-        clippy::indexing_slicing,
-        reason = "both indices come from enums of that size"
-    )]
-    pub(crate) fn add(&mut self, impact: Impact, status: Option<Status>, score: u64) {
+    pub(crate) fn add(&mut self, impact: Impact, status: Option<Status>, score: f64) {
         self.counts[impact as usize][column(status)] += 1;
         self.weight += impact.weight();
-        self.score += impact.weight() * score_if_known(status, score);
+        self.score += impact.weight() * fixed_point(status, score);
     }
 
-    #[allow(
-        clippy::indexing_slicing,
-        reason = "both indices come from enums of that size"
-    )]
-    pub(crate) fn remove(&mut self, impact: Impact, status: Option<Status>, score: u64) {
+    pub(crate) fn remove(&mut self, impact: Impact, status: Option<Status>, score: f64) {
         let cell = &mut self.counts[impact as usize][column(status)];
         debug_assert!(
             *cell > 0,
@@ -130,7 +116,7 @@ impl Tallies {
         );
         *cell = cell.saturating_sub(1);
         self.weight = self.weight.saturating_sub(impact.weight());
-        let score = impact.weight() * score_if_known(status, score);
+        let score = impact.weight() * fixed_point(status, score);
         self.score = self.score.saturating_sub(score);
     }
 }
@@ -143,14 +129,14 @@ mod tests {
     fn add_and_remove_cancel() {
         let mut tallies = Tallies::EMPTY.with(Impact::Critical, None);
         let before = tallies;
-        tallies.add(Impact::NonCritical, Some(Status::Degraded), SCORE_ONE / 2);
+        tallies.add(Impact::NonCritical, Some(Status::Degraded), 0.5);
         assert_eq!(tallies.total(), 2);
         assert!(
             (tallies.score() - 1.0 / 6.0).abs() < 1e-9,
             "{}",
             tallies.score()
         );
-        tallies.remove(Impact::NonCritical, Some(Status::Degraded), SCORE_ONE / 2);
+        tallies.remove(Impact::NonCritical, Some(Status::Degraded), 0.5);
         assert_eq!(tallies, before);
     }
 
@@ -166,7 +152,7 @@ mod tests {
         assert_eq!(unknown.counted(Some(Status::Healthy)), 1);
         assert!(unknown.score() <= 1.0 / 7.0, "{}", unknown.score());
         let mut stale = Tallies::EMPTY;
-        stale.add(critical, None, SCORE_ONE);
+        stale.add(critical, None, 1.0);
         assert!(stale.score() < f64::EPSILON, "stale");
     }
 

@@ -97,7 +97,7 @@ async fn raw_and_effective_status_are_both_visible() {
     let history = health.history("db").unwrap();
     assert_eq!(history.entries.len(), 8);
     assert_eq!(history.success_rate(), Some(0.5));
-    assert!((check(&health, "db").score() - 0.5).abs() < 1e-6);
+    assert!((check(&health, "db").score - 0.5).abs() < 1e-6);
 }
 
 #[tokio::test(start_paused = true)]

@@ -164,31 +164,55 @@ struct SpecJson<'a> {
 
 impl<'a> CheckJson<'a> {
     fn new(check: &'a CheckState) -> Self {
+        // Lists every field, so that the compiler reports a new one.
+        let CheckState {
+            ref spec,
+            status,
+            raw,
+            confirmation,
+            cause,
+            ref message,
+            ref details,
+            details_dropped,
+            latency,
+            at,
+            since,
+            consecutive_failures,
+            score,
+            reporter: _,
+            enabled: _,
+            effective: _,
+            kept_ready: _,
+            runs: _,
+            totals: _,
+            last_success: _,
+            counted: _,
+        } = *check;
         Self {
             name: None,
-            status: check.status,
+            status,
             healthy: check.healthy(),
             // While a threshold holds the status, the latest message alone would contradict it.
-            message: match check.confirmation {
+            message: match confirmation {
                 Some(_) => check.reason(),
-                None => Cow::Borrowed(&check.message),
+                None => Cow::Borrowed(message),
             },
             reason: check.problem(),
-            details: match check.details.as_deref() {
+            details: match details.as_deref() {
                 Some(details) => DetailsJson::Some(details),
                 None => DetailsJson::None {},
             },
-            details_dropped: Some(check.details_dropped).filter(|dropped| *dropped > 0),
-            impact: check.spec.impact,
-            cause: check.cause,
-            raw_status: check.raw,
-            confirmation: check.confirmation,
-            since: Timestamp(check.since),
-            score: check.score(),
-            consecutive_failures: check.consecutive_failures,
+            details_dropped: Some(details_dropped).filter(|dropped| *dropped > 0),
+            impact: spec.impact,
+            cause,
+            raw_status: raw,
+            confirmation,
+            since: Timestamp(since),
+            score,
+            consecutive_failures,
             spec: None,
-            latency: check.latency.map_or(0, nanos),
-            timestamp: check.at.map(Timestamp),
+            latency: latency.map_or(0, nanos),
+            timestamp: at.map(Timestamp),
         }
     }
 
@@ -277,7 +301,7 @@ pub(crate) fn summary(report: &Report, status: NodeStatus) -> Vec<u8> {
             .map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
-        component_scores: check_map(&report.checks, |check| (check.name(), check.score())),
+        component_scores: check_map(&report.checks, |check| (check.name(), check.score)),
         key_metrics: KeyMetricsJson {
             degraded_checks: count(Some(Status::Degraded)),
             disabled_checks: report.checks.len() - enabled().count(),
@@ -342,7 +366,7 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
         total: history.entries.len(),
         dropped: history.dropped,
         success_rate: history.success_rate(),
-        score: check.score(),
+        score: check.score,
         consecutive_failures: check.consecutive_failures,
         last_success: check.last_success.map(Timestamp),
         latency: LatencyJson {

@@ -147,7 +147,7 @@ fn score(checks: &[Arc<CheckState>]) -> Option<f64> {
     let scores: Vec<f64> = checks
         .iter()
         .filter(|check| check.enabled && check.spec.impact != Impact::Informational)
-        .map(|check| check.score())
+        .map(|check| check.score)
         .collect();
     #[allow(clippy::cast_precision_loss, reason = "a count of checks")]
     (!scores.is_empty()).then(|| scores.iter().sum::<f64>() / scores.len() as f64)
@@ -155,26 +155,47 @@ fn score(checks: &[Arc<CheckState>]) -> Option<f64> {
 
 impl<'a> PageCheckJson<'a> {
     fn new(check: &'a CheckState, history: Option<History>) -> Self {
-        let spec = &check.spec;
-        let message = check
-            .problem()
-            .unwrap_or(Cow::Borrowed(check.message.as_ref()));
+        // Lists every field, so that the compiler reports a new one.
+        let CheckState {
+            ref spec,
+            enabled,
+            status,
+            cause,
+            ref message,
+            ref details,
+            latency,
+            at,
+            since,
+            consecutive_failures,
+            score,
+            reporter: _,
+            effective: _,
+            raw: _,
+            confirmation: _,
+            details_dropped: _,
+            kept_ready: _,
+            runs: _,
+            totals: _,
+            last_success: _,
+            counted: _,
+        } = *check;
+        let message = check.problem().unwrap_or(Cow::Borrowed(message));
         Self {
             name: check.name(),
-            status: check.status,
-            cause: check.cause,
-            enabled: check.enabled,
+            status,
+            cause,
+            enabled,
             impact: spec.impact,
             message,
             description: &spec.description,
             tags: &spec.tags,
             schedule: schedule(check),
-            since: unix_millis(check.since),
-            at: check.at.map(unix_millis),
-            latency_ms: check.latency.map(millis),
-            score: check.score(),
-            failures: check.consecutive_failures,
-            details: check.details.as_deref(),
+            since: unix_millis(since),
+            at: at.map(unix_millis),
+            latency_ms: latency.map(millis),
+            score,
+            failures: consecutive_failures,
+            details: details.as_deref(),
             runs: history.map_or_else(Runs::default, |history| Runs::of(&history)),
         }
     }

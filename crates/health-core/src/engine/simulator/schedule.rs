@@ -16,7 +16,7 @@ use crate::model::moment::{Moment, Now};
 use crate::model::report::Identity;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Status};
-use crate::sanitize::Evidence;
+use crate::sanitize::Sanitized;
 use crate::verdict::Verdicts;
 
 /// Few names, so that schedules also use names that are taken or not registered.
@@ -403,11 +403,11 @@ impl Schedule {
         self.now = self.now.after(up_to(&mut self.random, most));
     }
 
-    fn result(&mut self) -> Evidence {
+    fn result(&mut self) -> Sanitized {
         use Status::{Degraded, Healthy, Unhealthy};
         let statuses = [Healthy, Healthy, Healthy, Degraded, Unhealthy, Unhealthy];
         let status = pick(&mut self.random, &statuses);
-        Evidence::plain(status, Cause::Reported, "")
+        Sanitized::trusted(status, Cause::Reported, "")
     }
 
     fn spec(&mut self) -> (&'static str, Spec) {
