@@ -23,7 +23,9 @@ impl Health {
         let verdict = self.verdict(probe);
         let of_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
         let aggregation = self.shared().verdicts.load().probe(probe).aggregation;
-        let impact = |check: &CheckState| check.impact_for(probe);
+        // Liveness never fails for lack of a result.
+        let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
+        let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
         verdict.passing || of_checks && passes(aggregation, report, impact, excluded)
     }
 
@@ -123,6 +125,18 @@ mod tests {
                 "{case}"
             );
         }
+    }
+
+    #[tokio::test]
+    async fn a_check_without_a_result_does_not_fail_liveness() {
+        let health = Health::new();
+        let [failing, _silent] = ["failing", "silent"]
+            .map(|name| health.reporter(ReporterSpec::new(name).live()).unwrap());
+        health.start().unwrap();
+        assert!(health.verdict(Probe::Live).passing);
+        failing.set_unhealthy("deadlock");
+        assert!(!health.verdict(Probe::Live).passing);
+        assert!(health.passes_without(Probe::Live, &health.report(), |name| name == "failing"));
     }
 
     #[tokio::test]
