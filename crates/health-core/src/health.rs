@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use crate::check::registration::Registration;
 use crate::driver::Shared;
 use crate::driver::log::PendingLogs;
-use crate::driver::tasks::{self, Tasks};
+use crate::driver::tasks::Tasks;
 use crate::engine::Engine;
 use crate::error::Error;
 use crate::health::builder::HealthBuilder;
@@ -114,8 +114,9 @@ impl Health {
         let (old, added) = self
             .shared()
             .update(|engine, now| engine.replace(spec, now))?;
-        tasks.remove_check(old);
+        let _removed = tasks.remove_check(old);
         tasks.add_check(self.shared(), added, check);
+        drop(tasks);
         Ok(())
     }
 
@@ -125,7 +126,8 @@ impl Health {
         let key = self
             .shared()
             .update(|engine, now| engine.unregister(name, now));
-        tasks.remove_check(key?);
+        let _removed = tasks.remove_check(key?);
+        drop(tasks);
         Ok(())
     }
 
@@ -260,8 +262,8 @@ impl Health {
     pub async fn stop(&self) {
         self.shared().update(Engine::stopped);
         self.close_streams();
-        let running = self.tasks().take();
-        tasks::end(running, STOP_TIMEOUT).await;
+        let tasks = self.tasks().take();
+        tasks.end(STOP_TIMEOUT).await;
     }
 
     /// The answer of `probe`. Takes no lock, and costs the same for any number of checks.

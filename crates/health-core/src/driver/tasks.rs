@@ -53,12 +53,17 @@ impl Tasks {
         }
     }
 
-    /// Ends the task of a check, and drops a run in progress.
-    pub(crate) fn remove_check(&mut self, key: Key) {
-        self.unstarted.retain(|(check, _)| *check != Some(key));
+    /// Aborts the task of a check, or returns it if it has not started.
+    #[must_use = "drop it after the lock: dropping a check runs user code"]
+    pub(crate) fn remove_check(&mut self, key: Key) -> Option<Task> {
         if let Some(task) = self.checks.remove(&key) {
             task.abort();
         }
+        let position = self
+            .unstarted
+            .iter()
+            .position(|(check, _)| *check == Some(key))?;
+        Some(self.unstarted.remove(position).1)
     }
 
     /// Starts all tasks. A second call, which is possible after a shutdown has begun, has no effect.
@@ -73,19 +78,18 @@ impl Tasks {
         }
     }
 
-    /// Takes all tasks out, to be ended by [`end`].
-    pub(crate) fn take(&mut self) -> JoinSet<()> {
-        self.checks.clear();
-        self.unstarted.clear();
-        std::mem::take(&mut self.running)
+    /// Moves all tasks out, so that they can be ended without the lock.
+    pub(crate) fn take(&mut self) -> Self {
+        let tasks = std::mem::take(self);
+        self.runtime.clone_from(&tasks.runtime);
+        tasks
     }
-}
 
-/// Aborts the tasks and waits until they have ended, but at most for `timeout`: a task that blocks its
-/// thread cannot be aborted.
-pub(crate) async fn end(mut set: JoinSet<()>, timeout: Duration) {
-    set.abort_all();
-    let _ = tokio::time::timeout(timeout, async { while set.join_next().await.is_some() {} }).await;
+    /// Aborts the tasks and waits until they have ended, but at most for `timeout`: a task that blocks its
+    /// thread cannot be aborted.
+    pub(crate) async fn end(mut self, timeout: Duration) {
+        let _ = tokio::time::timeout(timeout, self.running.shutdown()).await;
+    }
 }
 
 impl fmt::Debug for Tasks {

@@ -204,3 +204,27 @@ async fn unregistered_checks_leave_no_tasks() {
     assert_eq!(&*health.report().message, "no checks");
     assert!(health.verdict(Probe::Ready).passing);
 }
+
+#[tokio::test]
+async fn a_check_may_unregister_another_one_when_it_is_dropped() {
+    struct UnregisterOnDrop(Health);
+    impl Drop for UnregisterOnDrop {
+        fn drop(&mut self) {
+            self.0.unregister("other").unwrap();
+        }
+    }
+
+    for removal in ["unregister", "replace", "stop"] {
+        let health = Health::new();
+        let guard = Arc::new(UnregisterOnDrop(health.clone()));
+        let owner = health_core::check_fn_with_state("owner", guard, |_| async {});
+        health.register(owner).unwrap();
+        health.register(check_fn("other", |_| async {})).unwrap();
+        match removal {
+            "unregister" => health.unregister("owner").unwrap(),
+            "replace" => health.replace(check_fn("owner", |_| async {})).unwrap(),
+            _ => health.stop().await,
+        }
+        assert!(health.check("other").is_none(), "{removal}");
+    }
+}
