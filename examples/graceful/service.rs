@@ -38,7 +38,7 @@ pub(crate) fn start(
     plan: PlanBuilder,
 ) -> PlanBuilder {
     let queue = Arc::<AtomicUsize>::default();
-    let trouble = Trouble {
+    let faults = Faults {
         hang: flags.hang,
         panic: flags.panic,
     };
@@ -46,12 +46,12 @@ pub(crate) fn start(
     let mut plan = plan
         .hook(
             Phase::Announce,
-            Step::new("deregister", move |_| trouble.at(Part::Hook, async {})),
+            Step::new("deregister", move |_| faults.at(Part::Hook, async {})),
         )
         .server("http", server)
-        .stop_service(workers(trouble))
-        .flush(flush(queue, trouble))
-        .close(Step::new("pool", move |_| trouble.at(Part::Pool, async {})));
+        .stop_service(workers(faults))
+        .flush(flush(queue, faults))
+        .close(Step::new("pool", move |_| faults.at(Part::Pool, async {})));
     if flags.hang == Some(Part::Workers) {
         let deaf = CancellationToken::new();
         let task = tokio::spawn(std::future::pending::<()>());
@@ -101,21 +101,21 @@ async fn serve(listener: TcpListener, queue: Arc<AtomicUsize>, shutdown: Shutdow
 }
 
 /// Tasks that work until their token is cancelled.
-fn workers(trouble: Trouble) -> Step {
+fn workers(faults: Faults) -> Step {
     let (token, tasks) = (CancellationToken::new(), TaskTracker::new());
     for _ in 0..WORKERS {
         tasks.spawn(token.clone().cancelled_owned());
     }
-    if trouble.panic == Some(Part::Workers) {
-        return Step::new("workers", move |_| trouble.at(Part::Workers, async {}));
+    if faults.panic == Some(Part::Workers) {
+        return Step::new("workers", move |_| faults.at(Part::Workers, async {}));
     }
     Step::tasks("workers", token, tasks)
 }
 
 /// Writes the entries of the queue in batches.
-fn flush(queue: Arc<AtomicUsize>, trouble: Trouble) -> Step {
+fn flush(queue: Arc<AtomicUsize>, faults: Faults) -> Step {
     Step::new("queue", move |cx: StepContext| {
-        trouble.at(Part::Queue, async move {
+        faults.at(Part::Queue, async move {
             let all = queue.load(Ordering::Relaxed);
             let mut written = 0;
             while written < all && !cx.token().is_cancelled() {
@@ -185,12 +185,12 @@ pub(crate) fn block_runtime(shutdown: &Shutdown) {
 
 /// The faults that the flags inject.
 #[derive(Clone, Copy)]
-struct Trouble {
+struct Faults {
     hang: Option<Part>,
     panic: Option<Part>,
 }
 
-impl Trouble {
+impl Faults {
     /// Stops a part, unless a flag lets it hang or panic.
     async fn at(self, part: Part, stop: impl Future<Output = ()>) {
         if self.hang == Some(part) {

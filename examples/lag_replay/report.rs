@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn a_stop_is_a_breach_to_come_and_then_one() {
         let mut replay = replay();
-        let mut said = Vec::new();
+        let mut printed = Vec::new();
         for second in 0..60_u32 {
             let fields = replay
                 .row(&row(
@@ -264,7 +264,7 @@ mod tests {
                 .unwrap();
             let of = |name| field(&replay, &fields, name);
             if !of("alerts").is_empty() {
-                said.push(format!("{second} {}", of("alerts")));
+                printed.push(format!("{second} {}", of("alerts")));
             }
             if second == 31 {
                 assert_eq!(of("conditions"), "stalled");
@@ -278,13 +278,13 @@ mod tests {
                 );
             }
         }
-        let said = said.join(", ");
+        let printed = printed.join(", ");
         for word in [
             "predicted_breach:firing",
             "31 stalled:firing",
             "lag:escalated",
         ] {
-            assert!(said.contains(word), "{said}");
+            assert!(printed.contains(word), "{printed}");
         }
     }
 }

@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_failing_program_is_a_failure_and_a_good_one_yields_its_output() {
         assert!(Invocation::new("sh", &["-c", "exit 3"]).output().is_err());
-        let said = Invocation::new("sh", &["-c", "echo $WORD"]).env("WORD", "yes");
-        assert_eq!(said.output().unwrap(), "yes\n");
+        let printed = Invocation::new("sh", &["-c", "echo $WORD"]).env("WORD", "yes");
+        assert_eq!(printed.output().unwrap(), "yes\n");
     }
 }

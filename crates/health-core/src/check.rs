@@ -89,7 +89,7 @@ impl CheckContext {
     }
 
     /// Awaits `future` until the deadline.
-    pub(crate) async fn in_time<F: Future>(&self, future: F) -> Option<F::Output> {
+    pub(crate) async fn with_deadline<F: Future>(&self, future: F) -> Option<F::Output> {
         timeout_at(self.deadline.into(), future).await.ok()
     }
 }
@@ -109,8 +109,8 @@ where
 }
 
 /// A check from an async closure. It returns `()`, a `bool`, a [`Status`](crate::Status), an
-/// [`Outcome`], or a `Result` of one of these: `?` works with any error. The result of a function
-/// with an error of its own is returned as `Ok(function().await?)`.
+/// [`Outcome`], or a `Result` of one of these: `?` works with any error. To return the
+/// `Result` of another function, write `Ok(function().await?)`.
 ///
 /// For a closure that uses something of the service, such as a connection pool, see
 /// [`check_fn_with_state`].

@@ -66,13 +66,13 @@ impl WallClock {
     /// are right.
     pub(crate) fn at(&mut self, uptime: Duration) -> (SystemTime, Option<Duration>) {
         let since = uptime.saturating_sub(self.read_at);
-        if since < STEP {
+        if since < READ_INTERVAL {
             return (self.wall + since, None);
         }
         let last = std::mem::replace(self, Self::read(uptime));
         let expected = last.wall + self.real.saturating_duration_since(last.real);
         let back = expected.duration_since(self.wall).ok();
-        (self.wall, back.filter(|by| *by >= STEP))
+        (self.wall, back.filter(|by| *by >= READ_INTERVAL))
     }
 
     /// Pretends that the clock was ahead when it was read last.
@@ -83,7 +83,7 @@ impl WallClock {
 }
 
 /// How often the wall clock is read. A smaller deviation is a gradual adjustment, and is ignored.
-const STEP: Duration = Duration::from_secs(1);
+const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The wall clock, for display.
 pub(crate) fn wall() -> SystemTime {

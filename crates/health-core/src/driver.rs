@@ -85,7 +85,7 @@ impl Shared {
     }
 
     /// Like [`update`](Self::update), for a caller that must not wait for the log.
-    pub(crate) fn update_unlogged(&self, step: impl FnOnce(&mut Engine, Now)) -> PendingLogs {
+    pub(crate) fn update_deferring_logs(&self, step: impl FnOnce(&mut Engine, Now)) -> PendingLogs {
         self.step(&mut self.lock(), step).1
     }
 

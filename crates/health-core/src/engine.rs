@@ -45,20 +45,21 @@ pub(crate) struct Engine {
     /// How many checks and reporters were registered.
     registered: u64,
     names: BTreeMap<Arc<str>, Key>,
-    /// When to look at an entry next. That may be too early: then it is scheduled again.
-    due: BTreeSet<(Moment, Key)>,
+    /// At most one timer for each entry. A timer may fire too early; then it is set again.
+    timers: BTreeSet<(Moment, Key)>,
     /// The probes in their order, then the groups.
     scopes: Vec<Scope>,
     verdicts_changed: bool,
     /// The last report, until something changes.
     report: Option<Arc<Report>>,
-    reports: u64,
+    /// The revision of the last report.
+    revision: u64,
     node: Node,
     /// Whether a check is being replaced. Probes are evaluated after that.
     replacing: bool,
-    /// Of readiness and liveness.
+    /// The logs of readiness and of liveness.
     probe_logs: [ProbeLog; 2],
-    /// Differs between replicas, so that their jitter does.
+    /// The seed of the jitter, which differs between replicas.
     pub(crate) seed: u64,
     last_event: u64,
     effects: Vec<Effect>,
@@ -78,13 +79,13 @@ impl Engine {
             entries: BTreeMap::new(),
             registered: 0,
             names: BTreeMap::new(),
-            due: BTreeSet::new(),
+            timers: BTreeSet::new(),
             scopes: probes
-                .map(|probe| Scope::of_probe(probe, aggregation, &node))
+                .map(|probe| Scope::for_probe(probe, aggregation, &node))
                 .into(),
             verdicts_changed: true,
             report: None,
-            reports: 0,
+            revision: 0,
             node,
             replacing: false,
             probe_logs: [Probe::Ready, Probe::Live].map(ProbeLog::new),
@@ -94,7 +95,7 @@ impl Engine {
         }
     }
 
-    /// Changes an entry, and brings up to date what follows from it: the probes and groups in which
+    /// Changes an entry, and updates what is derived from it: the probes and groups in which
     /// it counts, the report, events and the log.
     ///
     /// The entry is taken out of all sums before it changes, and added again afterwards.
@@ -115,7 +116,7 @@ impl Engine {
 
         entry.update_state(now);
         let line = entry.log_line(self.node.lifecycle, now.mono);
-        update_timer(&mut self.due, entry);
+        update_timer(&mut self.timers, entry);
         let mut affected = Vec::new();
         for (index, impact) in &entry.memberships {
             let Some(scope) = self.scopes.get_mut(*index) else {
@@ -150,20 +151,20 @@ impl Engine {
         if now.mono < self.next_due() {
             return;
         }
-        while let Some(&(at, key)) = self.due.first()
+        while let Some(&(at, key)) = self.timers.first()
             && at <= now.mono
         {
-            self.due.pop_first();
+            self.timers.pop_first();
             let Some(entry) = self.entries.get_mut(&key) else {
                 continue;
             };
-            entry.scheduled = Moment::NEVER;
+            entry.timer = Moment::NEVER;
             if entry.run_overdue_at().is_some_and(|at| at <= now.mono) {
                 self.abandon_run(key, now);
             } else if entry.next_change() <= now.mono {
                 self.change(key, now, |entry| entry.expire(now.mono));
             } else {
-                update_timer(&mut self.due, entry);
+                update_timer(&mut self.timers, entry);
             }
         }
         if self.node.shutdown_deadline <= now.mono && !self.node.shutdown_overrun {
@@ -179,7 +180,7 @@ impl Engine {
 
     /// When [`catch_up`](Self::catch_up) has something to do next.
     pub(crate) fn next_due(&self) -> Moment {
-        let entry = self.due.first().map(|(at, _)| *at);
+        let entry = self.timers.first().map(|(at, _)| *at);
         let logs = self.probe_logs.iter().filter_map(ProbeLog::due);
         let shutdown = (!self.node.shutdown_overrun).then_some(self.node.shutdown_deadline);
         let next = entry.into_iter().chain(logs).chain(shutdown).min();
@@ -254,7 +255,7 @@ impl Engine {
         self.node.lifecycle
     }
 
-    /// The wall clock was set back: the times that are shown follow it.
+    /// Corrects the displayed times after the wall clock was set back.
     pub(crate) fn clock_set_back(&mut self, by: Duration, now: Now) {
         self.start_time = set_back(self.start_time, by);
         for key in self.entries.keys().copied().collect::<Vec<_>>() {
@@ -263,12 +264,12 @@ impl Engine {
     }
 }
 
-/// Schedules the next look at an entry.
-fn update_timer(due: &mut BTreeSet<(Moment, Key)>, entry: &mut Entry) {
+/// Sets the timer of an entry, unless the timer fires early enough already.
+fn update_timer(timers: &mut BTreeSet<(Moment, Key)>, entry: &mut Entry) {
     let next = entry.next_change();
-    if next < entry.scheduled {
-        due.remove(&(entry.scheduled, entry.key));
-        due.insert((next, entry.key));
-        entry.scheduled = next;
+    if next < entry.timer {
+        timers.remove(&(entry.timer, entry.key));
+        timers.insert((next, entry.key));
+        entry.timer = next;
     }
 }

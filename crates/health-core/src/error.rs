@@ -56,6 +56,6 @@ pub enum Error {
     #[error("`Health::start` was called before")]
     Started,
     /// There are as many sections as a node can have.
-    #[error("there are {MAX_SECTIONS} sections already, the most; push more rows into one of them")]
+    #[error("a node has at most {MAX_SECTIONS} sections; add the rows to an existing one")]
     TooManySections,
 }

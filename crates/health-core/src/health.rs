@@ -220,14 +220,15 @@ impl Health {
         Ok(())
     }
 
-    /// The node is stopping from now on: it is not ready, and never will be again. Checks run until
+    /// Marks the node as stopping: readiness fails, and never passes again. Checks run until
     /// [`stop`](Self::stop).
     pub fn begin_shutdown(&self) {
         self.shared()
             .update(|engine, now| engine.begin_shutdown(Moment::NEVER, now));
     }
 
-    /// Like [`begin_shutdown`](Self::begin_shutdown), but liveness fails after `deadline`, so that an orchestrator ends a shutdown that hangs.
+    /// Like [`begin_shutdown`](Self::begin_shutdown), but liveness fails after `deadline`, so that an
+    /// orchestrator ends a shutdown that hangs.
     pub fn begin_shutdown_within(&self, deadline: Duration) {
         self.shared()
             .update(|engine, now| engine.begin_shutdown(now.mono.after(deadline), now));
@@ -237,8 +238,9 @@ impl Health {
     /// blocks: it writes the log lines later.
     #[doc(hidden)]
     pub fn begin_shutdown_unlogged(&self, deadline: Duration) -> PendingLogs {
-        self.shared()
-            .update_unlogged(|engine, now| engine.begin_shutdown(now.mono.after(deadline), now))
+        self.shared().update_deferring_logs(|engine, now| {
+            engine.begin_shutdown(now.mono.after(deadline), now);
+        })
     }
 
     /// Ends long responses such as `/health/events`, so that a server that waits for its connections can end.
@@ -260,7 +262,7 @@ impl Health {
     /// that blocks its thread.
     /// Cancel safe: the tasks end all the same.
     pub async fn stop(&self) {
-        self.shared().update(Engine::stopped);
+        self.shared().update(Engine::stop);
         self.close_streams();
         let tasks = self.tasks().take();
         tasks.end(STOP_TIMEOUT).await;

@@ -1,4 +1,4 @@
-//! Runs code of users, and catches its panics.
+//! Runs user code, and catches its panics.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -35,7 +35,7 @@ pub async fn isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outco
 
 /// Awaits the future that `make` returns; a panic in either is an error with its message.
 ///
-/// For code of users that is not a check, such as a source that is polled. While it runs,
+/// For user code that is not a check, such as a source that is polled. While it runs,
 /// [`is_isolated`](crate::integration::is_isolated) is true. It has no timeout. Cancel safe if the future is.
 ///
 /// ```

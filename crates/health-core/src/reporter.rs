@@ -74,17 +74,17 @@ impl Reporter {
         }
     }
 
-    /// It works.
+    /// Reports that this part of the service works.
     pub fn set_healthy(&self) {
         self.report(Outcome::healthy());
     }
 
-    /// It works, but not as it should.
+    /// Reports that this part works, but not as it should.
     pub fn set_degraded(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
         self.report(Outcome::degraded(message));
     }
 
-    /// It does not work (yet, or any more).
+    /// Reports that this part does not work.
     pub fn set_unhealthy(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
         self.report(Outcome::unhealthy(message));
     }
@@ -100,12 +100,12 @@ impl Reporter {
         self.record(Outcome::unhealthy(message), Some(CheckStatus::Stopping));
     }
 
-    /// A heartbeat: the last report stays valid.
+    /// Sends a heartbeat, which keeps the last report valid.
     pub fn beat(&self) {
         self.shared.update(|engine, now| engine.beat(self.key, now));
     }
 
-    /// Keeps the last report for good, without a heartbeat or the handle. For what is done once,
+    /// Keeps the last report valid forever, and gives up the handle. For work that is done once,
     /// such as a migration at start.
     pub fn freeze(mut self) {
         self.frozen = true;

@@ -42,13 +42,13 @@ impl Sanitized {
             details,
             error,
         } = &mut outcome;
-        *message = line(take(message), redaction, MAX_MESSAGE);
+        *message = sanitize_line(take(message), redaction, MAX_MESSAGE);
         let details_dropped = sanitize_details(details, redaction);
         let error = error.take().map(|error| {
             // `Display` and `Drop` of the error are user code.
             let chain = catch(move || error_chain(error.as_ref()))
                 .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
-            line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
+            sanitize_line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
         });
         Self {
             outcome,
@@ -87,7 +87,7 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
 }
 
 /// Redacts `text`, puts it on one line, and cuts it to `bound` bytes.
-pub(crate) fn line(
+pub(crate) fn sanitize_line(
     text: Cow<'static, str>,
     redaction: &Redaction,
     bound: usize,

@@ -138,7 +138,7 @@ impl Check for Blocking {
         if self.started().is_some() {
             return self.overdue();
         }
-        match cx.in_time(self.run(cx)).await {
+        match cx.with_deadline(self.run(cx)).await {
             Some(Some(outcome)) => outcome,
             Some(None) => Outcome::unhealthy("the blocking check gave no result"),
             None => self.overdue(),

@@ -10,7 +10,7 @@ use crate::model::hysteresis::Thresholds;
 use crate::model::spec::Spec;
 use crate::model::status::Kind;
 
-/// A check with its options. Ready-made checks convert into it, with fitting defaults.
+/// A check with its options. Ready-made checks convert into it, each with its own defaults.
 ///
 /// ```
 /// use std::time::Duration;
@@ -129,7 +129,7 @@ impl Registration {
     /// How soon a result that disagrees with the status is checked again, so that
     /// [`thresholds`](Self::thresholds) cost seconds and not intervals; 2 s by default, or the
     /// interval if that is shorter. Each pause is up to a quarter shorter, so that replicas do
-    /// not run in step, and never shorter than [`least_interval`](Self::least_interval). A run
+    /// not run at the same time, and never shorter than [`least_interval`](Self::least_interval). A run
     /// that hangs takes its timeout in addition.
     ///
     /// By default a check that counts for liveness is not repeated quickly: it has time to

@@ -28,8 +28,12 @@ pub(crate) async fn run_check(
 ) {
     loop {
         let mut next = shared.update(|engine, now| engine.begin(key, now));
-        if let NextStep::Run { deadline, due_next } = next {
-            if due_next {
+        if let NextStep::Run {
+            deadline,
+            woke_sweeper,
+        } = next
+        {
+            if woke_sweeper {
                 // The runtime may run the sweeper, which was just woken, on this thread.
                 // Let it run first: the check may block the thread.
                 yield_now().await;
@@ -40,7 +44,7 @@ pub(crate) async fn run_check(
             next = shared.update(|engine, now| engine.finish(key, result, now));
         }
         match next {
-            NextStep::Gone => return,
+            NextStep::Exit => return,
             NextStep::Run { .. } => {}
             NextStep::Wait(until) => wait(until, &wake, &shared.clock).await,
         }
@@ -48,7 +52,7 @@ pub(crate) async fn run_check(
 }
 
 async fn run_once(check: &dyn Check, cx: &CheckContext) -> Outcome {
-    match contained(|| cx.in_time(check.check(cx))).await {
+    match contained(|| cx.with_deadline(check.check(cx))).await {
         Ok(Some(outcome)) => outcome,
         Ok(None) => Outcome::timeout("no result in time"),
         Err(text) => Outcome::panicked(&text),

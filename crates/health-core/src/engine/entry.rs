@@ -15,7 +15,7 @@ use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes,
 use crate::sanitize::Sanitized;
 
 use super::effect::LogLine;
-use super::runs::{OVERDUE, Run};
+use super::runs::{Run, TIMEOUT_GRACE};
 use super::transition_log::{Change, TransitionLog};
 
 /// Identifies one registration: a number from 0. A later one of the same name has another key.
@@ -57,13 +57,13 @@ pub(super) struct Entry {
     pub(super) ending: Option<CheckStatus>,
     pub(super) log: TransitionLog<CheckStatus>,
 
-    /// When the engine looks at it next; `NEVER` if it is not scheduled.
-    pub(super) scheduled: Moment,
+    /// When its timer fires; `NEVER` if it has none.
+    pub(super) timer: Moment,
     /// Wakes the task of the check when its schedule changes.
     pub(super) wake: Arc<Notify>,
     pub(super) run: Option<Run>,
     pub(super) started_runs: u64,
-    /// How many others there were before it. By this number the starts of checks are spread.
+    /// Selects its slot in the schedule, so that not all checks start at once.
     pub(super) index: u64,
     /// When it starts next by its schedule.
     pub(super) starts_at: Moment,
@@ -97,7 +97,7 @@ impl Entry {
             passed_startup: false,
             ending: None,
             log: TransitionLog::new(status),
-            scheduled: Moment::NEVER,
+            timer: Moment::NEVER,
             wake: Arc::default(),
             run: None,
             started_runs: 0,
@@ -124,7 +124,7 @@ impl Entry {
         self.enabled && (startup || first)
     }
 
-    /// When its evidence runs out; `None` if there is none that could.
+    /// When its result expires, or its first result is late; `None`: never.
     pub(super) fn expires(&self) -> Option<Moment> {
         match self.validity {
             Validity::Pending(at) | Validity::Valid(at) if self.enabled && at != Moment::NEVER => {
@@ -137,7 +137,7 @@ impl Entry {
     /// When the run in progress counts as timed out, even if its task is blocked.
     pub(super) fn run_overdue_at(&self) -> Option<Moment> {
         let run = self.run.filter(|run| !run.abandoned)?;
-        Some(run.deadline.after(OVERDUE))
+        Some(run.deadline.after(TIMEOUT_GRACE))
     }
 
     /// When something is due next.
@@ -159,8 +159,8 @@ impl Entry {
         }
     }
 
-    /// Expects the first result. `unknown`: until it comes, the status is unknown; otherwise the
-    /// check has time for it.
+    /// Expects the first result. If `unknown` is set, the check counts as unknown until then. Otherwise
+    /// it does not count during a grace period.
     pub(super) fn expect_result(&mut self, unknown: bool, now: Moment) {
         if !self.has_result() {
             let grace = self
@@ -200,7 +200,7 @@ impl Entry {
         }
         let thresholds = self.spec.thresholds;
         self.hysteresis = self.hysteresis.observe(status, thresholds);
-        self.validity = self.validity_of(now.mono);
+        self.validity = self.validity_from(now.mono);
         self.passed_startup |= status != Status::Unhealthy;
         self.cause = outcome.cause;
         self.error = error;
@@ -212,7 +212,7 @@ impl Entry {
         state.score = self.history.score();
     }
 
-    fn validity_of(&self, now: Moment) -> Validity {
+    fn validity_from(&self, now: Moment) -> Validity {
         let until = match (self.is_reporter(), self.spec.max_age) {
             (false, _) => now.after(self.spec.effective_max_age()),
             // The last status of a reporter stays: there are no more heartbeats.
@@ -226,14 +226,14 @@ impl Entry {
         }
     }
 
-    /// A reporter is alive: its last report is still valid.
+    /// Extends the validity of the last report of a reporter.
     pub(super) fn beat(&mut self, now: Moment) {
         if self.has_result() && self.enabled && self.ending.is_none() {
-            self.validity = self.validity_of(now);
+            self.validity = self.validity_from(now);
         }
     }
 
-    /// The last report of a reporter is valid forever.
+    /// Keeps the last report of a reporter valid forever.
     pub(super) fn freeze(&mut self) {
         if self.has_result() {
             self.validity = Validity::Valid(Moment::NEVER);

@@ -42,7 +42,7 @@ impl Default for Node {
 }
 
 impl Engine {
-    /// Checks run from now on.
+    /// Starts the schedules of all checks.
     pub(crate) fn start(&mut self, now: Now) -> Result<(), Error> {
         for scope in &self.scopes {
             if let ScopeKind::Group { name, members } = &scope.kind {
@@ -61,7 +61,7 @@ impl Engine {
         self.node.started
     }
 
-    /// Whether the node waits for this check before it runs.
+    /// Sets whether `check` keeps the node in `Starting`.
     pub(super) fn set_awaited(&mut self, check: &CheckState, awaited: bool, now: Now) {
         if self.node.lifecycle != Lifecycle::Starting {
             return;
@@ -90,7 +90,7 @@ impl Engine {
         }
     }
 
-    /// The node is stopping from now on. Liveness fails from `deadline` on.
+    /// Enters `Stopping`. Liveness fails from `deadline` on.
     pub(crate) fn begin_shutdown(&mut self, deadline: Moment, now: Now) {
         self.node.shutdown_deadline = self.node.shutdown_deadline.min(deadline);
         if self.node.lifecycle < Lifecycle::Stopping {
@@ -101,8 +101,8 @@ impl Engine {
         self.catch_up(now);
     }
 
-    /// Nothing runs any more.
-    pub(crate) fn stopped(&mut self, now: Now) {
+    /// Enters `Stopped`, and ends all runs.
+    pub(crate) fn stop(&mut self, now: Now) {
         self.begin_shutdown(Moment::NEVER, now);
         if self.node.lifecycle != Lifecycle::Stopped {
             self.enter_lifecycle(Lifecycle::Stopped, now);

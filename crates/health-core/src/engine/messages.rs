@@ -7,13 +7,13 @@ use crate::model::status::NodeStatus;
 use crate::model::tallies::Tallies;
 
 /// How many names a sentence lists.
-pub(crate) const NAMED: usize = 3;
+pub(crate) const MAX_NAMES: usize = 3;
 
 /// `a, b, c and 4 more`.
 fn names<'a>(names: impl Iterator<Item = &'a str>, total: usize) -> String {
     let mut text = String::new();
     let mut listed = 0;
-    for name in names.take(NAMED) {
+    for name in names.take(MAX_NAMES) {
         if listed > 0 {
             text.push_str(", ");
         }

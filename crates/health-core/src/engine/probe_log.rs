@@ -1,10 +1,10 @@
 //! Decides which changes of a probe are logged: each state that lasts, with its reason.
 //!
-//! A probe that begins to fail or to pass is logged at once, but at most once in [`QUIET`].
+//! A probe that begins to fail or to pass is logged at once, but at most once in [`LOG_INTERVAL`].
 
 use std::sync::Arc;
 
-use super::transition_log::{Change, QUIET, TransitionLog};
+use super::transition_log::{Change, LOG_INTERVAL, TransitionLog};
 use crate::model::moment::Moment;
 use crate::model::status::{NodeStatus, Probe};
 
@@ -19,7 +19,7 @@ pub(super) struct ProbeLog {
     message: Arc<str>,
     /// Whether the probe passed in the state that was logged last.
     logged_passing: bool,
-    /// When the log last said that the probe began to fail or to pass.
+    /// When a change between passing and failing was last logged.
     flipped: Option<Moment>,
 }
 
@@ -81,7 +81,7 @@ impl ProbeLog {
     /// The line that is due at `now`, if any.
     pub(super) fn line(&mut self, now: Moment) -> Option<LogLine> {
         let flips = self.passing != self.logged_passing && self.status != self.log.logged();
-        if flips && self.flipped.is_none_or(|at| at.after(QUIET) <= now) {
+        if flips && self.flipped.is_none_or(|at| at.after(LOG_INTERVAL) <= now) {
             self.log.release();
         }
         let Change { from, suppressed } = self.log.observe(self.status, now)?;

@@ -40,12 +40,12 @@ impl Engine {
         if let Some(report) = &self.report {
             return Arc::clone(report);
         }
-        self.reports += 1;
+        self.revision += 1;
         let entries = self.names.values();
         let entries = entries.filter_map(|key| self.entries.get(key));
         let checks: Vec<_> = entries.map(|entry| Arc::clone(&entry.state)).collect();
         let mut report = Report {
-            stamp: self.reports,
+            stamp: self.revision,
             status: NodeStatus::Unhealthy,
             message: Arc::default(),
             lifecycle: self.node.lifecycle,
@@ -66,7 +66,7 @@ impl Engine {
         report
     }
 
-    /// The report on a group, drawn from the report on the node; `None` if there is none of that
+    /// The report on a group, derived from the report on the node; `None` if there is none of that
     /// name.
     pub(crate) fn group_report(&mut self, name: &str, now: Now) -> Option<Arc<Report>> {
         let node = self.node_report(now);
@@ -79,7 +79,7 @@ impl Engine {
             return None;
         };
         let mut report = Report::clone(&node);
-        report.checks.retain(|check| members.contain(&check.spec));
+        report.checks.retain(|check| members.contains(&check.spec));
         summarize(&mut report, scope);
         let report = Arc::new(report);
         scope.report = Some(Arc::clone(&report));

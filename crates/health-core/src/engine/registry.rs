@@ -43,7 +43,7 @@ impl Engine {
         Ok(self.add_or_replace(spec, true, now).0)
     }
 
-    /// Puts a check in the place of another one, whose evidence is dropped. Returns the key of the old one too.
+    /// Replaces the check of the same name, and drops its results. Also returns the key of the old check.
     pub(crate) fn replace(&mut self, spec: Spec, now: Now) -> Result<(Key, Added), Error> {
         spec.validate()?;
         let old = match self.entry(&spec.name) {
@@ -121,8 +121,8 @@ impl Engine {
 
     /// Expects the first result of a check, if the node was started.
     ///
-    /// A check that is added to a running node has time for it. In the place of a check that failed
-    /// (`unknown`), and in a node that is starting, the status is unknown until then.
+    /// A check that is added to a running node has a grace period. It has none if it replaces a check that
+    /// failed (`unknown`), or if the node is starting.
     pub(super) fn expect_result(&mut self, key: Key, unknown: bool, now: Now) {
         let unknown = unknown || self.node.lifecycle == Lifecycle::Starting;
         let (started, seed) = (self.node.started, self.seed);
@@ -146,7 +146,7 @@ impl Engine {
             ScopeKind::Probe(Probe::Startup) => None,
             ScopeKind::Probe(probe) => check.impact_for(*probe),
             ScopeKind::Group { members, .. } => {
-                members.contain(&check.spec).then_some(check.spec.impact)
+                members.contains(&check.spec).then_some(check.spec.impact)
             }
         };
         let scopes = self.scopes.iter().enumerate();
@@ -162,7 +162,7 @@ impl Engine {
         self.names.remove(name);
         self.report = None;
         if let Some(entry) = self.entries.remove(&key) {
-            self.due.remove(&(entry.scheduled, key));
+            self.timers.remove(&(entry.timer, key));
             self.effects.push(Effect::Wake(entry.wake));
             self.emit(EventKind::Unregistered { name: entry.name }, now);
         }
@@ -223,9 +223,9 @@ impl Engine {
         }
         let index = self.scopes.len();
         let members = group.members.clone();
-        let mut scope = Scope::of_group(group, &self.node);
+        let mut scope = Scope::for_group(group, &self.node);
         for entry in self.entries.values_mut() {
-            if members.contain(&entry.spec) {
+            if members.contains(&entry.spec) {
                 let impact = entry.spec.impact;
                 entry.memberships.push((index, impact));
                 scope.add(entry, impact);

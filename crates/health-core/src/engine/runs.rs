@@ -19,7 +19,7 @@ use super::{Engine, update_timer};
 
 /// How long after its deadline a run is reported as failed, if its task has not reported it. Then
 /// the check blocks its thread.
-pub(super) const OVERDUE: Duration = Duration::from_millis(100);
+pub(super) const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
 /// The next result of a check. The sender is dropped if none will come.
 #[derive(Debug)]
@@ -44,12 +44,12 @@ pub(crate) enum NextStep {
     Run {
         deadline: Moment,
         /// The deadline is the next thing that is due, so the sweeper was woken.
-        due_next: bool,
+        woke_sweeper: bool,
     },
     /// Wait until then, or until woken.
     Wait(Moment),
-    /// End: the check was unregistered, or the node has stopped.
-    Gone,
+    /// The check was unregistered, or the node has stopped.
+    Exit,
 }
 
 impl Engine {
@@ -58,7 +58,7 @@ impl Engine {
         let next_due = self.next_due();
         let entry = self.entries.get_mut(&key);
         let Some(entry) = entry.filter(|_| self.node.lifecycle != Lifecycle::Stopped) else {
-            return NextStep::Gone;
+            return NextStep::Exit;
         };
         if entry.run.is_some() || !entry.enabled || !self.node.started {
             return NextStep::Wait(Moment::NEVER);
@@ -74,10 +74,10 @@ impl Engine {
             deadline,
             abandoned: false,
         });
-        update_timer(&mut self.due, entry);
+        update_timer(&mut self.timers, entry);
         NextStep::Run {
             deadline,
-            due_next: deadline.after(OVERDUE) < next_due,
+            woke_sweeper: deadline.after(TIMEOUT_GRACE) < next_due,
         }
     }
 
@@ -85,13 +85,13 @@ impl Engine {
     pub(crate) fn finish(&mut self, key: Key, result: Sanitized, now: Now) -> NextStep {
         let entry = self.entries.get_mut(&key);
         let Some(run) = entry.and_then(|entry| entry.run.take()) else {
-            return NextStep::Gone;
+            return NextStep::Exit;
         };
         if !run.abandoned {
             self.record(key, result, Some(now.mono.since(run.began)), now);
         }
         let Some(entry) = self.entries.get_mut(&key) else {
-            return NextStep::Gone;
+            return NextStep::Exit;
         };
         // If the check was disabled and enabled during the run, its first run is already scheduled.
         if !run.abandoned || !entry.enabled || entry.has_result() {
@@ -133,7 +133,7 @@ impl Engine {
         }
     }
 
-    /// A report of a reporter. `ending` overrides its status.
+    /// Records a report of a reporter. `ending` overrides its status.
     pub(crate) fn report(
         &mut self,
         key: Key,
@@ -147,7 +147,7 @@ impl Engine {
         self.record(key, result, None, now);
     }
 
-    /// A heartbeat of a reporter.
+    /// Records a heartbeat of a reporter.
     pub(crate) fn beat(&mut self, key: Key, now: Now) {
         let report = self.report.take();
         let was_stale = self.change(key, now, |entry| {
@@ -161,7 +161,7 @@ impl Engine {
         }
     }
 
-    /// The last report of a reporter is valid forever.
+    /// Keeps the last report of a reporter valid forever.
     pub(crate) fn freeze(&mut self, key: Key, now: Now) {
         self.change(key, now, Entry::freeze);
     }
@@ -208,12 +208,12 @@ impl Engine {
 /// When a check starts next, after a run that has ended now.
 fn next_start(entry: &Entry, began: Moment, seed: u64, now: Moment) -> Moment {
     let (spec, key) = (&entry.spec, entry.key.0);
-    let jitter = |most| schedule::jitter(seed ^ key, entry.started_runs, most);
+    let jitter = |max| schedule::jitter(seed ^ key, entry.started_runs, max);
     let regular = schedule::next_slot(entry.index, spec.interval, now).after(jitter(spec.jitter));
-    // Replicas that see the same outage must not confirm it in step.
+    // Replicas that see the same outage must not confirm it at the same time.
     let confirming = entry.confirms_after().map_or(Moment::NEVER, |interval| {
         now.after(interval.saturating_sub(jitter(interval / 4)))
     });
-    let least = began.after(spec.least_interval);
-    regular.min(confirming).max(least)
+    let earliest = began.after(spec.least_interval);
+    regular.min(confirming).max(earliest)
 }

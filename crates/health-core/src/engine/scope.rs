@@ -1,4 +1,4 @@
-//! Counts the checks of a probe or group, and works out its answer.
+//! Counts the checks of a probe or group, and computes its answer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(super) struct Rank(u8);
 
 impl Rank {
     /// `None`: the check is not a reason for the status.
-    pub(super) fn of(impact: Impact, status: Option<Status>) -> Option<Self> {
+    pub(super) fn new(impact: Impact, status: Option<Status>) -> Option<Self> {
         match (impact.node_status(status), status) {
             (Status::Healthy, _) => None,
             (Status::Unhealthy, Some(_)) => Some(Self(0)),
@@ -79,7 +79,7 @@ impl Scope {
         scope
     }
 
-    pub(super) fn of_probe(probe: Probe, aggregation: Aggregation, node: &Node) -> Self {
+    pub(super) fn for_probe(probe: Probe, aggregation: Aggregation, node: &Node) -> Self {
         let aggregation = match probe {
             // A restart is no remedy for a missing quorum elsewhere.
             Probe::Live => Aggregation::WorstOf,
@@ -88,7 +88,7 @@ impl Scope {
         Self::new(ScopeKind::Probe(probe), aggregation, node)
     }
 
-    pub(super) fn of_group(group: Group, node: &Node) -> Self {
+    pub(super) fn for_group(group: Group, node: &Node) -> Self {
         let kind = ScopeKind::Group {
             name: group.name.into(),
             members: group.members,
@@ -119,7 +119,7 @@ impl Scope {
         self.countable += usize::from(state.can_count());
         if self.counts(state) {
             self.tallies.add(impact, state.effective, state.score);
-            if let Some(rank) = Rank::of(impact, state.effective) {
+            if let Some(rank) = Rank::new(impact, state.effective) {
                 self.failing.insert((rank, Arc::clone(&check.name)));
             }
         }
@@ -134,7 +134,7 @@ impl Scope {
         self.countable -= usize::from(state.can_count());
         if self.counts(state) {
             self.tallies.remove(impact, state.effective, state.score);
-            if let Some(rank) = Rank::of(impact, state.effective) {
+            if let Some(rank) = Rank::new(impact, state.effective) {
                 self.failing.remove(&(rank, Arc::clone(&check.name)));
             }
         }
@@ -263,7 +263,7 @@ mod tests {
                 has_run: true,
                 ..Node::default()
             };
-            let mut scope = Scope::of_probe(probe, Aggregation::WorstOf, &node);
+            let mut scope = Scope::for_probe(probe, Aggregation::WorstOf, &node);
             scope.tallies = cells
                 .iter()
                 .fold(Tallies::EMPTY, |t, (i, s)| t.with(*i, Some(*s)));

@@ -1,6 +1,6 @@
 //! A pure state machine that decides which changes of a state are logged.
 //!
-//! There is at most one line per [`QUIET`]. The first change is logged at once. Later ones are counted until the time
+//! There is at most one line per [`LOG_INTERVAL`]. The first change is logged at once. Later ones are counted until the time
 //! is over, and then the present state is logged, if it differs from that in the last line. So each state that lasts is
 //! logged.
 
@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::model::moment::Moment;
 
-/// The least time between two lines about the same thing.
-pub(crate) const QUIET: Duration = Duration::from_secs(10);
+/// The minimum time between two lines about the same thing.
+pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One line: the state that was logged last, and how many changes were not logged since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,8 @@ impl<S: Copy + PartialEq> TransitionLog<S> {
 
     /// When the present state is to be logged; `None` if the last line named it.
     pub(crate) fn due(&self) -> Option<Moment> {
-        (self.present != self.logged).then(|| self.at.map_or(Moment(0), |at| at.after(QUIET)))
+        (self.present != self.logged)
+            .then(|| self.at.map_or(Moment(0), |at| at.after(LOG_INTERVAL)))
     }
 }
 
@@ -171,14 +172,14 @@ mod tests {
         assert!(log.observe('u', Moment(5)).is_some());
         assert_eq!((log.due(), log.is_new()), (None, false));
         assert_eq!(log.observe('h', Moment(6)), None);
-        assert_eq!(log.due(), Some(Moment(5).after(QUIET)));
+        assert_eq!(log.due(), Some(Moment(5).after(LOG_INTERVAL)));
         assert_eq!(log.observe('u', Moment(7)), None);
         assert_eq!(log.due(), None);
 
         let mut log = TransitionLog::new('s');
         log.hold(Moment(5));
         assert_eq!(log.observe('d', Moment(5)), None);
-        assert_eq!(log.due(), Some(Moment(5).after(QUIET)));
+        assert_eq!(log.due(), Some(Moment(5).after(LOG_INTERVAL)));
         log.assume('h');
         assert_eq!((log.due(), log.logged()), (None, 'h'));
 
@@ -187,6 +188,6 @@ mod tests {
         assert_eq!(log.observe('h', Moment(6)), None);
         log.drop_due();
         assert_eq!((log.due(), log.logged()), (None, 'u'));
-        assert!(log.observe('h', Moment(5).after(QUIET)).is_some());
+        assert!(log.observe('h', Moment(5).after(LOG_INTERVAL)).is_some());
     }
 }

@@ -7,8 +7,8 @@ use crate::driver::Shared;
 use crate::health::Health;
 use crate::model::aggregation::Aggregation;
 use crate::model::report::Identity;
-use crate::sanitize::line;
 use crate::sanitize::redact::Redaction;
+use crate::sanitize::sanitize_line;
 
 /// The longest node id and the longest version, in bytes: the longest name of a host has 253.
 pub const MAX_IDENTITY: usize = 256;
@@ -64,7 +64,7 @@ impl HealthBuilder {
     /// Builds the node, which is not started yet.
     pub fn build(self) -> Health {
         let [node_id, version] = [self.node_id, self.version].map(|text| {
-            let shown = line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
+            let shown = sanitize_line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
             Arc::from(&*shown)
         });
         let identity = Identity { node_id, version };

@@ -21,12 +21,13 @@ impl Health {
         excluded: impl Fn(&str) -> bool,
     ) -> bool {
         let verdict = self.verdict(probe);
-        let of_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
+        let depends_on_checks =
+            !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
         let aggregation = self.shared().verdicts.load().probe(probe).aggregation;
         // Liveness never fails for lack of a result.
         let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
         let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
-        verdict.passing || of_checks && passes(aggregation, report, impact, excluded)
+        verdict.passing || depends_on_checks && passes(aggregation, report, impact, excluded)
     }
 
     /// Like [`passes_without`](Self::passes_without), for a group and the report on it; `None` if there
@@ -40,10 +41,10 @@ impl Health {
         let aggregation = self.shared().verdicts.load().group(name)?.aggregation;
         let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
         let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
-        let of_checks = report.lifecycle == Lifecycle::Running
+        let depends_on_checks = report.lifecycle == Lifecycle::Running
             && report.checks.iter().any(|check| counts(check));
         let impact = |check: &CheckState| Some(check.spec.impact);
-        Some(passing || of_checks && passes(aggregation, report, impact, &excluded))
+        Some(passing || depends_on_checks && passes(aggregation, report, impact, &excluded))
     }
 }
 

@@ -17,17 +17,17 @@ use crate::driver::Shared;
 use crate::error::Error;
 use crate::model::spec::{MAX_NAME, validate_name};
 use crate::sanitize::redact::Redaction;
-use crate::sanitize::{MAX_MESSAGE, line};
+use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 
 pub use row::{Field, NamedField, Row, Series};
 
-/// The most sections of a node.
+/// The maximum number of sections of a node.
 pub const MAX_SECTIONS: usize = 16;
-/// The most rows of a section.
+/// The maximum number of rows of a section.
 pub const MAX_ROWS: usize = 256;
-/// The most fields of a row.
+/// The maximum number of fields of a row.
 pub const MAX_FIELDS: usize = 16;
-/// The most points, expected points and limits of a series, each.
+/// The maximum number of points, expected points and limits of a series, each.
 pub const MAX_POINTS: usize = 120;
 
 /// How a section is added.
@@ -137,7 +137,8 @@ pub struct Section {
 impl Section {
     pub(crate) fn open(shared: &Arc<Shared>, mut spec: SectionSpec) -> Result<Self, Error> {
         validate_name(&spec.name)?;
-        spec.title = line(Cow::Owned(spec.title), &shared.redaction, MAX_NAME).into_owned();
+        spec.title =
+            sanitize_line(Cow::Owned(spec.title), &shared.redaction, MAX_NAME).into_owned();
         let name = spec.name.clone();
         let mut sections = shared.sections.lock();
         if sections.contains_key(&name) {
@@ -239,17 +240,17 @@ impl<'a> Trimmer<'a> {
     }
 
     fn text(&self, text: &mut String, bound: usize) {
-        *text = line(Cow::Owned(std::mem::take(text)), self.redaction, bound).into_owned();
+        *text = sanitize_line(Cow::Owned(std::mem::take(text)), self.redaction, bound).into_owned();
     }
 
-    fn cut<T>(&mut self, items: &mut Vec<T>, most: usize) {
-        self.dropped += u64::try_from(items.len().saturating_sub(most)).unwrap_or(u64::MAX);
-        items.truncate(most);
+    fn cut<T>(&mut self, items: &mut Vec<T>, max: usize) {
+        self.dropped += u64::try_from(items.len().saturating_sub(max)).unwrap_or(u64::MAX);
+        items.truncate(max);
     }
 
     /// Removes the oldest items, which come first.
-    fn cut_front<T>(&mut self, items: &mut Vec<T>, most: usize) {
-        let over = items.len().saturating_sub(most);
+    fn cut_front<T>(&mut self, items: &mut Vec<T>, max: usize) {
+        let over = items.len().saturating_sub(max);
         self.dropped += u64::try_from(over).unwrap_or(u64::MAX);
         items.drain(..over);
     }

@@ -13,7 +13,7 @@ use crate::model::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
 pub struct Event {
     /// Its number, from 1. Numbers are consecutive.
     pub seq: u64,
-    /// When, for display.
+    /// When it happened, by the wall clock.
     pub at: SystemTime,
     /// What has happened.
     pub kind: EventKind,
@@ -25,12 +25,12 @@ pub struct Event {
 pub enum EventKind {
     /// A check gave a result, or a reporter reported.
     Result {
-        /// The state since then.
+        /// The new state.
         check: Arc<CheckState>,
     },
-    /// The outward status of a check or reporter changed.
+    /// The displayed status of a check or reporter changed.
     Transition {
-        /// The state since then.
+        /// The new state.
         check: Arc<CheckState>,
         /// The status before.
         from: CheckStatus,
@@ -41,11 +41,11 @@ pub enum EventKind {
         probe: Probe,
         /// Its status before.
         from: NodeStatus,
-        /// Its status since.
+        /// Its new status.
         to: NodeStatus,
-        /// Whether it passes since.
+        /// Whether it passes now.
         passing: bool,
-        /// Why, in a sentence.
+        /// A sentence that explains the new status.
         reason: Arc<str>,
     },
     /// The subscriber was too slow, and has lost events. The number of this event is that
@@ -60,12 +60,12 @@ pub enum EventKind {
     Lifecycle {
         /// The lifecycle before.
         from: Lifecycle,
-        /// The lifecycle since then.
+        /// The new lifecycle.
         to: Lifecycle,
     },
     /// A check or reporter was registered, replaced, enabled or disabled.
     Registered {
-        /// The state since then.
+        /// The new state.
         check: Arc<CheckState>,
     },
     /// A check or reporter was unregistered.

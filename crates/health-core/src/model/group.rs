@@ -31,7 +31,7 @@ pub(crate) enum Members {
 }
 
 impl Members {
-    pub(crate) fn contain(&self, spec: &Spec) -> bool {
+    pub(crate) fn contains(&self, spec: &Spec) -> bool {
         match self {
             Self::Tag(tag) => spec.tags.contains(tag),
             Self::Listed(names) => names.contains(&spec.name),

@@ -1,4 +1,4 @@
-//! The latest runs of a check, and figures on them.
+//! The latest runs of a check, and their statistics.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub struct HistoryEntry {
     pub latency: Duration,
     /// Its status, before thresholds.
     pub status: Status,
-    /// Why.
+    /// The cause of the status.
     pub cause: Cause,
     /// Its public message; empty when it had none.
     pub message: Arc<str>,

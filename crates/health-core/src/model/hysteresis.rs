@@ -25,13 +25,13 @@ impl Thresholds {
     }
 }
 
-/// How far a change of status is, while a threshold still holds the old one.
+/// The progress towards a threshold, such as 1 of 3 failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Confirmation {
     /// How many results in a row have disagreed with the status.
     pub count: u32,
-    /// How many change it.
+    /// How many results in a row change the status.
     pub needed: u32,
 }
 
@@ -57,7 +57,7 @@ impl Hysteresis {
         self.effective
     }
 
-    /// How far a change of the effective status is; `None` if the last result agreed with it.
+    /// The progress towards a threshold; `None` if the last result agreed with the effective status.
     pub(crate) fn confirmation(self, thresholds: Thresholds) -> Option<Confirmation> {
         self.streak.map(|streak| Confirmation {
             count: streak.length,
@@ -77,10 +77,10 @@ impl Hysteresis {
     /// consecutive better ones raise it to the worst of them.
     pub(crate) fn observe(self, raw: Status, thresholds: Thresholds) -> Self {
         let Some(effective) = self.effective else {
-            return Self::settled(raw);
+            return Self::stable(raw);
         };
         if raw == effective {
-            return Self::settled(effective);
+            return Self::stable(effective);
         }
         let worse = raw > effective;
         let streak = match self.streak {
@@ -107,7 +107,7 @@ impl Hysteresis {
                 streak: Some(streak),
             };
         }
-        // The last result may go beyond the new status: then it is the first to do so.
+        // If the last result differs from the new status too, it begins the next streak.
         let beyond = Streak {
             worse,
             length: 1,
@@ -120,7 +120,7 @@ impl Hysteresis {
         }
     }
 
-    fn settled(status: Status) -> Self {
+    fn stable(status: Status) -> Self {
         Self {
             effective: Some(status),
             streak: None,

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::error::Error;
 use crate::model::hysteresis::Thresholds;
 use crate::model::status::{Impact, Kind, Probe, Probes};
-use crate::sanitize::line;
 use crate::sanitize::redact::Redaction;
+use crate::sanitize::sanitize_line;
 
 /// Everything about a check but the check itself. The defaults are those of
 /// [`Registration::new`](crate::Registration::new).
@@ -15,7 +15,7 @@ use crate::sanitize::redact::Redaction;
 pub struct Spec {
     /// Unique in its `Health`: 1 to 64 of `a-z A-Z 0-9 - _ . :`.
     pub name: String,
-    /// For people; empty by default.
+    /// A description for people; empty by default.
     pub description: String,
     /// Whether it probes or observes; active by default.
     pub kind: Kind,
@@ -40,7 +40,7 @@ pub struct Spec {
     pub thresholds: Thresholds,
     /// Wait this long before the first run; 0 by default.
     pub initial_delay: Duration,
-    /// Each start is put off by up to this; 0 by default.
+    /// Each start is delayed by up to this time; 0 by default.
     pub jitter: Duration,
     /// A result older than this is stale; by default 3 × interval + timeout + jitter.
     pub max_age: Option<Duration>,
@@ -163,7 +163,7 @@ impl Spec {
             }
         }
         if self.thresholds.down == 0 || self.thresholds.up == 0 {
-            return refuse("a threshold is 0; the least is 1".to_owned());
+            return refuse("a threshold is 0; the minimum is 1".to_owned());
         }
         if max_age < self.interval {
             return refuse(format!(
@@ -171,7 +171,7 @@ impl Spec {
                 self.interval
             ));
         }
-        for (what, got, most) in [
+        for (what, got, max) in [
             ("runs of history", self.history, MAX_HISTORY),
             ("tags", self.tags.len(), MAX_TAGS),
             (
@@ -180,8 +180,8 @@ impl Spec {
                 MAX_DESCRIPTION,
             ),
         ] {
-            if got > most {
-                return refuse(format!("{got} {what}; at most {most} are allowed"));
+            if got > max {
+                return refuse(format!("{got} {what}; at most {max} are allowed"));
             }
         }
         Ok(())
@@ -200,7 +200,7 @@ pub(crate) fn validate_name(name: &str) -> Result<(), Error> {
         Ok(())
     } else {
         // The caller may have passed the address of a database by mistake.
-        let name = line(name.to_owned().into(), &Redaction::default(), MAX_NAME);
+        let name = sanitize_line(name.to_owned().into(), &Redaction::default(), MAX_NAME);
         Err(Error::InvalidName(name.into_owned()))
     }
 }

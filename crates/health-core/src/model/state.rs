@@ -25,13 +25,13 @@ pub struct CheckState {
     pub reporter: bool,
     /// Whether it is enabled.
     pub enabled: bool,
-    /// The outward status, thresholds applied.
+    /// The displayed status, thresholds applied.
     pub status: CheckStatus,
     /// The status that counts for the probes; `None` is unknown.
     pub effective: Option<Status>,
     /// The status of the latest result, before thresholds.
     pub raw: Option<Status>,
-    /// While the latest result disagrees with the status: how far the change is.
+    /// The progress towards a threshold, while the latest result disagrees with the status.
     pub confirmation: Option<Confirmation>,
     /// How the latest result came about, or why there is none that counts.
     pub cause: Cause,
@@ -48,7 +48,7 @@ pub struct CheckState {
     pub latency: Option<Duration>,
     /// When the last result was measured.
     pub at: Option<SystemTime>,
-    /// Since when it has this status.
+    /// When it entered this status.
     pub since: SystemTime,
     /// How many results it has given.
     pub runs: u64,
@@ -189,11 +189,11 @@ impl CheckState {
     }
 
     /// Explains the status: the latest message, or the cause if there is none. While a threshold
-    /// holds the status, it begins with how far the change is:
+    /// holds the status, it begins with the progress towards that threshold:
     /// `failing 1 of 3: connection refused`, or `recovering 1 of 2`. It ends with why the node stays
     /// ready, if it does.
     pub fn reason(&self) -> Cow<'_, str> {
-        let reason = self.reason_of_status();
+        let reason = self.status_reason();
         let fails = !matches!(self.status, CheckStatus::Healthy | CheckStatus::Degraded);
         match &self.kept_ready {
             Some(why) if fails => Cow::Owned(format!("{reason}; {why}")),
@@ -201,7 +201,7 @@ impl CheckState {
         }
     }
 
-    fn reason_of_status(&self) -> Cow<'_, str> {
+    fn status_reason(&self) -> Cow<'_, str> {
         let message = match (self.cause, self.message.as_ref()) {
             (Cause::Stale, _) => "no fresh result: the last one is past its max age",
             (Cause::Pending, _) => "no result yet",

@@ -51,7 +51,7 @@ pub enum Status {
 }
 wire_names!(Status { Healthy => "healthy", Degraded => "degraded", Unhealthy => "unhealthy" });
 
-/// The outward status of the node, or of one probe of it.
+/// The displayed status of the node, or of one probe of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NodeStatus {
     /// Everything that counts is healthy.
@@ -80,7 +80,7 @@ impl From<Status> for NodeStatus {
     }
 }
 
-/// The outward status of a check or reporter.
+/// The displayed status of a check or reporter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CheckStatus {
     /// Its results are healthy. A single other result may not count yet, because of

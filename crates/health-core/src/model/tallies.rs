@@ -97,8 +97,8 @@ impl Tallies {
         let [healthy, degraded, unhealthy, unknown] = self.counts[impact as usize];
         let known = healthy + degraded + unhealthy;
         self.counts[impact as usize] = [0, 0, 0, unknown + known];
-        let most = u64::from(known) * impact.weight() * SCORE_ONE;
-        self.score = self.score.saturating_sub(most);
+        let max = u64::from(known) * impact.weight() * SCORE_ONE;
+        self.score = self.score.saturating_sub(max);
         self.with(impact, None)
     }
 

@@ -245,14 +245,14 @@ async fn a_score_depends_on_the_history() {
     health.register(flaky.critical()).unwrap();
     health.start().unwrap();
     settle().await;
-    let mut seen = Vec::new();
+    let mut observed = Vec::new();
     for healthy in [true, true, true, false, false, true, true, true] {
         manual.set(move || healthy.into());
         health.run_now("flaky").await.unwrap();
-        seen.push(health.verdict(Probe::Ready).status);
+        observed.push(health.verdict(Probe::Ready).status);
         assert_eq!(health.report().status, health.verdict(Probe::Health).status);
     }
-    assert_eq!(seen, [H, H, H, D, U, U, U, D]);
+    assert_eq!(observed, [H, H, H, D, U, U, U, D]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -202,13 +202,13 @@ async fn evidence_lasts_while_a_result_is_confirmed() {
     health.start().unwrap();
     settle().await;
     manual.set(|| false.into());
-    let mut seen = vec![check(&health, "db").status];
+    let mut observed = vec![check(&health, "db").status];
     for _ in 0..2_000 {
         sleep(ms(50)).await;
         let status = check(&health, "db").status;
-        if seen.last() != Some(&status) {
-            seen.push(status);
+        if observed.last() != Some(&status) {
+            observed.push(status);
         }
     }
-    assert_eq!(seen, [CheckStatus::Healthy, CheckStatus::Unhealthy]);
+    assert_eq!(observed, [CheckStatus::Healthy, CheckStatus::Unhealthy]);
 }

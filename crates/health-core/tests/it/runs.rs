@@ -75,10 +75,10 @@ async fn jitter_and_initial_delay() {
 async fn the_context_has_the_deadline() {
     let health = Health::new();
     let left = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&left);
+    let observed = Arc::clone(&left);
     let reader = check_fn("reader", move |cx: CheckContext| {
         let left = cx.deadline() - Instant::now().into_std();
-        seen.lock().unwrap().push(left);
+        observed.lock().unwrap().push(left);
         async {}
     });
     health
@@ -127,13 +127,16 @@ async fn errors_of_run_now() {
         .register(check_fn("hung", |_| pending::<()>()).timeout(secs(5)))
         .unwrap();
     let named = |error: fn(String) -> Error, name: &str| Err(error(name.to_owned()));
-    let ask = async |name: &str| health.run_now(name).await.map(|state| state.cause);
-    assert_eq!(ask("hung").await, named(Error::NotRunning, "hung"));
+    let request = async |name: &str| health.run_now(name).await.map(|state| state.cause);
+    assert_eq!(request("hung").await, named(Error::NotRunning, "hung"));
     health.start().unwrap();
-    assert_eq!(ask("unknown").await, named(Error::UnknownCheck, "unknown"));
-    assert_eq!(ask("off").await, named(Error::Disabled, "off"));
+    assert_eq!(
+        request("unknown").await,
+        named(Error::UnknownCheck, "unknown")
+    );
+    assert_eq!(request("off").await, named(Error::Disabled, "off"));
     let start = Instant::now();
-    assert_eq!(ask("hung").await, Ok(Cause::Timeout));
+    assert_eq!(request("hung").await, Ok(Cause::Timeout));
     assert!(start.elapsed() <= secs(6));
 
     // Unregistered, disabled or stopped while a caller waits.
@@ -155,7 +158,7 @@ async fn errors_of_run_now() {
         assert!(start.elapsed() <= secs(51), "{end}");
         let _ = health.unregister("gone");
     }
-    assert_eq!(ask("hung").await, named(Error::NotRunning, "hung"));
+    assert_eq!(request("hung").await, named(Error::NotRunning, "hung"));
 }
 
 /// The first run after that does not wait for the schedule.

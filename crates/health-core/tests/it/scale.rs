@@ -72,10 +72,10 @@ async fn bad_checks_do_not_delay_the_others() {
     let (mut good, mut bad) = (Vec::new(), Vec::new());
     for i in 0..MANY {
         if i % 3 == 0 {
-            let trouble = bad_check(i / 3, &pool, &gate, &held);
-            let trouble = trouble.every(secs(20)).timeout(secs(5)).history(2);
-            bad.push(trouble.spec().name.clone());
-            health.register(trouble).unwrap();
+            let faulty = bad_check(i / 3, &pool, &gate, &held);
+            let faulty = faulty.every(secs(20)).timeout(secs(5)).history(2);
+            bad.push(faulty.spec().name.clone());
+            health.register(faulty).unwrap();
         } else {
             let (name, meter) = (format!("good-{i}"), Meter::default());
             let check = metered(&name, &meter, || async {});

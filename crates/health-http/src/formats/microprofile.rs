@@ -65,13 +65,13 @@ impl Data<'_> {
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let details = self.details.into_iter().flatten();
-        let told = details.filter_map(|(key, value)| Some((key.as_str(), scalar(value)?)));
+        let scalars = details.filter_map(|(key, value)| Some((key.as_str(), scalar(value)?)));
         let known = |key: &str| self.details.is_some_and(|map| map.contains_key(key));
         let ours = self.problem.iter().flat_map(|(problem, cause)| {
             let message = Value::from(problem.as_ref());
             [("message", message), ("cause", Value::from(cause.as_str()))]
         });
-        serializer.collect_map(told.chain(ours.filter(|(key, _)| !known(key))))
+        serializer.collect_map(scalars.chain(ours.filter(|(key, _)| !known(key))))
     }
 }
 

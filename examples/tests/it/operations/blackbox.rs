@@ -90,16 +90,16 @@ fn prometheus_alerts_for_what_the_exporter_sees() {
         format!(r#"probe_success{{job="health-ready", instance="http://{node}/ready"}} == {value}"#)
     };
     for node in nodes {
-        let seen = success(node, 1);
-        prometheus.wait(&seen, |it| it.query(&seen).is_some());
+        let query = success(node, 1);
+        prometheus.wait(&query, |it| it.query(&query).is_some());
     }
     let failing = "HealthProbeFailing";
     prometheus.wait("no alert", |it| it.fires(failing, None) == Some(false));
 
     // The node still runs, and is scraped.
     pair.directory.remove("db-a");
-    let seen = success(nodes[0], 0);
-    prometheus.wait(&seen, |it| it.query(&seen).is_some());
+    let query = success(nodes[0], 0);
+    prometheus.wait(&query, |it| it.query(&query).is_some());
     prometheus.wait(failing, |it| it.fires(failing, None) == Some(true));
     let alert =
         |node: &str| format!(r#"ALERTS{{alertname="{failing}", instance="http://{node}/ready"}}"#);

@@ -167,13 +167,13 @@ fn prometheus_finds_the_pods_of_the_manifest() {
         json!({ "targets": [address], "labels": labels })
     };
     let port = &pod["spec"]["containers"][0]["ports"][0]["name"];
-    let nobody = free_address();
-    let mut without = target("not-asked-for", port, "Running", &nobody);
+    let unused = free_address();
+    let mut without = target("not-asked-for", port, "Running", &unused);
     without["labels"]["__meta_kubernetes_pod_annotation_prometheus_io_scrape"] = json!("false");
     let targets = json!([
         target("node-1", port, "Running", host(&node)),
-        target("other-port", &json!("traffic"), "Running", &nobody),
-        target("ended", port, "Succeeded", &nobody),
+        target("other-port", &json!("traffic"), "Running", &unused),
+        target("ended", port, "Succeeded", &unused),
         without,
     ]);
     let directory = Directory::new("pods");

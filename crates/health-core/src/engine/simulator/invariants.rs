@@ -38,7 +38,7 @@ impl Schedule {
         }
         for group in &self.groups {
             let verdict = self.verdicts.group(&group.name).expect("it was added");
-            let is_member = |state: &CheckState| group.members.contain(&state.spec);
+            let is_member = |state: &CheckState| group.members.contains(&state.spec);
             let impact = |state: &CheckState| is_member(state).then_some(state.spec.impact);
             let mut states = self.checks.keys().map(|name| self.state(name));
             let expected = if states.any(|state| is_member(&state) && state.can_count()) {

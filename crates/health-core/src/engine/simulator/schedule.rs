@@ -23,7 +23,7 @@ use crate::verdict::Verdicts;
 const NAMES: [&str; 6] = ["api", "cache", "db", "disk", "queue", "tls"];
 
 /// The engine reports the timeout of a run that is late by this much.
-const OVERDUE: Duration = Duration::from_millis(100);
+const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
 pub(super) struct Schedule {
     random: Rng,
@@ -161,7 +161,7 @@ impl Schedule {
         for task in &mut self.tasks {
             if let Some(run) = &mut task.run
                 && !run.abandoned
-                && run.deadline.after(OVERDUE) <= self.now
+                && run.deadline.after(TIMEOUT_GRACE) <= self.now
             {
                 run.abandoned = true;
                 let check = self.checks.get_mut(task.name);
@@ -221,7 +221,7 @@ impl Schedule {
             }
             _ if task.run.is_some() => {}
             NextStep::Wait(until) => task.next = until,
-            NextStep::Gone => {
+            NextStep::Exit => {
                 self.tasks.swap_remove(index);
             }
         }
@@ -389,7 +389,7 @@ impl Schedule {
             let deadline = self.now.after(self.unit * 20);
             self.step(|engine, now| engine.begin_shutdown(deadline, now));
         } else {
-            self.step(Engine::stopped);
+            self.step(Engine::stop);
             self.tasks.retain(|task| task.run.is_some());
             for run in self.tasks.iter_mut().filter_map(|task| task.run.as_mut()) {
                 run.abandoned = true;
@@ -399,8 +399,8 @@ impl Schedule {
 
     /// Nothing runs for a while, for example because the process is suspended.
     fn pass_time(&mut self) {
-        let most = self.unit * pick(&mut self.random, &[4, 4, 4, 1_000, 100_000]);
-        self.now = self.now.after(up_to(&mut self.random, most));
+        let max = self.unit * pick(&mut self.random, &[4, 4, 4, 1_000, 100_000]);
+        self.now = self.now.after(up_to(&mut self.random, max));
     }
 
     fn result(&mut self) -> Sanitized {
@@ -476,8 +476,8 @@ fn pick<T: Copy>(random: &mut Rng, options: &[T]) -> T {
     options[random.usize(..options.len())]
 }
 
-fn up_to(random: &mut Rng, most: Duration) -> Duration {
-    most.mul_f64(random.f64())
+fn up_to(random: &mut Rng, max: Duration) -> Duration {
+    max.mul_f64(random.f64())
 }
 
 fn aggregation(random: &mut Rng) -> Aggregation {

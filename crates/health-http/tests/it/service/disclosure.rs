@@ -23,7 +23,7 @@ fn service(set_up: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder) ->
     set_up(HealthService::builder(&health)).build()
 }
 
-async fn ask(service: &HealthService, path: &str, authorization: &[&str]) -> Reply {
+async fn request(service: &HealthService, path: &str, authorization: &[&str]) -> Reply {
     let mut request = Request::get(path).header("host", "node");
     for value in authorization {
         request = request.header(header::AUTHORIZATION, *value);
@@ -35,7 +35,7 @@ const PROBES: [&str; 3] = ["/ready", "/livez", "/health/live"];
 const DETAILS: [&str; 8] = [
     "/health/checks",
     "/health/checks/db-main",
-    "/health/checks/nobody",
+    "/health/checks/nonexistent",
     "/health/history/db-main",
     "/health/summary",
     "/health/events",
@@ -68,23 +68,23 @@ async fn status_only_shows_only_the_status_in_every_format() {
     {
         for format in FORMATS {
             let path = format!("{path}{format}");
-            let reply = ask(&service, &path, &[]).await;
+            let reply = request(&service, &path, &[]).await;
             assert_eq!(reply.status, 503, "{path}");
             assert_shows_no_names(&reply, &path);
             assert!(!reply.text.contains("1 of 1"), "{path}: {}", reply.text);
         }
     }
     for path in DETAILS {
-        let reply = ask(&service, path, &["Bearer x"]).await;
+        let reply = request(&service, path, &["Bearer x"]).await;
         assert_eq!(reply.status, 404, "{path}");
         assert_shows_no_names(&reply, path);
     }
-    let reply = ask(&service, "/readyz?verbose&exclude=db-main", &[]).await;
+    let reply = request(&service, "/readyz?verbose&exclude=db-main", &[]).await;
     assert_eq!((reply.status, &*reply.text), (503, "readyz check failed\n"));
-    let ready = ask(&service, "/ready", &[]).await.json();
+    let ready = request(&service, "/ready", &[]).await.json();
     let expected = json!({"ready": false, "status": "unhealthy", "message": "unhealthy"});
     assert_eq!(ready, expected);
-    let live = ask(&service, "/live", &[]).await.json();
+    let live = request(&service, "/live", &[]).await.json();
     let expected = json!({"live": false, "status": "unhealthy", "message": "unhealthy"});
     assert_eq!(live, expected);
 }
@@ -103,7 +103,7 @@ async fn details_require_a_token_and_probes_do_not() {
         for path in PROBES {
             for format in FORMATS {
                 let path = format!("{path}{format}");
-                let reply = ask(&service, &path, authorization).await;
+                let reply = request(&service, &path, authorization).await;
                 assert_eq!(reply.status, 503, "{path}");
                 assert_shows_no_names(&reply, &path);
             }
@@ -114,25 +114,34 @@ async fn details_require_a_token_and_probes_do_not() {
             "/actuator/health",
             "/readyz?exclude=db-main",
         ]) {
-            let reply = ask(&service, path, authorization).await;
+            let reply = request(&service, path, authorization).await;
             assert_eq!(reply.status, 401, "{path} {authorization:?}");
             assert_eq!(reply.headers[header::WWW_AUTHENTICATE], "Bearer");
             assert_shows_no_names(&reply, path);
         }
         // Paths that do not exist are 404 for every client.
-        assert_eq!(ask(&service, "/nowhere", authorization).await.status, 404);
+        assert_eq!(
+            request(&service, "/nowhere", authorization).await.status,
+            404
+        );
     }
     for token in ["Bearer old", "bearer new"] {
-        let report = ask(&service, "/health", &[token]).await;
+        let report = request(&service, "/health", &[token]).await;
         assert_eq!(
             (report.status, report.text.contains("db-main")),
             (503, true)
         );
-        let ready = ask(&service, "/ready", &[token]).await;
+        let ready = request(&service, "/ready", &[token]).await;
         assert!(ready.text.contains("db-main"), "{}", ready.text);
-        assert_eq!(ask(&service, "/health/checks", &[token]).await.status, 200);
-        assert_eq!(ask(&service, "/health/summary", &[token]).await.status, 200);
-        let excluding = ask(&service, "/livez?verbose&exclude=db-main", &[token]).await;
+        assert_eq!(
+            request(&service, "/health/checks", &[token]).await.status,
+            200
+        );
+        assert_eq!(
+            request(&service, "/health/summary", &[token]).await.status,
+            200
+        );
+        let excluding = request(&service, "/livez?verbose&exclude=db-main", &[token]).await;
         assert_eq!(excluding.status, 200);
         assert_eq!(
             excluding.text,
@@ -145,11 +154,11 @@ async fn details_require_a_token_and_probes_do_not() {
 async fn status_only_with_tokens_keeps_the_status_public() {
     let token = Token::new("secret").unwrap();
     let service = service(|service| service.status_only().tokens([token]));
-    let reply = ask(&service, "/health", &[]).await;
+    let reply = request(&service, "/health", &[]).await;
     assert_eq!(reply.status, 503);
     assert_shows_no_names(&reply, "/health");
-    assert_eq!(ask(&service, "/health/checks", &[]).await.status, 401);
-    let reply = ask(&service, "/health/checks", &["Bearer secret"]).await;
+    assert_eq!(request(&service, "/health/checks", &[]).await.status, 401);
+    let reply = request(&service, "/health/checks", &["Bearer secret"]).await;
     assert_eq!(
         (reply.status, reply.text.contains("gone-away")),
         (200, true)
@@ -160,7 +169,12 @@ async fn status_only_with_tokens_keeps_the_status_public() {
 #[tokio::test]
 async fn hidden_components_of_spring_look_like_missing_ones() {
     const KNOWN: [&str; 4] = ["db-main", "cafe", "cafe/db-main", "liveness/db-main"];
-    const UNKNOWN: [&str; 4] = ["nobody", "nobody/db-main", "cafe/nobody", "liveness/nobody"];
+    const UNKNOWN: [&str; 4] = [
+        "nonexistent",
+        "nonexistent/db-main",
+        "cafe/nonexistent",
+        "liveness/nonexistent",
+    ];
     for (status_only, with_token) in [(false, false), (true, false), (false, true), (true, true)] {
         let service = service(|mut service| {
             if status_only {
@@ -176,15 +190,15 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
         ] {
             let sees_all = if with_token { good } else { !status_only };
             let shown = format!("{status_only} {with_token} {authorization:?}");
-            let ask = async |name: &str| {
+            let request = async |name: &str| {
                 let path = format!("/actuator/health/{name}");
-                ask(&service, &path, authorization).await
+                request(&service, &path, authorization).await
             };
-            let absent = ask("nobody").await;
+            let absent = request("nonexistent").await;
             assert_eq!((absent.status, &*absent.text), (404, ""), "{shown}");
             assert!(!absent.headers.contains_key(header::WWW_AUTHENTICATE));
             for name in UNKNOWN.iter().chain(&KNOWN) {
-                let reply = ask(name).await;
+                let reply = request(name).await;
                 let is_known = KNOWN.contains(name);
                 if is_known && sees_all {
                     assert!(reply.json()["status"] == "DOWN", "{shown} {name}");
@@ -199,7 +213,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
                 assert_eq!(reply.status, 503, "{shown} {name}");
             }
             for probe in ["liveness", "readiness"] {
-                assert_eq!(ask(probe).await.status, 503, "{shown} {probe}");
+                assert_eq!(request(probe).await.status, 503, "{shown} {probe}");
             }
         }
     }

@@ -39,9 +39,12 @@ async fn transitions_are_sent_at_once_and_a_beat_after_silence() {
     let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
     assert!(next(&mut body).await.starts_with("event: registered\nid: "));
     queue.set_degraded("83 % full");
-    let told = next(&mut body).await;
-    assert!(told.starts_with("event: transition\nid: "), "{told}");
-    assert!(told.contains(r#""message":"83 % full""#), "{told}");
+    let received = next(&mut body).await;
+    assert!(
+        received.starts_with("event: transition\nid: "),
+        "{received}"
+    );
+    assert!(received.contains(r#""message":"83 % full""#), "{received}");
 
     let before = tokio::time::Instant::now();
     assert!(next(&mut body).await.starts_with("event: beat\n"));

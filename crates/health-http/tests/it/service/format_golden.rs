@@ -123,7 +123,7 @@ pub(super) fn everything(format: &str) -> Vec<String> {
         "/health/live",
         "/health/startup",
         "/health/groups/storage",
-        "/health/groups/nobody",
+        "/health/groups/nonexistent",
         "/health/checks/database",
         "/health/checks/cache",
         "/health/checks/disk:data",
@@ -131,7 +131,7 @@ pub(super) fn everything(format: &str) -> Vec<String> {
         "/health/checks/replica",
         "/health/checks/ingest",
         "/health/checks/worker",
-        "/health/checks/nobody",
+        "/health/checks/nonexistent",
     ];
     let mut paths: Vec<_> = spoken
         .iter()
@@ -145,7 +145,7 @@ pub(super) fn everything(format: &str) -> Vec<String> {
             "/startupz?exclude=ingest",
             "/health?format=kubernetes&verbose",
             "/health/groups/storage?format=kubernetes&verbose",
-            "/readyz?verbose&exclude=cache&exclude=nobody&exclude=a%22b,c&exclude=%ff",
+            "/readyz?verbose&exclude=cache&exclude=nonexistent&exclude=a%22b,c&exclude=%ff",
             "/livez?verbose&exclude=silent",
             "/livez?exclude=silent",
         ],
@@ -159,7 +159,7 @@ pub(super) fn everything(format: &str) -> Vec<String> {
             "/actuator/health/liveness/ingest",
             "/actuator/health/liveness/cache",
             "/actuator/health/mail",
-            "/actuator/health/nobody",
+            "/actuator/health/nonexistent",
         ],
         _ => &[],
     };

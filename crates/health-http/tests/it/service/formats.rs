@@ -87,7 +87,7 @@ async fn accept_chooses_and_head_and_headers_agree() {
             "application/vnd.spring-boot.actuator.v3+json",
         ),
     ] {
-        let ask = |method| {
+        let request = |method| {
             Request::builder()
                 .method(method)
                 .uri(path)
@@ -96,8 +96,8 @@ async fn accept_chooses_and_head_and_headers_agree() {
                 .body(())
                 .unwrap()
         };
-        let got = send(&service, ask("GET")).await;
-        let head = send(&service, ask("HEAD")).await;
+        let got = send(&service, request("GET")).await;
+        let head = send(&service, request("HEAD")).await;
         assert_eq!(got.headers[header::CONTENT_TYPE], kind, "{accept} {path}");
         assert_eq!((head.status, &head.headers), (got.status, &got.headers));
         for (name, value) in [
@@ -134,7 +134,7 @@ async fn every_format_follows_every_change() {
             "/health/checks/part",
         ] {
             let path = format!("{path}?format={format}&verbose");
-            let mut seen = Vec::new();
+            let mut observed = Vec::new();
             for _ in 0..2 {
                 part.set_healthy();
                 let up = get(&service, &path).await;
@@ -143,10 +143,10 @@ async fn every_format_follows_every_change() {
                 let down = get(&service, &path).await;
                 assert_eq!((up.status, down.status), (200, 503), "{path}");
                 assert_ne!(up.text, down.text, "{path}");
-                seen.push((up.text, down.text));
+                observed.push((up.text, down.text));
             }
             if format != "native" && format != "ietf" {
-                assert_eq!(seen[0], seen[1], "{path}: no time is in it");
+                assert_eq!(observed[0], observed[1], "{path}: no time is in it");
             }
         }
     }

@@ -122,7 +122,10 @@ async fn checks_are_as_documented() {
             .await
             .text;
         let line = kubernetes.replace('…', &name);
-        assert!(text.lines().any(|told| told == line), "{line}\n{text}");
+        assert!(
+            text.lines().any(|received| received == line),
+            "{line}\n{text}"
+        );
     }
 }
 

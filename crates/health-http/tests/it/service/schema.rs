@@ -72,9 +72,9 @@ async fn check_all(service: &HealthService) {
         ("/health/ready", "ready"),
         ("/health/live", "live"),
         ("/health/startup", "startup"),
-        ("/health/groups/nobody", "error"),
-        ("/health/checks/nobody", "error"),
-        ("/health/history/nobody", "error"),
+        ("/health/groups/nonexistent", "error"),
+        ("/health/checks/nonexistent", "error"),
+        ("/health/history/nonexistent", "error"),
         ("/nowhere", "error"),
     ] {
         check(path, &get(service, path).await, kind);

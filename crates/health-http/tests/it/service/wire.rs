@@ -173,7 +173,7 @@ async fn the_list_of_checks_and_one_of_them() {
         (503, json!("disabled"))
     );
     for unknown in [
-        "/health/checks/nobody",
+        "/health/checks/nonexistent",
         "/health/checks/d%62",
         "/health/checks/",
         "/health/checks/db/",
@@ -189,7 +189,7 @@ async fn methods_and_headers() {
         "/health",
         "/ready",
         "/health/checks",
-        "/health/checks/nobody",
+        "/health/checks/nonexistent",
         "/nowhere",
     ] {
         let head = Request::head(path).header("host", "node").body(()).unwrap();
