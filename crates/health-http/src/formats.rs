@@ -1,7 +1,7 @@
 //! The wire formats: one file each, and the table of all.
 //!
-//! A new format is a file in `formats`, its `mod` line, and its line in the table. `docs/ARCHITECTURE.md` tells
-//! which documents and tests list the formats.
+//! A new format is a file in `formats`, its `mod` line, and its line in the table. The tests then cover it;
+//! `UPDATE_GOLDEN=1 cargo test -p health-http golden` writes its golden file.
 
 mod actuator;
 mod components;
@@ -28,9 +28,8 @@ macro_rules! table {
         }
 
         impl Format {
-            /// In the order of the table, which matters: of several formats with one content type,
-            /// `Accept` selects the first. Add new ones at the end.
-            pub(crate) const ALL: &[Self] = &[$(Self::$format),+];
+            /// All formats. If several have the same content type, `Accept` selects the first.
+            pub const ALL: &[Self] = &[$(Self::$format),+];
 
             const fn definition(self) -> &'static Definition {
                 match self {
@@ -41,6 +40,7 @@ macro_rules! table {
     };
 }
 
+// Add a new format at the end, so that `Accept` selects the same formats as before.
 table! {
     /// `native`: this crate's own JSON.
     Native = native,
@@ -70,10 +70,15 @@ struct Definition {
 }
 
 impl Format {
+    /// The name that selects this format in `?format=`.
+    pub const fn name(self) -> &'static str {
+        self.definition().name
+    }
+
     /// The format with this name in `?format=`.
     pub(crate) fn named(name: &str) -> Option<Self> {
         let mut formats = Self::ALL.iter().copied();
-        formats.find(|format| format.definition().name == name)
+        formats.find(|format| format.name() == name)
     }
 
     pub(crate) const fn content_type(self) -> &'static str {
@@ -105,13 +110,13 @@ pub(crate) struct Subject<'a> {
     /// The checks and the identity of the node; `None` if the client may not see them. Only the
     /// Kubernetes format has them for a probe: kubelet reads 10 KiB of a response, Consul keeps 4 KiB.
     pub(crate) report: Option<&'a Report>,
-    /// Of the node; 0 for probes other than liveness, which do not show it.
+    /// The uptime of the node; 0 for probes other than liveness, which do not show it.
     pub(crate) uptime: Duration,
     /// Whether the runtime of the application is stalled, so that the subject fails.
     pub(crate) stalled: bool,
-    /// Of the Kubernetes format: list the checks also if all is well.
+    /// Whether the Kubernetes format lists the checks even if the subject passes.
     pub(crate) verbose: bool,
-    /// Of the Kubernetes format: the names of checks that count as healthy.
+    /// The checks that `?exclude=` names. They count as healthy.
     pub(crate) excluded: &'a BTreeSet<String>,
 }
 

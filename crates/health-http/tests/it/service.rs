@@ -138,3 +138,7 @@ async fn it_is_a_tower_service_and_a_hyper_service() {
     let pooled: Registration = BlockingPool::default().check("fs", |_| true);
     health.register(pooled).unwrap();
 }
+
+fn format_names() -> impl Iterator<Item = &'static str> {
+    health_http::Format::ALL.iter().map(|format| format.name())
+}

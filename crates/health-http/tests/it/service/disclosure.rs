@@ -5,7 +5,7 @@ use health_http::{HealthServer, HealthService, HealthServiceBuilder, Token};
 use hyper::{Request, header};
 use serde_json::json;
 
-use super::{Reply, send};
+use super::{Reply, format_names, send};
 
 /// Private names, which the node below has everywhere.
 const NAMES: [&str; 5] = ["db-main", "gone-away", "cafe", "node-9", "9.9.9"];
@@ -42,15 +42,12 @@ const DETAILS: [&str; 8] = [
     "/health/ui/state",
     "/metrics",
 ];
-const FORMATS: &[&str] = &[
-    "",
-    "?format=components",
-    "?format=ietf",
-    "?format=actuator",
-    "?format=microprofile",
-    "?format=kubernetes",
-    "?format=kubernetes&verbose",
-];
+
+/// The queries that select each format, with and without `verbose`.
+fn format_queries() -> impl Iterator<Item = String> {
+    let queries = |name| [format!("?format={name}"), format!("?format={name}&verbose")];
+    format_names().flat_map(queries).chain([String::new()])
+}
 
 fn assert_shows_no_names(reply: &Reply, path: &str) {
     // A name in the path is known to the client.
@@ -66,7 +63,7 @@ async fn status_only_shows_only_the_status_in_every_format() {
         .iter()
         .chain(&["/health", "/health/groups/cafe", "/actuator/health"])
     {
-        for format in FORMATS {
+        for format in format_queries() {
             let path = format!("{path}{format}");
             let reply = request(&service, &path, &[]).await;
             assert_eq!(reply.status, 503, "{path}");
@@ -101,7 +98,7 @@ async fn details_require_a_token_and_probes_do_not() {
         &["Bearer old", "Bearer old"],
     ] {
         for path in PROBES {
-            for format in FORMATS {
+            for format in format_queries() {
                 let path = format!("{path}{format}");
                 let reply = request(&service, &path, authorization).await;
                 assert_eq!(reply.status, 503, "{path}");

@@ -10,7 +10,7 @@ use health_http::HealthService;
 use hyper::header;
 use serde_json::{Value, json};
 
-use super::get;
+use super::{format_names, get};
 use crate::stack::golden::{compare, laid_out, timeless};
 
 /// No check is due again within the test.
@@ -182,13 +182,8 @@ fn lifecycle_paths(format: &str) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn every_format_matches_its_golden_file() {
-    for format in [
-        "components",
-        "ietf",
-        "actuator",
-        "microprofile",
-        "kubernetes",
-    ] {
+    // The golden files of the native format are JSON, and have a test of their own.
+    for format in format_names().filter(|name| *name != "native") {
         let Node {
             health,
             service,

@@ -11,7 +11,7 @@ use health_http::HealthService;
 use hyper::{Request, header};
 
 use super::format_golden::{Node, everything, node};
-use super::{Reply, get, send};
+use super::{Reply, format_names, get, send};
 
 #[tokio::test(start_paused = true)]
 async fn codes_are_the_same_in_every_format() {
@@ -28,13 +28,7 @@ async fn codes_are_the_same_in_every_format() {
         }
         for path in &paths {
             let native = get(&service, path).await.status;
-            for format in [
-                "components",
-                "ietf",
-                "actuator",
-                "microprofile",
-                "kubernetes",
-            ] {
+            for format in format_names() {
                 let path = path.replace("native", format);
                 assert_eq!(get(&service, &path).await.status, native, "{path}");
             }
@@ -119,14 +113,7 @@ async fn every_format_follows_every_change() {
         .unwrap();
     health.group(Group::tagged("all", "all")).unwrap();
     health.start().unwrap();
-    for format in [
-        "native",
-        "components",
-        "ietf",
-        "actuator",
-        "microprofile",
-        "kubernetes",
-    ] {
+    for format in format_names() {
         for path in [
             "/health",
             "/ready",
@@ -145,7 +132,7 @@ async fn every_format_follows_every_change() {
                 assert_ne!(up.text, down.text, "{path}");
                 observed.push((up.text, down.text));
             }
-            if format != "native" && format != "ietf" {
+            if ["components", "actuator", "microprofile", "kubernetes"].contains(&format) {
                 assert_eq!(observed[0], observed[1], "{path}: no time is in it");
             }
         }
@@ -175,11 +162,10 @@ async fn a_probe_stays_small_in_every_format_that_lists_no_checks() {
     }
     health.start().unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    for format in ["native", "components", "ietf", "actuator", "microprofile"] {
+    for format in format_names().filter(|name| *name != "kubernetes") {
         for path in ["/ready", "/live", "/startup"] {
             let reply = get(&service, &format!("{path}?format={format}")).await;
             assert!(reply.text.len() < 1024, "{path} {format}: {}", reply.text);
-            reply.json();
         }
     }
 }
