@@ -6,11 +6,10 @@ mod readme;
 mod smoke;
 mod test;
 
-use std::time::Duration;
-
 use crate::clock::{self, Stopwatch};
 use crate::debian::{self, Need};
 use crate::failure::Failure;
+use crate::invocation::Invocation;
 use crate::workspace::{self, Workspace};
 use crate::{fuzz, tidy};
 
@@ -23,9 +22,18 @@ pub(crate) struct Step {
     /// The programs that its tests start.
     peers: &'static [&'static Need],
     run: fn(&Workspace) -> Result<(), Failure>,
+    /// Whether it runs beside the later steps, with the CPU time that they leave.
+    is_background: bool,
 }
 
-/// Fast steps come first. Steps that share a build (features, flags, profile) are adjacent.
+impl Step {
+    const fn in_background(mut self) -> Self {
+        self.is_background = true;
+        self
+    }
+}
+
+/// Fast steps come first.
 const STEPS: &[Step] = &[
     step("fmt", "the code is formatted", lint::format),
     Step {
@@ -33,22 +41,36 @@ const STEPS: &[Step] = &[
         ..step("tidy", "the repository's own rules hold", |_| tidy::run())
     },
     step("typos", "words are spelt right", lint::spelling),
-    building("clippy", "no warning, default features", lint::clippy),
-    building("clippy-all", "no warning, all features", lint::clippy_all),
-    building(
-        "features",
-        "every feature builds alone and without the rest",
-        lint::features,
+    step(
+        "deny",
+        "licences, sources and versions of dependencies",
+        lint::deny,
     ),
-    Step {
-        peers: debian::PEERS,
-        ..building("test", "unit and integration tests", test::test)
-    },
+    building("clippy", "no warning with all features", lint::clippy),
+    with_peers(
+        "build",
+        "the tests build, and their tools are installed",
+        test::build,
+    ),
     building(
         "doctest",
         "the examples in the documentation",
         test::doctest,
     ),
+    building(
+        "features",
+        "no warning with each feature alone",
+        lint::features,
+    )
+    .in_background(),
+    building(
+        "docs",
+        "the documentation builds without a warning",
+        lint::docs,
+    )
+    .in_background(),
+    step("fuzz", "the fuzz targets build", fuzz::check).in_background(),
+    with_peers("test", "unit and integration tests", test::test),
     building(
         "examples",
         "the examples start, answer, and end on SIGTERM",
@@ -59,17 +81,6 @@ const STEPS: &[Step] = &[
         "the programs in the README, each in a project of its own",
         readme::run,
     ),
-    building(
-        "docs",
-        "the documentation builds without a warning",
-        lint::docs,
-    ),
-    step(
-        "deny",
-        "licences, sources and versions of dependencies",
-        lint::deny,
-    ),
-    step("fuzz", "the fuzz targets build", fuzz::check),
 ];
 
 const fn step(
@@ -83,6 +94,7 @@ const fn step(
         needs: &[],
         peers: &[],
         run,
+        is_background: false,
     }
 }
 
@@ -95,6 +107,18 @@ const fn building(
     Step {
         needs: debian::BUILD,
         ..step(name, about, run)
+    }
+}
+
+/// A step that also needs the servers and clients that tests start.
+const fn with_peers(
+    name: &'static str,
+    about: &'static str,
+    run: fn(&Workspace) -> Result<(), Failure>,
+) -> Step {
+    Step {
+        peers: debian::PEERS,
+        ..building(name, about, run)
     }
 }
 
@@ -120,31 +144,49 @@ pub(crate) fn list() {
 /// Runs the steps, and prints how long each took.
 pub(crate) fn run(steps: &[&'static Step]) -> Result<(), Failure> {
     let workspace = workspace::load()?;
-    let whole = Stopwatch::start();
-    let mut times: Vec<(&str, Duration)> = Vec::new();
-    for step in steps {
-        println!("\n== {}: {}", step.name, step.about);
-        let watch = Stopwatch::start();
-        let ended = debian::ensure(&[step.needs, step.peers].concat())
-            .and_then(|()| (step.run)(&workspace));
-        let word = if ended.is_ok() { "ok" } else { "failed" };
-        println!(
-            "-- {}: {word} after {}",
-            step.name,
-            clock::display(watch.elapsed())
-        );
-        ended.map_err(|cause| Failure::Step {
-            name: step.name,
-            cause: Box::new(cause),
-        })?;
-        times.push((step.name, watch.elapsed()));
+    let watch = Stopwatch::start();
+    if steps.len() == STEPS.len() {
+        run_all(&workspace)?;
+    } else {
+        steps
+            .iter()
+            .try_for_each(|step| run_step(step, &workspace))?;
     }
-    println!("\n== all {} steps ok", times.len());
-    for (name, time) in times {
-        println!("{name:<12} {}", clock::display(time));
-    }
-    println!("{:<12} {}", "total", clock::display(whole.elapsed()));
+    let time = clock::display(watch.elapsed());
+    println!("\n== {} steps ok after {time}", steps.len());
     Ok(())
+}
+
+/// The tests mostly wait for servers and timers. The background steps run meanwhile, in a process of low priority.
+fn run_all(workspace: &Workspace) -> Result<(), Failure> {
+    let mut steps = STEPS.iter().peekable();
+    while let Some(step) = steps.next_if(|step| !step.is_background) {
+        run_step(step, workspace)?;
+    }
+    let (background, foreground): (Vec<&Step>, Vec<&Step>) =
+        steps.partition(|step| step.is_background);
+    let names: Vec<_> = background.iter().map(|step| step.name).collect();
+    let background = Invocation::new("nice", &["-n", "19", "cargo", "xtask", "ci"]).args(&names);
+    let background = background.spawn(&workspace.target.join("background.log"))?;
+    let result = foreground
+        .iter()
+        .try_for_each(|step| run_step(step, workspace));
+    // Waits after a failure too, so that no build outlives CI.
+    result.and(background.wait())
+}
+
+fn run_step(step: &Step, workspace: &Workspace) -> Result<(), Failure> {
+    println!("\n== {}: {}", step.name, step.about);
+    let watch = Stopwatch::start();
+    let result =
+        debian::ensure(&[step.needs, step.peers].concat()).and_then(|()| (step.run)(workspace));
+    let word = if result.is_ok() { "ok" } else { "failed" };
+    let time = clock::display(watch.elapsed());
+    println!("-- {}: {word} after {time}", step.name);
+    result.map_err(|cause| Failure::Step {
+        name: step.name,
+        cause: Box::new(cause),
+    })
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! A command to run. It is displayed as it can be typed in a shell at the root.
 
 use std::fmt;
-use std::process::{Command, Stdio};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
 use crate::failure::Failure;
 
@@ -53,6 +55,22 @@ impl Invocation {
         } else {
             Err(self.failed(status))
         }
+    }
+
+    /// Prints the command and starts it. Its output goes to the file `log`.
+    pub(crate) fn spawn(self, log: &Path) -> Result<Job, Failure> {
+        println!("\n$ {self} > {} 2>&1 &", log.display());
+        let child = File::create(log).and_then(|file| {
+            self.command()
+                .stdout(file.try_clone()?)
+                .stderr(file)
+                .spawn()
+        });
+        Ok(Job {
+            child: child.map_err(|e| self.not_started(e))?,
+            log: log.to_owned(),
+            invocation: self,
+        })
     }
 
     /// Runs the command and returns its standard output.
@@ -107,6 +125,32 @@ impl Invocation {
     }
 }
 
+/// A command that runs in the background.
+#[derive(Debug)]
+pub(crate) struct Job {
+    invocation: Invocation,
+    child: Child,
+    log: PathBuf,
+}
+
+impl Job {
+    /// Waits for the end of the command, and prints its output.
+    pub(crate) fn wait(mut self) -> Result<(), Failure> {
+        println!("\nwaiting for: {}", self.invocation);
+        let status = self
+            .child
+            .wait()
+            .map_err(|e| self.invocation.not_started(e))?;
+        let output = fs::read(&self.log).unwrap_or_default();
+        print!("{}", String::from_utf8_lossy(&output));
+        if status.success() {
+            Ok(())
+        } else {
+            Err(self.invocation.failed(status))
+        }
+    }
+}
+
 impl fmt::Display for Invocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (key, value) in &self.environment {
@@ -133,6 +177,14 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_job_in_the_background_reports_its_failure() {
+        for (program, succeeds) in [("true", true), ("false", false)] {
+            let job = Invocation::new::<&str>(program, &[]).spawn(Path::new("/dev/null"));
+            assert_eq!(job.unwrap().wait().is_ok(), succeeds);
+        }
+    }
 
     #[test]
     fn it_reads_as_typed() {

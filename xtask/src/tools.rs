@@ -98,7 +98,7 @@ const GRPC: Tool = Tool {
     ],
 };
 /// Tools that tests use. The tests look for them in the target folder.
-pub(crate) const OF_TESTS: &[&Tool] = &[&AXE, &ENVOY, &KUBERNETES, &GRAFANA, &GRPC];
+pub(crate) const FOR_TESTS: &[&Tool] = &[&AXE, &ENVOY, &KUBERNETES, &GRAFANA, &GRPC];
 
 impl Tool {
     /// The tool with arguments. Installs the tool if necessary.

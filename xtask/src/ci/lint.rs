@@ -5,7 +5,6 @@ use crate::invocation::Invocation;
 use crate::tools;
 use crate::workspace::Workspace;
 
-const CLIPPY: [&str; 2] = ["clippy", "--workspace"];
 const NO_WARNING: [&str; 3] = ["--", "-D", "warnings"];
 
 pub(super) fn format(_: &Workspace) -> Result<(), Failure> {
@@ -16,22 +15,14 @@ pub(super) fn spelling(workspace: &Workspace) -> Result<(), Failure> {
     tools::TYPOS.invocation(workspace, &[])?.run()
 }
 
-/// What users build. `clippy_all` has the tests too.
 pub(super) fn clippy(_: &Workspace) -> Result<(), Failure> {
-    Invocation::cargo(&CLIPPY)
-        .args(&["--lib", "--bins", "--examples"])
-        .args(&NO_WARNING)
-        .run()
-}
-
-pub(super) fn clippy_all(_: &Workspace) -> Result<(), Failure> {
-    Invocation::cargo(&CLIPPY)
+    Invocation::cargo(&["clippy", "--workspace"])
         .args(&["--all-targets", "--all-features"])
         .args(&NO_WARNING)
         .run()
 }
 
-/// Checks the published crates with no feature, and with each feature alone; `clippy-all` has all features.
+/// Checks the published crates with no feature, and with each feature alone; `clippy` has all features.
 /// Not their tests, whose dependencies enable further features.
 pub(super) fn features(workspace: &Workspace) -> Result<(), Failure> {
     tools::HACK
@@ -42,11 +33,18 @@ pub(super) fn features(workspace: &Workspace) -> Result<(), Failure> {
             "--exclude-all-features",
         ])
         .args(&NO_WARNING)
+        .run()?;
+    // The examples that have features, as `cargo run` builds them.
+    Invocation::cargo(&["clippy", "--examples"])
+        .args(&["-p", "health-examples", "-p", "health-example-cluster"])
+        .args(&NO_WARNING)
         .run()
 }
 
 pub(super) fn docs(_: &Workspace) -> Result<(), Failure> {
     Invocation::cargo(&["doc", "--workspace", "--no-deps", "--all-features"])
+        // With the examples, dependencies have the same features as for `clippy`, and are not checked again.
+        .args(&["--lib", "--bins", "--examples"])
         .env("RUSTDOCFLAGS", "-Dwarnings")
         .run()
 }

@@ -61,7 +61,8 @@ fn try_program(
         root.map_err(|source| failure(&checkout, source))?;
     }
     let manifest = project.join("Cargo.toml").display().to_string();
-    let target = workspace.target.join("readme");
+    // With the folder and the profile of the workspace, some dependencies are built already.
+    let target = &workspace.target;
     Invocation::cargo(&["build", "--manifest-path", &manifest])
         .env("CARGO_TARGET_DIR", &target.display().to_string())
         .env("CARGO_PROFILE_DEV_DEBUG", "0")

@@ -35,7 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) fn run(workspace: &Workspace) -> Result<(), Failure> {
-    // The same build as in the test step.
+    // The same build as in the step `build`.
     Invocation::cargo(&["build", "--workspace", "--examples", "--all-features"]).run()?;
     let folder = workspace.target.join("debug").join("examples");
     for (name, arguments) in EXAMPLES {
