@@ -29,10 +29,10 @@ const BUFFER: usize = 16;
 
 /// The resolvers of one check, one for each name.
 #[derive(Clone)]
-pub(crate) struct Names(Arc<HashMap<String, Lookup>>);
+pub(crate) struct Resolvers(Arc<HashMap<String, Lookup>>);
 
-impl Names {
-    pub(crate) fn of(hosts: impl IntoIterator<Item = String>) -> Self {
+impl Resolvers {
+    pub(crate) fn new(hosts: impl IntoIterator<Item = String>) -> Self {
         let lookups = hosts.into_iter().map(|host| (host, Lookup::default()));
         Self(Arc::new(lookups.collect()))
     }
@@ -46,8 +46,8 @@ impl Names {
 
     /// The channel that tonic would make, but with our resolver. It connects when it is first used.
     fn channel(&self, endpoint: &Endpoint) -> tonic::transport::Channel {
-        let names = self.clone();
-        let resolver = tower::service_fn(move |name| names.clone().addresses(name));
+        let resolvers = self.clone();
+        let resolver = tower::service_fn(move |name| resolvers.clone().addresses(name));
         let mut connector = HttpConnector::new_with_resolver(resolver);
         connector.enforce_http(false);
         connector.set_nodelay(endpoint.get_tcp_nodelay());
@@ -59,7 +59,7 @@ impl Names {
     }
 }
 
-impl BalancedChannelBuilder for Names {
+impl BalancedChannelBuilder for Resolvers {
     type Error = Error;
 
     fn balanced_channel(

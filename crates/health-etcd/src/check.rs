@@ -9,7 +9,7 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::error::{ANSWER, is_permission_denied, server_error};
-use crate::member::Member;
+use crate::member::MemberStatus;
 
 /// The key that etcd's own `/health` reads. It need not exist.
 const KEY: &str = "health";
@@ -71,7 +71,7 @@ health_core::registration_options!(EtcdCheck);
 #[async_trait]
 impl Check for EtcdCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let measured = Box::pin(self.source.with(measure));
+        let measured = Box::pin(self.source.call(measure));
         let measured = within(server::deadline(cx), ANSWER, measured).await;
         match measured.and_then(|member| member.map_err(server_error)) {
             Ok(member) => member.outcome(),
@@ -80,13 +80,13 @@ impl Check for EtcdCheck {
     }
 }
 
-async fn measure(client: Client) -> Result<Member, Error> {
+async fn measure(client: Client) -> Result<MemberStatus, Error> {
     let status = client.maintenance_client().status().await?;
-    let asked = status.header().map(etcd_client::ResponseHeader::member_id);
-    let mut member = Member {
+    let member_id = status.header().map(etcd_client::ResponseHeader::member_id);
+    let mut member = MemberStatus {
         version: status.version().to_owned(),
         leader: status.leader(),
-        is_leader: asked == Some(status.leader()),
+        is_leader: member_id == Some(status.leader()),
         db_size_bytes: status.db_size(),
         db_used_bytes: status.raft_used_db_size(),
         errors: status.errors().to_owned(),
@@ -94,9 +94,9 @@ async fn measure(client: Client) -> Result<Member, Error> {
     };
     // Without a leader a read gets no answer.
     if member.has_leader() {
-        let absent = GetOptions::new().with_count_only().with_limit(1);
+        let count_only = GetOptions::new().with_count_only().with_limit(1);
         let read = async {
-            match client.kv_client().get(KEY, Some(absent)).await {
+            match client.kv_client().get(KEY, Some(count_only)).await {
                 Err(error) if !is_permission_denied(&error) => Err(error),
                 _ => Ok(()),
             }

@@ -6,7 +6,7 @@ use etcd_client::{Client, ConnectOptions, Error};
 use health_checks::InvalidCheck;
 use health_checks::server::IdleConnections;
 
-use crate::channel::Names;
+use crate::channel::Resolvers;
 use crate::endpoints::Endpoints;
 use crate::error::needs_new_client;
 
@@ -22,19 +22,19 @@ enum Source {
     Shared(Box<Client>),
     /// A client of our own, which is kept for the next call.
     Owned {
-        target: Box<Target>,
+        connector: Box<Connector>,
         idle: IdleConnections<Client>,
     },
 }
 
 /// The cluster, and how to connect to it.
-struct Target {
+struct Connector {
     urls: Vec<String>,
     options: ConnectOptions,
-    names: Names,
+    resolvers: Resolvers,
 }
 
-/// Without the options, which may contain a password.
+/// Omits the options, which may contain a password.
 impl fmt::Debug for ConnectionSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectionSource").finish_non_exhaustive()
@@ -54,8 +54,8 @@ impl ConnectionSource {
         Self::connect_with(endpoints, ConnectOptions::new())
     }
 
-    /// The same with options, such as for TLS. Credentials in the endpoints replace those in the
-    /// options.
+    /// Like [`connect`](Self::connect), with options such as TLS. Credentials in the endpoints
+    /// replace those in the options.
     pub fn connect_with(endpoints: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
         let endpoints = Endpoints::parse(endpoints)?;
         let options = match endpoints.credentials {
@@ -63,10 +63,10 @@ impl ConnectionSource {
             None => options,
         };
         Ok(Self(Source::Owned {
-            target: Box::new(Target {
+            connector: Box::new(Connector {
                 urls: endpoints.urls,
                 options,
-                names: Names::of(endpoints.hosts),
+                resolvers: Resolvers::new(endpoints.hosts),
             }),
             idle: IdleConnections::default(),
         }))
@@ -76,60 +76,60 @@ impl ConnectionSource {
     ///
     /// The server may have closed the connection of a kept client, or dropped its token. Then `work`
     /// runs again with a new one.
-    pub(crate) async fn with<T, F>(&self, work: impl Fn(Client) -> F) -> Result<T, Error>
+    pub(crate) async fn call<T, F>(&self, work: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         match &self.0 {
             Source::Shared(client) => work(Client::clone(client)).await,
-            Source::Owned { target, idle } => {
+            Source::Owned { connector, idle } => {
                 if let Some(client) = idle.take() {
                     match work(client.clone()).await {
                         Err(error) if needs_new_client(&error) => {}
-                        done => return keep(idle, client, done),
+                        result => return keep_if_ok(idle, client, result),
                     }
                 }
-                let client = target.connect().await?;
-                let done = work(client.clone()).await;
-                keep(idle, client, done)
+                let client = connector.connect().await?;
+                let result = work(client.clone()).await;
+                keep_if_ok(idle, client, result)
             }
         }
     }
 
     /// Runs `work` once, because the server may have carried it out before the connection failed.
     #[cfg(feature = "cluster")]
-    pub(crate) async fn once<T, F>(&self, work: impl FnOnce(Client) -> F) -> Result<T, Error>
+    pub(crate) async fn call_once<T, F>(&self, work: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         match &self.0 {
             Source::Shared(client) => work(Client::clone(client)).await,
-            Source::Owned { target, idle } => {
+            Source::Owned { connector, idle } => {
                 let client = match idle.take() {
                     Some(client) => client,
-                    None => target.connect().await?,
+                    None => connector.connect().await?,
                 };
-                let done = work(client.clone()).await;
-                keep(idle, client, done)
+                let result = work(client.clone()).await;
+                keep_if_ok(idle, client, result)
             }
         }
     }
 }
 
-impl Target {
+impl Connector {
     async fn connect(&self) -> Result<Client, Error> {
-        let (options, names) = (Some(self.options.clone()), self.names.clone());
-        Client::connect_with_balanced_channel(&self.urls, options, names).await
+        let (options, resolvers) = (Some(self.options.clone()), self.resolvers.clone());
+        Client::connect_with_balanced_channel(&self.urls, options, resolvers).await
     }
 }
 
-fn keep<T>(
+fn keep_if_ok<T>(
     idle: &IdleConnections<Client>,
     client: Client,
-    done: Result<T, Error>,
+    result: Result<T, Error>,
 ) -> Result<T, Error> {
-    if done.is_ok() {
+    if result.is_ok() {
         idle.keep(client);
     }
-    done
+    result
 }

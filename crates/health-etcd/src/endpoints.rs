@@ -13,7 +13,7 @@ const SCHEMES: [&str; 2] = ["http://", "https://"];
 /// The members of a cluster, and the credentials.
 #[derive(Debug, Default)]
 pub(crate) struct Endpoints {
-    /// Without credentials.
+    /// The URLs without credentials.
     pub(crate) urls: Vec<String>,
     /// The hosts, as the client names them.
     pub(crate) hosts: BTreeSet<String>,
@@ -30,7 +30,7 @@ impl Endpoints {
         for endpoint in text.split(',') {
             let (url, host, credentials) = parse(endpoint).ok_or_else(|| {
                 refused(
-                    "cannot use the endpoints; give http://[user:password@]host:port, or several with commas between, with %XX for what is special in a password",
+                    "cannot use the endpoints; give http://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
                 )
             })?;
             endpoints.urls.push(url);
@@ -111,9 +111,9 @@ mod tests {
             let read = Endpoints::parse(text).unwrap();
             assert_eq!(read.urls, urls, "{text}");
             assert_eq!(Vec::from_iter(&read.hosts), hosts, "{text}");
-            let of_text = read.credentials.as_ref();
-            let of_text = of_text.map(|read| (&*read.user, read.password.as_deref().unwrap()));
-            assert_eq!(of_text, login, "{text}");
+            let parsed = read.credentials.as_ref();
+            let parsed = parsed.map(|read| (&*read.user, read.password.as_deref().unwrap()));
+            assert_eq!(parsed, login, "{text}");
             assert!(!format!("{read:?}").contains("sw"), "{read:?}");
         }
     }

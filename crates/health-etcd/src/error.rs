@@ -20,17 +20,17 @@ const WRONG_CREDENTIALS: ErrorKind =
     ErrorKind::Specific("rejects the credentials; correct user and password");
 
 pub(crate) fn server_error(error: Error) -> ServerError {
-    ServerError::with_error(kind_of(&error), error)
+    ServerError::with_error(classify(&error), error)
 }
 
-fn kind_of(error: &Error) -> ErrorKind {
+fn classify(error: &Error) -> ErrorKind {
     match error {
         _ if is_broken(error) => UNREACHABLE,
-        Error::GRpcStatus(status) => kind_of_status(status),
+        Error::GRpcStatus(status) => classify_status(status),
         Error::InvalidArgs(_) | Error::InvalidUri(_) => ErrorKind::Specific(
             "has an invalid endpoint; correct it (https:// needs TLS enabled in the crate `etcd-client`)",
         ),
-        _ => ErrorKind::Answered("an error".to_owned()),
+        _ => ErrorKind::Code("an error".to_owned()),
     }
 }
 
@@ -61,7 +61,7 @@ fn is_broken(error: &Error) -> bool {
     match error {
         Error::IoError(_) | Error::TransportError(_) => true,
         Error::GRpcStatus(status) => {
-            status.source().is_some() && kind_of_status(status) != TIMED_OUT
+            status.source().is_some() && classify_status(status) != TIMED_OUT
         }
         _ => false,
     }
@@ -74,30 +74,30 @@ fn code(error: &Error) -> Option<Code> {
     }
 }
 
-fn kind_of_status(status: &Status) -> ErrorKind {
-    let says = |words: &str| status.message().contains(words);
+fn classify_status(status: &Status) -> ErrorKind {
+    let mentions = |words: &str| status.message().contains(words);
     ErrorKind::Specific(match status.code() {
         Code::DeadlineExceeded => return TIMED_OUT,
         // This is how a client reports its own timeout.
-        Code::Cancelled if says("imeout") => return TIMED_OUT,
-        Code::Unavailable if says("no leader") => NO_LEADER,
-        Code::Unavailable if says("timed out") => return TIMED_OUT,
-        Code::Unavailable if says("learner") => {
-            "member is a learner and serves no reads; promote it, or ask another"
+        Code::Cancelled if mentions("imeout") => return TIMED_OUT,
+        Code::Unavailable if mentions("no leader") => NO_LEADER,
+        Code::Unavailable if mentions("timed out") => return TIMED_OUT,
+        Code::Unavailable if mentions("learner") => {
+            "member is a learner and serves no reads; promote it, or use another member"
         }
         Code::Unavailable => return UNREACHABLE,
-        Code::InvalidArgument if says("authentication failed") => return WRONG_CREDENTIALS,
-        Code::InvalidArgument if says("user name is empty") => {
+        Code::InvalidArgument if mentions("authentication failed") => return WRONG_CREDENTIALS,
+        Code::InvalidArgument if mentions("user name is empty") => {
             "requires a user and a password; give them"
         }
-        Code::FailedPrecondition if says("authentication is not enabled") => {
+        Code::FailedPrecondition if mentions("authentication is not enabled") => {
             "has no authentication; give no user, or enable it"
         }
         Code::Unauthenticated => return WRONG_CREDENTIALS,
         Code::PermissionDenied => return ErrorKind::Permission("grant its role the key"),
-        Code::ResourceExhausted if says("space exceeded") => NO_SPACE,
+        Code::ResourceExhausted if mentions("space exceeded") => NO_SPACE,
         Code::ResourceExhausted => "has too many requests; check its load",
-        _ => return ErrorKind::Answered("an error".to_owned()),
+        _ => return ErrorKind::Code("an error".to_owned()),
     })
 }
 
@@ -172,6 +172,6 @@ mod tests {
         assert!(!outcome.message().contains("swordfish"));
         assert!(outcome.error().is_some());
         let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-        assert_eq!(kind_of(&Error::IoError(refused)), UNREACHABLE);
+        assert_eq!(classify(&Error::IoError(refused)), UNREACHABLE);
     }
 }

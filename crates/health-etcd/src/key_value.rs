@@ -28,7 +28,7 @@ pub struct EtcdKeyValue {
 struct Leases {
     /// The keys of a hasher are the only source of randomness in `std`.
     random: RandomState,
-    made: AtomicU64,
+    counter: AtomicU64,
     /// The key that was put last, and its lease.
     last: Mutex<Option<(String, i64)>>,
 }
@@ -37,18 +37,18 @@ impl Leases {
     /// The id of a new lease for `key`. It is chosen here, so that the lease can be revoked even if
     /// the answer to its grant is lost.
     fn next(&self, key: &str) -> i64 {
-        let made = self.made.fetch_add(1, Ordering::Relaxed);
+        let counter = self.counter.fetch_add(1, Ordering::Relaxed);
         // etcd accepts ids from 1 up.
-        let lease = i64::try_from(self.random.hash_one(made) >> 1)
+        let lease = i64::try_from(self.random.hash_one(counter) >> 1)
             .unwrap_or(0)
             .max(1);
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((key.to_owned(), lease));
         lease
     }
 
-    /// The lease of `key`, if `key` was put last. It is kept after a delete, because a grant that timed out may
-    /// still take effect.
-    fn of(&self, key: &str) -> Option<i64> {
+    /// The lease of `key`, if `key` was put last. It is kept after a delete, because a grant that
+    /// timed out may still take effect.
+    fn get(&self, key: &str) -> Option<i64> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let last = last.as_ref().filter(|(put, _)| put == key);
         last.map(|(_, lease)| *lease)
@@ -74,10 +74,10 @@ impl EtcdKeyValue {
 impl KeyValue for EtcdKeyValue {
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
         let lease = self.leases.next(key);
-        let put = self.source.with(|client| async move {
-            let numbered = LeaseGrantOptions::new().with_id(lease);
+        let put = self.source.call(|client| async move {
+            let with_id = LeaseGrantOptions::new().with_id(lease);
             let mut leases = client.lease_client();
-            match leases.grant(LEASE_SECONDS, Some(numbered)).await {
+            match leases.grant(LEASE_SECONDS, Some(with_id)).await {
                 // The lease exists if the connection broke before the answer to an earlier grant.
                 Err(error) if !is_existing_lease(&error) => return Err(error),
                 _ => {}
@@ -92,14 +92,14 @@ impl KeyValue for EtcdKeyValue {
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError> {
         let get = self
             .source
-            .with(|client| async move { client.kv_client().get(key, None).await });
+            .call(|client| async move { client.kv_client().get(key, None).await });
         let found = Box::pin(get).await?;
         Ok(found.kvs().first().map(|found| found.value().to_vec()))
     }
 
     async fn delete(&self, key: &str) -> Result<(), AdapterError> {
-        let lease = self.leases.of(key);
-        let delete = self.source.with(|client| async move {
+        let lease = self.leases.get(key);
+        let delete = self.source.call(|client| async move {
             if let Some(lease) = lease {
                 // Revoking a lease deletes its keys, and a late put with the lease fails.
                 match client.lease_client().revoke(lease).await {
@@ -123,12 +123,12 @@ mod tests {
     #[test]
     fn the_lease_of_the_last_key_is_known() {
         let leases = Leases::default();
-        assert_eq!(leases.of("a"), None);
+        assert_eq!(leases.get("a"), None);
         let first = leases.next("a");
-        assert_eq!((leases.of("a"), leases.of("b")), (Some(first), None));
-        assert_eq!(leases.of("a"), Some(first));
+        assert_eq!((leases.get("a"), leases.get("b")), (Some(first), None));
+        assert_eq!(leases.get("a"), Some(first));
         let second = leases.next("b");
         assert!(first > 0 && second > 0 && first != second);
-        assert_eq!((leases.of("a"), leases.of("b")), (None, Some(second)));
+        assert_eq!((leases.get("a"), leases.get("b")), (None, Some(second)));
     }
 }

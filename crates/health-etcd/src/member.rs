@@ -6,25 +6,25 @@ use crate::error::{NO_LEADER, NO_SPACE};
 
 /// What one run reads from a member.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Member {
+pub(crate) struct MemberStatus {
     pub(crate) version: String,
     /// 0 if the member knows no leader.
     pub(crate) leader: u64,
     pub(crate) is_leader: bool,
     pub(crate) db_size_bytes: i64,
     pub(crate) db_used_bytes: i64,
-    /// As etcd writes them: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`.
+    /// Errors and alarms in etcd's format: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`.
     pub(crate) errors: Vec<String>,
     /// How long a read through the quorum took; `None` if it was not tried.
     pub(crate) latency_ms: Option<f64>,
 }
 
-impl Member {
+impl MemberStatus {
     pub(crate) fn has_leader(&self) -> bool {
-        self.leader != 0 && !self.says("no leader")
+        self.leader != 0 && !self.mentions("no leader")
     }
 
-    fn says(&self, words: &str) -> bool {
+    fn mentions(&self, words: &str) -> bool {
         self.errors.iter().any(|error| error.contains(words))
     }
 
@@ -32,7 +32,7 @@ impl Member {
     pub(crate) fn outcome(&self) -> Outcome {
         let alarms: Vec<&str> = ["CORRUPT", "NOSPACE"]
             .into_iter()
-            .filter(|alarm| self.says(alarm))
+            .filter(|alarm| self.mentions(alarm))
             .collect();
         let (status, message) = if !self.has_leader() {
             (Status::Unhealthy, NO_LEADER)
@@ -60,8 +60,8 @@ impl Member {
 mod tests {
     use super::*;
 
-    fn member(leader: u64, errors: &[&str]) -> Member {
-        Member {
+    fn member(leader: u64, errors: &[&str]) -> MemberStatus {
+        MemberStatus {
             version: "3.5.1".to_owned(),
             leader,
             is_leader: leader == 1,

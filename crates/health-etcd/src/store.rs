@@ -12,7 +12,7 @@ use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::error::{ANSWER, server_error};
 
-/// Limits a call that its caller does not limit.
+/// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
@@ -31,11 +31,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// etcdctl role grant-permission shop --prefix=true readwrite health-cluster/shop/
 /// ```
 ///
-/// Each replica of the service writes several times a second, and etcd keeps each version of a key until it is compacted.
-/// Start etcd with `--auto-compaction-retention=1h`: without it, five replicas use up its default quota of 2 GiB within
-/// about nine days, and then it refuses all writes.
+/// Each replica of the service writes several times a second, and etcd keeps each version of a key
+/// until it is compacted. Start etcd with `--auto-compaction-retention=1h`: without it, five
+/// replicas use up its default quota of 2 GiB within about nine days, and then it refuses all
+/// writes.
 ///
-/// After etcd was restored from a snapshot, revisions and epochs that were already used return. Stop the
+/// After etcd was restored from a snapshot, revisions and epochs can repeat. Stop the
 /// service first, or restore with `--bump-revision` and `--mark-compacted`.
 #[derive(Debug)]
 pub struct EtcdStore {
@@ -70,13 +71,13 @@ impl EtcdStore {
     async fn get(&self, key: &str, options: GetOptions) -> Result<Records, StoreError> {
         let key = format!("{}{key}", self.prefix);
         let (key, options) = (&key, &options);
-        let read = self.source.with(|client| async move {
+        let read = self.source.call(|client| async move {
             client
                 .kv_client()
                 .get(key.as_str(), Some(options.clone()))
                 .await
         });
-        let mut answer = answered(Box::pin(read)).await?;
+        let mut answer = with_timeout(Box::pin(read)).await?;
         let record = |found: etcd_client::KeyValue| {
             let version = Version(found.mod_revision().cast_unsigned());
             let (key, value) = found.into_key_value();
@@ -120,8 +121,8 @@ impl Store for EtcdStore {
         let transaction = Txn::new().when([is_expected]).and_then([write]);
         let write = self
             .source
-            .once(|client| async move { client.kv_client().txn(transaction).await });
-        let answer = answered(Box::pin(write)).await?;
+            .call_once(|client| async move { client.kv_client().txn(transaction).await });
+        let answer = with_timeout(Box::pin(write)).await?;
         let version = answer.header().map(ResponseHeader::revision);
         match version {
             Some(version) if answer.succeeded() => Ok(Version(version.cast_unsigned())),
@@ -130,7 +131,7 @@ impl Store for EtcdStore {
     }
 }
 
-async fn answered<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, StoreError> {
+async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, StoreError> {
     let answer = within(server::now() + TIMEOUT, ANSWER, call).await;
     let answer = answer.and_then(|answer| answer.map_err(server_error));
     answer.map_err(|error| StoreError::Unavailable(error.into_error(NAME)))

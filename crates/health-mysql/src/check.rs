@@ -13,7 +13,7 @@ use crate::NAME;
 use crate::connection::{ConnectionSource, unexpected_answer};
 use crate::replication::Channel;
 
-/// Checks that a MySQL or MariaDB server answers `SELECT 1`. On request it also checks that the server
+/// Checks that a MySQL or MariaDB server answers `SELECT 1`. Optionally it also checks that the server
 /// accepts writes, its role, and how many of its connections are in use.
 ///
 /// It sends `SELECT 1` and not `COM_PING`, which a proxy may answer by itself.
@@ -110,7 +110,7 @@ impl MysqlCheck {
         }
         if self.expectations != Expectations::default() {
             let queried = self.query_state(&mut state, deadline).await;
-            queried.map_err(|error| error.after(Some(one.latency_ms)))?;
+            queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
         }
         Ok(state)
     }
@@ -161,8 +161,8 @@ impl Check for MysqlCheck {
     }
 }
 
-/// Whether ordinary users can write. `read_only` of recent MariaDB has more values than on and off; with
-/// all but off they cannot.
+/// Whether ordinary users can write. `read_only` of recent MariaDB has more values than on and off;
+/// only off allows writes.
 fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str> {
     let is_off = |value: &str| value == "0" || value.eq_ignore_ascii_case("off");
     if !is_off(innodb_read_only) {

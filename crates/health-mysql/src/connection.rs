@@ -12,7 +12,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, ServerError};
 
-/// What a check or a lag source queries a server through. Each of these converts into one:
+/// The source of connections for a check or a lag source. These types convert into it:
 ///
 /// | from | connection | feature |
 /// |---|---|---|
@@ -23,17 +23,21 @@ use health_checks::server::{ErrorKind, ServerError};
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.
 ///
-/// A connection whose query gets no answer in time is closed, not given back to its pool.
+/// A connection whose query gets no answer in time is closed, not returned to its pool.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
     /// Sends one query. Cancel safe.
-    pub(crate) async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    pub(crate) async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         self.0.query(sql, deadline).await
     }
 }
 
-/// Without the address, which may contain a password.
+/// Omits the address, which may contain a password.
 impl fmt::Debug for ConnectionSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectionSource").finish_non_exhaustive()
@@ -42,16 +46,16 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError>;
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError>;
 }
 
 /// The answer to a query.
-pub(crate) struct Answer {
-    pub(crate) rows: Vec<Row>,
+pub(crate) struct ResultSet {
+    pub(crate) rows: Vec<TextRow>,
     pub(crate) latency_ms: f64,
 }
 
-impl Answer {
+impl ResultSet {
     /// A column of the first row. It is an error if there is none, or if it is NULL.
     pub(crate) fn value<T: FromStr>(&self, column: usize) -> Result<T, ServerError> {
         let row = self.rows.first().ok_or_else(unexpected_answer)?;
@@ -60,9 +64,9 @@ impl Answer {
 }
 
 /// The columns of a row, as names and texts; `None` is NULL.
-pub(crate) struct Row(pub(crate) Vec<(String, Option<String>)>);
+pub(crate) struct TextRow(pub(crate) Vec<(String, Option<String>)>);
 
-impl Row {
+impl TextRow {
     /// The value of a column; `None` if it is NULL or not a `T`.
     pub(crate) fn value<T: FromStr>(&self, column: usize) -> Option<T> {
         let (_, text) = self.0.get(column)?;
@@ -75,7 +79,7 @@ impl Row {
     }
 }
 
-/// The answer is not one of MySQL or MariaDB.
+/// The error for a malformed result.
 pub(crate) fn unexpected_answer() -> ServerError {
     ServerError::new(ErrorKind::UnexpectedAnswer)
 }
@@ -85,9 +89,9 @@ pub(crate) fn unexpected_answer() -> ServerError {
 pub(crate) const NO_TABLE: ErrorKind =
     ErrorKind::Specific("has no such table; create it, or correct its name");
 
-/// The kind of an error of the server, by its number in the error references of MySQL and MariaDB.
+/// Classifies a server error by its number in the error references of MySQL and MariaDB.
 #[cfg(any(feature = "mysql_async", feature = "sqlx"))]
-fn kind_of_code(code: u16) -> ErrorKind {
+fn classify_code(code: u16) -> ErrorKind {
     match code {
         // Refused, no password, host unknown, password expired, account locked (twice).
         1045 | 1698 | 1130 | 1820 | 1862 | 3118 | 4151 => ErrorKind::Credentials,
@@ -109,6 +113,6 @@ fn kind_of_code(code: u16) -> ErrorKind {
             "grant it REPLICATION CLIENT, or on MariaDB SLAVE MONITOR and BINLOG MONITOR",
         ),
         3159 => ErrorKind::Tls,
-        _ => ErrorKind::Answered(format!("error {code}")),
+        _ => ErrorKind::Code(format!("error {code}")),
     }
 }

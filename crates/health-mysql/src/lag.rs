@@ -24,8 +24,8 @@
 //! `Seconds_Behind_Source` is not used as the lag: it is zero while the replica receives nothing, and
 //! NULL while replication is broken.
 //!
-//! The tests use MariaDB 10.11. For MySQL only the column names and the GTID sets are tested, as Debian
-//! has no server of it.
+//! The tests use MariaDB 10.11. For MySQL only the column names and the GTID sets are tested, as
+//! Debian does not package its server.
 
 mod binlog;
 mod gtid_position;
@@ -44,21 +44,21 @@ use health_checks::server::{self, ServerError};
 use health_lag::SourceError;
 
 use crate::NAME;
-use crate::connection::{self, Answer, ConnectionSource};
+use crate::connection::{self, ConnectionSource, ResultSet};
 
-/// Limits a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 fn deadline() -> Instant {
     server::now() + TIMEOUT
 }
 
-async fn query(source: &ConnectionSource, sql: &str) -> Result<Answer, SourceError> {
+async fn query(source: &ConnectionSource, sql: &str) -> Result<ResultSet, SourceError> {
     source.query(sql, deadline()).await.map_err(source_error)
 }
 
 /// A column of the first row of an answer.
-fn value<T: FromStr>(answer: &Answer, column: usize) -> Result<T, SourceError> {
+fn value<T: FromStr>(answer: &ResultSet, column: usize) -> Result<T, SourceError> {
     answer.value(column).map_err(source_error)
 }
 
@@ -70,7 +70,7 @@ fn source_error(error: ServerError) -> SourceError {
     }
 }
 
-/// The answer is not one of MySQL or MariaDB.
+/// The error for a malformed result.
 fn unexpected_answer() -> SourceError {
     source_error(connection::unexpected_answer())
 }

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use health_checks::server::ServerError;
 
-use crate::connection::{ConnectionSource, Row, unexpected_answer};
+use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 
 /// The status of one replication channel of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,17 +15,17 @@ pub(crate) struct Channel {
     /// The SQL thread runs.
     pub(crate) applies: bool,
     pub(crate) primary_id: u64,
-    /// File and offset in the binary log of the primary up to which it has received.
+    /// File and offset in the binary log of the primary up to which the replica has received.
     pub(crate) received: (String, u64),
-    /// File and offset up to which it has applied.
+    /// File and offset up to which the replica has applied.
     pub(crate) applied: (String, u64),
-    /// MariaDB: the GTID position up to which it has received, if it replicates by GTID.
+    /// MariaDB: the GTID position up to which the replica has received, if it replicates by GTID.
     pub(crate) received_gtids: Option<String>,
-    /// MySQL: the GTID set that it has received since its relay log began.
+    /// MySQL: the GTID set that the replica has received since its relay log began.
     pub(crate) retrieved_gtid_set: Option<String>,
-    /// MySQL: the GTID set that it has applied.
+    /// MySQL: the GTID set that the replica has applied.
     pub(crate) executed_gtid_set: Option<String>,
-    /// As the server computes it; `None` while replication is broken.
+    /// The lag as the server computes it; `None` while replication is broken.
     pub(crate) seconds_behind: Option<u64>,
 }
 
@@ -41,10 +41,10 @@ impl Channel {
         channels.ok_or_else(unexpected_answer)
     }
 
-    fn read(row: &Row) -> Option<Self> {
-        let text = |now, earlier| row.named::<String>(now).or_else(|| row.named(earlier));
-        let number = |now, earlier| row.named::<u64>(now).or_else(|| row.named(earlier));
-        let runs = |now, earlier| Some(text(now, earlier)? == "Yes");
+    fn read(row: &TextRow) -> Option<Self> {
+        let text = |name, legacy_name| row.named::<String>(name).or_else(|| row.named(legacy_name));
+        let number = |name, legacy_name| row.named::<u64>(name).or_else(|| row.named(legacy_name));
+        let runs = |name, legacy_name| Some(text(name, legacy_name)? == "Yes");
         // Without GTID the column keeps its last value.
         let uses_gtid = row.named("Using_Gtid").is_some_and(|it: String| it != "No");
         Some(Self {
@@ -114,7 +114,7 @@ mod tests {
 
     fn read(columns: &[(&str, &str)]) -> Option<Channel> {
         let column = |(name, text): &(&str, &str)| ((*name).to_owned(), Some((*text).to_owned()));
-        Channel::read(&Row(columns.iter().map(column).collect()))
+        Channel::read(&TextRow(columns.iter().map(column).collect()))
     }
 
     #[test]

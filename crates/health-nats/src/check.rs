@@ -7,7 +7,7 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, Failure, server_error};
+use crate::error::{ANSWER, ClientError, server_error};
 
 /// Checks that a NATS server can be reached, delivers an empty message to a new inbox, and is not
 /// about to shut down (lame duck mode).
@@ -52,15 +52,15 @@ impl NatsCheck {
         ConnectionSource::connect(urls).map(Self::new)
     }
 
-    async fn measure(&self) -> Result<Answers, Failure> {
-        let opened = self.source.open().await?;
-        let answers = Answers {
-            latency_ms: opened.echo().await?,
-            version: opened.client.server_info().version,
-            lame_duck: opened.leaving(),
+    async fn measure(&self) -> Result<NatsState, ClientError> {
+        let connection = self.source.open().await?;
+        let state = NatsState {
+            latency_ms: connection.echo().await?,
+            version: connection.client.server_info().version,
+            lame_duck: connection.lame_duck(),
         };
-        self.source.keep(opened);
-        Ok(answers)
+        self.source.keep(connection);
+        Ok(state)
     }
 }
 
@@ -75,22 +75,22 @@ health_core::registration_options!(NatsCheck);
 #[async_trait]
 impl Check for NatsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let answers = within(server::deadline(cx), ANSWER, self.measure()).await;
-        match answers.and_then(|answers| answers.map_err(server_error)) {
-            Ok(answers) => answers.outcome(),
+        let state = within(server::deadline(cx), ANSWER, self.measure()).await;
+        match state.and_then(|state| state.map_err(server_error)) {
+            Ok(state) => state.outcome(),
             Err(error) => error.outcome(NAME),
         }
     }
 }
 
 /// What one run reads from a server.
-struct Answers {
+struct NatsState {
     latency_ms: f64,
     version: String,
     lame_duck: bool,
 }
 
-impl Answers {
+impl NatsState {
     fn outcome(self) -> Outcome {
         let outcome = if self.lame_duck {
             Outcome::degraded(

@@ -12,10 +12,10 @@ use health_checks::InvalidCheck;
 use health_checks::server::{Credentials, IdleConnections, Lookup, timed};
 
 use crate::NAME;
-use crate::error::Failure;
+use crate::error::ClientError;
 
 /// An address at which nothing can listen.
-const NOWHERE: &str = "nats://127.0.0.1:0";
+const UNREACHABLE_ADDRESS: &str = "nats://127.0.0.1:0";
 
 /// The client that a check or a broker uses. An `async_nats::Client` of the service converts into one.
 ///
@@ -28,34 +28,34 @@ enum Source {
     Shared(Client),
     /// A client of our own, which is kept for the next call.
     Owned {
-        target: Box<Target>,
-        idle: IdleConnections<Opened>,
+        connector: Box<Connector>,
+        idle: IdleConnections<Connection>,
     },
 }
 
 /// The servers, of which the first that accepts the connection is used.
-struct Target {
-    servers: Vec<Server>,
+struct Connector {
+    servers: Vec<ServerConfig>,
     options: ConnectOptions,
 }
 
-/// One server.
-struct Server {
-    /// Without credentials.
+/// How to connect to one server.
+struct ServerConfig {
+    /// The address without credentials.
     address: ServerAddr,
-    /// They replace those in the options. A user without a password is a token.
+    /// The credentials of the URL, which replace those in the options. A user without a password is a token.
     credentials: Option<Credentials>,
     lookup: Lookup,
 }
 
 /// A client, and whether its server has announced its shutdown.
 #[derive(Clone)]
-pub(crate) struct Opened {
+pub(crate) struct Connection {
     pub(crate) client: Client,
-    leaving: Arc<AtomicBool>,
+    lame_duck: Arc<AtomicBool>,
 }
 
-/// Without the options, which may contain a password.
+/// Omits the options, which may contain a password.
 impl fmt::Debug for ConnectionSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectionSource").finish_non_exhaustive()
@@ -76,72 +76,72 @@ impl ConnectionSource {
         Self::connect_with(urls, ConnectOptions::new())
     }
 
-    /// The same with options, such as for TLS. Credentials in a URL replace those in the options.
-    /// The options for reconnecting and for events have no effect.
+    /// Like [`connect`](Self::connect), with options such as TLS. Credentials in a URL replace
+    /// those in the options. The options for reconnecting and for events have no effect.
     pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
         // The error must not repeat the URL, which may contain a password.
-        let servers: Option<Vec<Server>> = urls.split(',').map(Server::parse).collect();
+        let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
         let servers = servers.ok_or_else(|| {
             InvalidCheck::new(
                 NAME,
-                "cannot use the URL; give nats://[user:password@]host[:port] or nats://token@host, or several with commas between, with %XX for what is special in a password",
+                "cannot use the URL; give nats://[user:password@]host[:port] or nats://token@host, or several separated by commas; write special characters in a password as %XX",
             )
         })?;
         Ok(Self(Source::Owned {
-            target: Box::new(Target { servers, options }),
+            connector: Box::new(Connector { servers, options }),
             idle: IdleConnections::default(),
         }))
     }
 
     /// A connected client.
-    pub(crate) async fn open(&self) -> Result<Opened, Failure> {
+    pub(crate) async fn open(&self) -> Result<Connection, ClientError> {
         let connected = |client: &Client| client.connection_state() == State::Connected;
         match &self.0 {
-            Source::Shared(client) if connected(client) => Ok(Opened {
+            Source::Shared(client) if connected(client) => Ok(Connection {
                 client: client.clone(),
-                leaving: Arc::default(),
+                lame_duck: Arc::default(),
             }),
-            Source::Shared(_) => Err(Failure::Disconnected),
-            Source::Owned { target, idle } => match idle.take() {
-                Some(opened) if connected(&opened.client) => Ok(opened),
-                _ => Ok(target.connect().await?),
+            Source::Shared(_) => Err(ClientError::Disconnected),
+            Source::Owned { connector, idle } => match idle.take() {
+                Some(connection) if connected(&connection.client) => Ok(connection),
+                _ => Ok(connector.connect().await?),
             },
         }
     }
 
     /// Keeps a client that still works for the next run.
-    pub(crate) fn keep(&self, opened: Opened) {
+    pub(crate) fn keep(&self, connection: Connection) {
         if let Source::Owned { idle, .. } = &self.0 {
-            idle.keep(opened);
+            idle.keep(connection);
         }
     }
 }
 
-impl Opened {
+impl Connection {
     /// Sends an empty message to a new inbox; returns the milliseconds until it arrives.
-    pub(crate) async fn echo(&self) -> Result<f64, Failure> {
+    pub(crate) async fn echo(&self) -> Result<f64, ClientError> {
         let echo = async {
             let inbox = self.client.new_inbox();
-            // Dropped at the deadline, it unsubscribes as well.
+            // Dropping the subscriber unsubscribes, also after a timeout.
             let mut messages = self.client.subscribe(inbox.clone()).await?;
             self.client.publish(inbox, Vec::new().into()).await?;
-            messages.next().await.ok_or(Failure::Lost)
+            messages.next().await.ok_or(ClientError::Lost)
         };
         let (_, latency_ms) = timed(echo).await?;
         Ok(latency_ms)
     }
 
-    pub(crate) fn leaving(&self) -> bool {
-        self.leaving.load(Ordering::Relaxed) || self.client.server_info().lame_duck_mode
+    pub(crate) fn lame_duck(&self) -> bool {
+        self.lame_duck.load(Ordering::Relaxed) || self.client.server_info().lame_duck_mode
     }
 }
 
-impl Target {
-    async fn connect(&self) -> Result<Opened, ConnectError> {
+impl Connector {
+    async fn connect(&self) -> Result<Connection, ConnectError> {
         let mut failure = None;
         for server in &self.servers {
             match server.connect(self.options.clone()).await {
-                Ok(opened) => return Ok(opened),
+                Ok(connection) => return Ok(connection),
                 Err(error) => failure = Some(error),
             }
         }
@@ -149,7 +149,7 @@ impl Target {
     }
 }
 
-impl Server {
+impl ServerConfig {
     fn parse(url: &str) -> Option<Self> {
         let address: ServerAddr = url.parse().ok()?;
         let credentials = match (address.username(), address.password()) {
@@ -169,14 +169,14 @@ impl Server {
         })
     }
 
-    async fn connect(&self, options: ConnectOptions) -> Result<Opened, ConnectError> {
+    async fn connect(&self, options: ConnectOptions) -> Result<Connection, ConnectError> {
         // The client needs the name to verify the certificate, and resolves it again. This lookup
         // comes first, because a name server that hangs would block the client's thread.
         let (host, port) = (self.address.host(), self.address.port());
         let found = self.lookup.addresses(host, port).await;
         found.map_err(|error| ConnectError::with_source(ConnectErrorKind::Dns, error))?;
-        let leaving = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&leaving);
+        let lame_duck = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&lame_duck);
         let options = match self.credentials.clone() {
             Some(Credentials {
                 user,
@@ -191,8 +191,8 @@ impl Server {
             .ignore_discovered_servers()
             .event_callback(move |event| {
                 match event {
-                    Event::LameDuckMode => told.store(true, Ordering::Relaxed),
-                    Event::Connected => told.store(false, Ordering::Relaxed),
+                    Event::LameDuckMode => flag.store(true, Ordering::Relaxed),
+                    Event::Connected => flag.store(false, Ordering::Relaxed),
                     _ => {}
                 }
                 std::future::ready(())
@@ -200,9 +200,9 @@ impl Server {
         let client = options.connect(&self.address).await?;
         // The client's task would go on to reconnect after the client was dropped. With an address at which
         // nothing can listen it gives up, and the next run makes a new client.
-        let nowhere = client.set_server_pool(NOWHERE).await;
-        nowhere.map_err(|error| ConnectError::with_source(ConnectErrorKind::Io, error))?;
-        Ok(Opened { client, leaving })
+        let result = client.set_server_pool(UNREACHABLE_ADDRESS).await;
+        result.map_err(|error| ConnectError::with_source(ConnectErrorKind::Io, error))?;
+        Ok(Connection { client, lame_duck })
     }
 }
 
@@ -212,21 +212,21 @@ mod tests {
 
     #[test]
     fn credentials_are_taken_out_of_urls() {
-        for (url, place) in [
+        for (url, address) in [
             ("localhost", "nats://localhost"),
             ("nats://alice:sw0rd%40fish@db01:4223", "nats://db01:4223"),
             ("tls://sw0rdfish@db01", "tls://db01"),
             ("alice:@[::1]:1", "nats://[::1]:1"),
         ] {
-            let server = Server::parse(url).unwrap();
-            assert_eq!(server.address.as_url_str(), place, "{url}");
+            let server = ServerConfig::parse(url).unwrap();
+            assert_eq!(server.address.as_url_str(), address, "{url}");
         }
-        for none in [
+        for invalid in [
             "nats://:sw0rdfish@db01",
             "nats://%ff@db01",
             "nats://alice:%ff@db01",
         ] {
-            assert!(Server::parse(none).is_none(), "{none}");
+            assert!(ServerConfig::parse(invalid).is_none(), "{invalid}");
         }
     }
 }

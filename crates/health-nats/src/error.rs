@@ -6,7 +6,7 @@ use thiserror::Error;
 
 /// Why a message was not delivered.
 #[derive(Debug, Error)]
-pub(crate) enum Failure {
+pub(crate) enum ClientError {
     #[error("cannot connect")]
     Connect(#[from] ConnectError),
     #[error("the service's client is not connected")]
@@ -23,13 +23,13 @@ pub(crate) enum Failure {
 pub(crate) const ANSWER: Stage =
     Stage::Answer("check whether it hangs, and whether the user may use its inboxes");
 
-pub(crate) fn server_error(failure: Failure) -> ServerError {
-    ServerError::with_error(kind_of(&failure), failure)
+pub(crate) fn server_error(failure: ClientError) -> ServerError {
+    ServerError::with_error(classify(&failure), failure)
 }
 
-fn kind_of(failure: &Failure) -> ErrorKind {
+fn classify(failure: &ClientError) -> ErrorKind {
     match failure {
-        Failure::Connect(error) => match error.kind() {
+        ClientError::Connect(error) => match error.kind() {
             ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
                 ErrorKind::Credentials
             }
@@ -38,11 +38,11 @@ fn kind_of(failure: &Failure) -> ErrorKind {
             ConnectErrorKind::Tls => ErrorKind::Tls,
             _ => ErrorKind::Refused,
         },
-        Failure::Disconnected => {
+        ClientError::Disconnected => {
             ErrorKind::Specific("client is not connected; check the server and the network")
         }
-        Failure::Lost => ErrorKind::Ended,
-        Failure::Subscribe(_) | Failure::Publish(_) => {
+        ClientError::Lost => ErrorKind::Ended,
+        ClientError::Subscribe(_) | ClientError::Publish(_) => {
             ErrorKind::Specific("client is closed; check whether the service has drained it")
         }
     }
@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn each_failure_has_a_remedy() {
         use ConnectErrorKind as Kind;
-        let connect = |kind| Failure::Connect(ConnectError::with_source(kind, "swordfish at db01"));
+        let connect =
+            |kind| ClientError::Connect(ConnectError::with_source(kind, "swordfish at db01"));
         for (failure, cause, words) in [
             (
                 connect(Kind::Authentication),
@@ -74,8 +75,8 @@ mod tests {
             (connect(Kind::Tls), Cause::Reported, "no TLS connection"),
             (connect(Kind::Io), Cause::Reported, "start it"),
             (connect(Kind::MaxReconnects), Cause::Reported, "start it"),
-            (Failure::Disconnected, Cause::Reported, "not connected"),
-            (Failure::Lost, Cause::Reported, "closed the connection"),
+            (ClientError::Disconnected, Cause::Reported, "not connected"),
+            (ClientError::Lost, Cause::Reported, "closed the connection"),
         ] {
             let outcome = server_error(failure).outcome("nats");
             assert_eq!(outcome.status(), Status::Unhealthy, "{outcome:?}");

@@ -32,23 +32,23 @@ impl NatsPubSub {
 #[async_trait]
 impl PubSub for NatsPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
-        let opened = self.source.open().await?;
-        let subscriber = opened.client.subscribe(topic.to_owned()).await?;
+        let connection = self.source.open().await?;
+        let subscriber = connection.client.subscribe(topic.to_owned()).await?;
         // Once a later message has arrived, the server has processed the subscription.
-        opened.echo().await?;
-        let client = opened.client.clone();
-        self.source.keep(opened);
+        connection.echo().await?;
+        let client = connection.client.clone();
+        self.source.keep(connection);
         Ok(Box::new(Subscription { subscriber, client }))
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
-        let opened = self.source.open().await?;
-        let client = &opened.client;
+        let connection = self.source.open().await?;
+        let client = &connection.client;
         client
             .publish(topic.to_owned(), message.to_vec().into())
             .await?;
         client.flush().await?;
-        self.source.keep(opened);
+        self.source.keep(connection);
         Ok(())
     }
 }

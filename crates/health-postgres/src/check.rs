@@ -8,9 +8,9 @@ use health_checks::server::{
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
-use crate::connection::{Answer, ConnectionSource};
+use crate::connection::{ConnectionSource, ResultSet};
 
-/// Checks that a PostgreSQL server answers a query. On request it also checks that the server
+/// Checks that a PostgreSQL server answers a query. Optionally it also checks that the server
 /// accepts writes, its role, and how many of its connections are in use.
 ///
 /// Everything is read with one query, in one round trip and without a prepared statement. So the
@@ -72,7 +72,7 @@ impl PostgresCheck {
         ConnectionSource::connect(address).map(Self::new)
     }
 
-    /// Unhealthy unless the server accepts writes: it is no replica, and
+    /// Unhealthy unless the server accepts writes: it is not a replica, and
     /// `default_transaction_read_only` is off for the connection of the check.
     ///
     /// A value set for a database or a role applies to new connections. A kept or pooled connection
@@ -158,8 +158,8 @@ fn sql(expectations: Expectations) -> &'static str {
     }
 }
 
-/// `None` if the answer is not one of PostgreSQL.
-fn state(answer: &Answer) -> Option<ServerState> {
+/// Parses the result of [`sql`]; `None` if it is malformed.
+fn state(answer: &ResultSet) -> Option<ServerState> {
     let row = answer.rows.first()?;
     let columns: Vec<&str> = row.iter().map(Option::as_deref).collect::<Option<_>>()?;
     let mut state = ServerState {
@@ -170,8 +170,8 @@ fn state(answer: &Answer) -> Option<ServerState> {
     let [recovery, read_only, connections @ ..] = columns.as_slice() else {
         return (columns == ["1"]).then_some(state);
     };
-    let is_replica = is_true(recovery, "t", "f")?;
-    let is_read_only = is_true(read_only, "on", "off")?;
+    let is_replica = parse_bool(recovery, "t", "f")?;
+    let is_read_only = parse_bool(read_only, "on", "off")?;
     state.role = Some(if is_replica {
         DatabaseRole::Replica
     } else {
@@ -186,7 +186,7 @@ fn state(answer: &Answer) -> Option<ServerState> {
         [] => None,
         [used, limit] => Some(Connections {
             used: used.parse().ok()?,
-            // The reserved connections may be more than there are.
+            // The limit is negative if more connections are reserved than allowed.
             limit: limit.parse::<i64>().ok()?.try_into().unwrap_or(0),
         }),
         _ => return None,
@@ -194,7 +194,7 @@ fn state(answer: &Answer) -> Option<ServerState> {
     Some(state)
 }
 
-fn is_true(text: &str, yes: &str, no: &str) -> Option<bool> {
+fn parse_bool(text: &str, yes: &str, no: &str) -> Option<bool> {
     (text == yes || text == no).then_some(text == yes)
 }
 
@@ -227,7 +227,7 @@ mod tests {
 
     fn read(columns: &[&str]) -> Option<ServerState> {
         let row = columns.iter().map(|text| Some((*text).to_owned()));
-        state(&Answer {
+        state(&ResultSet {
             rows: vec![row.collect()],
             latency_ms: 0.5,
             tls: None,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_answers() {
+    fn unexpected_answers() {
         for columns in [
             &[][..],
             &["2"],
@@ -281,7 +281,7 @@ mod tests {
             assert_eq!(read(columns), None, "{columns:?}");
         }
         for rows in [vec![], vec![vec![None]]] {
-            let answer = Answer {
+            let answer = ResultSet {
                 rows,
                 latency_ms: 0.5,
                 tls: None,

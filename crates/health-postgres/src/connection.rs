@@ -15,7 +15,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, ServerError};
 
-/// What a check or a lag source queries a server through. Each of these converts into one:
+/// The source of connections for a check or a lag source. These types convert into it:
 ///
 /// | from | feature |
 /// |---|---|
@@ -26,7 +26,7 @@ use health_checks::server::{ErrorKind, ServerError};
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-postgres`: `cargo tree --duplicates` lists both.
 ///
-/// A connection of a pool whose query gets no answer in time is closed, not given back. A client
+/// A connection of a pool whose query gets no answer in time is closed, not returned. A client
 /// cannot be replaced: it has at most one query in flight, and once its connection has ended,
 /// every query fails.
 pub struct ConnectionSource(Box<dyn Executor>);
@@ -36,18 +36,26 @@ impl ConnectionSource {
     ///
     /// The simple protocol needs no prepared statement, so that this works through a pooler such
     /// as `PgBouncer`.
-    pub(crate) async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    pub(crate) async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         self.0.query(sql, deadline).await
     }
 
-    /// The same for `sql` that changes something: it is sent at most once.
+    /// Like [`query`](Self::query), but sends `sql` at most once, because it changes data.
     #[cfg(feature = "cluster")]
-    pub(crate) async fn write(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    pub(crate) async fn write(
+        &self,
+        sql: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         self.0.write(sql, deadline).await
     }
 }
 
-/// Without the address, which may hold a password.
+/// Omits the address, which may contain a password.
 impl fmt::Debug for ConnectionSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectionSource").finish_non_exhaustive()
@@ -56,30 +64,30 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError>;
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError>;
 
     /// Never sends `sql` a second time, because the server may have carried it out.
     #[cfg(feature = "cluster")]
-    async fn write(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn write(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
         self.query(sql, deadline).await
     }
 }
 
 /// The columns of a row as text; `None` is NULL.
-pub(crate) type Row = Vec<Option<String>>;
+pub(crate) type TextRow = Vec<Option<String>>;
 
 /// The answer to a query.
-pub(crate) struct Answer {
+pub(crate) struct ResultSet {
     /// The rows of all statements, in order.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<TextRow>,
     pub(crate) latency_ms: f64,
     /// Whether the connection uses TLS, where that is known.
     pub(crate) tls: Option<&'static str>,
 }
 
-/// The kind of an error of the server, by its SQLSTATE: appendix A of PostgreSQL's manual.
+/// Classifies a server error by its SQLSTATE: see appendix A of PostgreSQL's manual.
 #[allow(dead_code, reason = "without a feature there is no connection")]
-fn kind_of_sqlstate(code: &str) -> ErrorKind {
+fn classify_sqlstate(code: &str) -> ErrorKind {
     match code {
         "28000" | "28P01" => ErrorKind::Credentials,
         "3D000" => ErrorKind::NoDatabase,
@@ -95,7 +103,7 @@ fn kind_of_sqlstate(code: &str) -> ErrorKind {
         ),
         // A code is five letters and digits. Anything else that a server sends is not shown.
         _ if code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
-            ErrorKind::Answered(format!("SQLSTATE {code}"))
+            ErrorKind::Code(format!("SQLSTATE {code}"))
         }
         _ => ErrorKind::UnexpectedAnswer,
     }
@@ -115,13 +123,13 @@ mod tests {
             ("57P03", ErrorKind::NotReady),
             ("57P01", ErrorKind::Ended),
             ("57014", ErrorKind::Cancelled),
-            ("XX000", ErrorKind::Answered("SQLSTATE XX000".to_owned())),
+            ("XX000", ErrorKind::Code("SQLSTATE XX000".to_owned())),
             ("<b>!!", ErrorKind::UnexpectedAnswer),
             ("", ErrorKind::UnexpectedAnswer),
         ] {
-            assert_eq!(kind_of_sqlstate(code), expected, "{code}");
+            assert_eq!(classify_sqlstate(code), expected, "{code}");
         }
-        let denied = kind_of_sqlstate("42501");
+        let denied = classify_sqlstate("42501");
         assert!(matches!(denied, ErrorKind::Permission(_)), "{denied:?}");
     }
 }

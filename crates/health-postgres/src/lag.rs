@@ -34,7 +34,7 @@ use health_checks::server::{self, ErrorKind, ServerError};
 use health_lag::SourceError;
 
 use crate::NAME;
-use crate::connection::{ConnectionSource, Row};
+use crate::connection::{ConnectionSource, TextRow};
 
 /// Selects the position of a primary and the log file that it is in. On a standby both are NULL.
 macro_rules! leader_sql {
@@ -54,10 +54,10 @@ pub use primary::{NamedBy, PostgresPrimary};
 pub use slots::PostgresSlots;
 pub use standby::PostgresStandby;
 
-/// Limits a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-async fn query(source: &ConnectionSource, sql: &'static str) -> Result<Vec<Row>, SourceError> {
+async fn query(source: &ConnectionSource, sql: &'static str) -> Result<Vec<TextRow>, SourceError> {
     let answer = source.query(sql, server::now() + TIMEOUT).await;
     Ok(answer.map_err(source_error)?.rows)
 }
@@ -70,46 +70,48 @@ fn source_error(error: ServerError) -> SourceError {
     }
 }
 
-/// The answer is not one of PostgreSQL.
-fn foreign() -> SourceError {
+/// The error for a malformed result.
+fn unexpected_answer() -> SourceError {
     source_error(ServerError::new(ErrorKind::UnexpectedAnswer))
 }
 
 /// The text of a column; `None` is NULL.
-fn text(row: &Row, column: usize) -> Result<Option<&str>, SourceError> {
-    row.get(column).map(Option::as_deref).ok_or_else(foreign)
+fn text(row: &TextRow, column: usize) -> Result<Option<&str>, SourceError> {
+    row.get(column)
+        .map(Option::as_deref)
+        .ok_or_else(unexpected_answer)
 }
 
-fn number<T: FromStr>(row: &Row, column: usize) -> Result<Option<T>, SourceError> {
+fn number<T: FromStr>(row: &TextRow, column: usize) -> Result<Option<T>, SourceError> {
     let text = text(row, column)?;
-    text.map(|text| text.parse().map_err(|_| foreign()))
+    text.map(|text| text.parse().map_err(|_| unexpected_answer()))
         .transpose()
 }
 
-fn boolean(row: &Row, column: usize) -> Result<bool, SourceError> {
+fn boolean(row: &TextRow, column: usize) -> Result<bool, SourceError> {
     match text(row, column)? {
         Some("t") => Ok(true),
         Some("f") => Ok(false),
-        _ => Err(foreign()),
+        _ => Err(unexpected_answer()),
     }
 }
 
 /// A position of the write-ahead log.
-fn position(row: &Row, column: usize) -> Result<Option<u64>, SourceError> {
+fn position(row: &TextRow, column: usize) -> Result<Option<u64>, SourceError> {
     let text = text(row, column)?;
-    text.map(|text| parse_lsn(text).ok_or_else(foreign))
+    text.map(|text| parse_lsn(text).ok_or_else(unexpected_answer))
         .transpose()
 }
 
 /// The position and the timeline of a primary, from the row of [`leader_sql`].
-fn leader(row: &Row) -> Result<(u64, u64), SourceError> {
+fn leader(row: &TextRow) -> Result<(u64, u64), SourceError> {
     let Some(position) = position(row, 0)? else {
         return Err(SourceError::new(
             "postgres is a standby where a primary is expected; check whether it failed over, or correct the address",
         ));
     };
     let timeline = text(row, 1)?.and_then(parse_timeline);
-    Ok((position, timeline.ok_or_else(foreign)?))
+    Ok((position, timeline.ok_or_else(unexpected_answer)?))
 }
 
 /// Parses a `pg_lsn`: the halves of a 64-bit number in hexadecimal, divided by a slash.
@@ -137,7 +139,7 @@ mod tests {
     use super::*;
 
     /// A row of an answer; an empty text stands for NULL.
-    pub(super) fn row(columns: &[&str]) -> Row {
+    pub(super) fn row(columns: &[&str]) -> TextRow {
         let column = |text: &&str| Some((*text).to_owned()).filter(|text| !text.is_empty());
         columns.iter().map(column).collect()
     }

@@ -10,19 +10,19 @@ use health_checks::server::{self, ErrorKind, ServerError};
 use health_cluster::{Record, Records, Store, StoreError, Version};
 
 use crate::NAME;
-use crate::connection::{Answer, ConnectionSource, Row};
+use crate::connection::{ConnectionSource, ResultSet, TextRow};
 
-/// Limits a call that its caller does not limit.
+/// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Of two members that create the table at the same time, one would fail without the lock. It is
+/// The advisory lock lets members create the table concurrently without an error. It is
 /// released at the end of the transaction, which all statements of one query share.
 const CREATE_TABLE: &str = "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('health_cluster')); \
     CREATE TABLE IF NOT EXISTS health_cluster (\
     cluster bytea, key bytea, version bigserial, value bytea NOT NULL, PRIMARY KEY (cluster, key))";
 
-/// A member gives up a write that is not answered, but the server does not: while another transaction locks the
-/// record, each attempt would occupy one more connection.
+/// A member cancels a write that is not answered, but the server keeps running it: while another
+/// transaction locks the record, each attempt would occupy one more connection.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '1s'";
 
 /// The SQLSTATE `undefined_table`.
@@ -139,7 +139,7 @@ impl PostgresStore {
             answer = self.source.query(&sql, deadline).await;
         }
         let answer = answer.map_err(unavailable)?;
-        let (is_standby, rows) = answer.rows.split_first().ok_or_else(unexpected)?;
+        let (is_standby, rows) = answer.rows.split_first().ok_or_else(unexpected_answer)?;
         match is_standby.first() {
             Some(Some(is_standby)) if is_standby == "f" => records(rows),
             Some(Some(is_standby)) if is_standby == "t" => {
@@ -147,12 +147,12 @@ impl PostgresStore {
                     "is a standby where a primary is expected; check whether it failed over, or correct the address",
                 ))))
             }
-            _ => Err(unexpected()),
+            _ => Err(unexpected_answer()),
         }
     }
 
     /// Sends `sql`, which changes a record.
-    async fn change(&self, sql: &str) -> Result<Answer, StoreError> {
+    async fn change(&self, sql: &str) -> Result<ResultSet, StoreError> {
         let deadline = server::now() + TIMEOUT;
         let mut answer = self.source.write(sql, deadline).await;
         if is_error(&answer, NO_TABLE) {
@@ -199,8 +199,9 @@ impl Store for PostgresStore {
         expected: Option<Version>,
         value: &[u8],
     ) -> Result<Records, StoreError> {
-        // All statements are one transaction. Under a stricter `default_transaction_isolation` those of several members
-        // would conflict. The disk is not awaited: if the server crashes, the member repeats its record.
+        // All statements are one transaction. Under a stricter `default_transaction_isolation`
+        // those of several members would conflict. The commit does not wait for the disk: if the
+        // server crashes, the member writes its record again.
         let sql = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL synchronous_commit = off; {LOCK_TIMEOUT}; {}; {}",
             write_sql(&self.cluster, key, expected, Some(value)),
@@ -208,7 +209,7 @@ impl Store for PostgresStore {
         );
         let answer = self.change(&sql).await?;
         match answer.rows.split_first() {
-            // The version of the write; without a write there is none. A standby refuses the write.
+            // The first row is the new version, if the record was written. A standby refuses the write.
             Some((written, rows)) if written.len() == 1 => records(rows),
             _ => Err(StoreError::Conflict),
         }
@@ -219,13 +220,13 @@ fn unavailable(error: ServerError) -> StoreError {
     StoreError::Unavailable(error.into_error(NAME))
 }
 
-fn unexpected() -> StoreError {
+fn unexpected_answer() -> StoreError {
     unavailable(ServerError::new(ErrorKind::UnexpectedAnswer))
 }
 
-fn is_error(answer: &Result<Answer, ServerError>, code: &str) -> bool {
+fn is_error(answer: &Result<ResultSet, ServerError>, code: &str) -> bool {
     let kind = answer.as_ref().err().map(ServerError::kind);
-    matches!(kind, Some(ErrorKind::Answered(answer)) if answer == code)
+    matches!(kind, Some(ErrorKind::Code(answer)) if answer == code)
 }
 
 fn read_sql(cluster: &str, key: Option<&str>) -> String {
@@ -265,7 +266,7 @@ fn write_sql(cluster: &str, key: &str, expected: Option<Version>, value: Option<
     }
 }
 
-/// Bytes in SQL, whatever they are.
+/// Encodes arbitrary bytes as an SQL expression.
 fn literal(bytes: &[u8]) -> String {
     let mut sql = "pg_catalog.decode('".to_owned();
     for byte in bytes {
@@ -276,32 +277,32 @@ fn literal(bytes: &[u8]) -> String {
 }
 
 /// The records in the answer to [`read_sql`].
-fn records(rows: &[Row]) -> Result<Records, StoreError> {
+fn records(rows: &[TextRow]) -> Result<Records, StoreError> {
     let records = rows.iter().map(record);
-    records.collect::<Option<_>>().ok_or_else(unexpected)
+    records.collect::<Option<_>>().ok_or_else(unexpected_answer)
 }
 
-fn record(row: &Row) -> Option<(String, Record)> {
+fn record(row: &TextRow) -> Option<(String, Record)> {
     let [Some(key), Some(version), Some(value)] = row.as_slice() else {
         return None;
     };
     let record = Record {
         version: Version(version.parse().ok()?),
-        value: bytes(value)?,
+        value: decode_hex(value)?,
     };
-    Some((String::from_utf8(bytes(key)?).ok()?, record))
+    Some((String::from_utf8(decode_hex(key)?).ok()?, record))
 }
 
-fn bytes(hex: &str) -> Option<Vec<u8>> {
+fn decode_hex(hex: &str) -> Option<Vec<u8>> {
     let digits = hex.as_bytes().chunks(2);
     digits
         .map(|byte| u8::from_str_radix(str::from_utf8(byte).ok()?, 16).ok())
         .collect()
 }
 
-fn version(row: &Row) -> Result<Version, StoreError> {
+fn version(row: &TextRow) -> Result<Version, StoreError> {
     let version = row
         .first()
         .and_then(|version| version.as_ref()?.parse().ok());
-    version.map(Version).ok_or_else(unexpected)
+    version.map(Version).ok_or_else(unexpected_answer)
 }

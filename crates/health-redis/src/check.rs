@@ -3,19 +3,19 @@
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, DatabaseRole, ErrorKind, Finding, Limits, ServerError, figure, percent, worst,
+    self, Assessment, DatabaseRole, ErrorKind, Limits, ServerError, figure, percent, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::info::{Link, Memory, Replication, info};
+use crate::info::{LinkStatus, Memory, Replication, info};
 
 /// Fractions of `maxmemory` that may be used.
 const LIMITS: Limits = Limits::rising(0.8, 0.95);
 
-/// Checks that a Redis server answers `PING`, and on request its role, and its memory against its
+/// Checks that a Redis server answers `PING`, and optionally its role, and its memory against its
 /// `maxmemory`.
 ///
 /// Unhealthy if the server does not answer, answers with an error (`-LOADING`, `-NOAUTH`), or has
@@ -58,8 +58,7 @@ impl RedisCheck {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Unhealthy unless the server has this role; a replica also unless its link to the primary is
-    /// up.
+    /// Unhealthy unless the server has this role. A replica must also have a link to its primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.role = Some(role);
         self
@@ -74,7 +73,7 @@ impl RedisCheck {
         self
     }
 
-    /// Degraded and unhealthy from these used fractions of `maxmemory` on. Includes
+    /// Degraded and unhealthy when these fractions of `maxmemory` are in use. Implies
     /// [`memory`](Self::memory).
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.memory = Some(LIMITS.set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?);
@@ -82,28 +81,28 @@ impl RedisCheck {
     }
 
     /// Fills in each answer as it arrives.
-    async fn query(&self, answers: &mut Answers) -> Result<(), ServerError> {
-        answers.latency_ms = Some(self.source.ping().await?);
+    async fn query(&self, state: &mut RedisState) -> Result<(), ServerError> {
+        state.latency_ms = Some(self.source.ping().await?);
         if self.role.is_some() {
             let info = info(&self.source, "replication").await?;
-            answers.replication = Some(Replication::read(&info)?);
+            state.replication = Some(Replication::read(&info)?);
         }
         if self.memory.is_some() {
             let info = info(&self.source, "memory").await?;
-            answers.memory = Some(Memory::read(&info)?);
+            state.memory = Some(Memory::read(&info)?);
         }
         Ok(())
     }
 
-    fn outcome(&self, answers: &Answers) -> Outcome {
-        let mut findings = vec![(Status::Healthy, "redis answers".to_owned())];
-        if let (Some(expected), Some(found)) = (self.role, &answers.replication) {
-            findings.push(judge_role(expected, found));
+    fn outcome(&self, state: &RedisState) -> Outcome {
+        let mut assessments = vec![(Status::Healthy, "redis answers".to_owned())];
+        if let (Some(expected), Some(found)) = (self.role, &state.replication) {
+            assessments.push(judge_role(expected, found));
         }
-        if let (Some(limits), Some(memory)) = (self.memory, &answers.memory) {
-            findings.push(judge_memory(limits, memory));
+        if let (Some(limits), Some(memory)) = (self.memory, &state.memory) {
+            assessments.push(judge_memory(limits, memory));
         }
-        answers.details(worst(&findings))
+        state.details(worst(&assessments))
     }
 }
 
@@ -118,27 +117,27 @@ health_core::registration_options!(RedisCheck);
 #[async_trait]
 impl Check for RedisCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let mut answers = Answers::default();
-        let answered = timeout_at(server::deadline(cx).into(), self.query(&mut answers)).await;
+        let mut state = RedisState::default();
+        let answered = timeout_at(server::deadline(cx).into(), self.query(&mut state)).await;
         let answered = answered.unwrap_or_else(|_elapsed| {
             Err(ServerError::new(ErrorKind::TimedOut(self.source.stage())))
         });
         match answered {
-            Ok(()) => self.outcome(&answers),
-            Err(error) => error.after(answers.latency_ms).outcome(NAME),
+            Ok(()) => self.outcome(&state),
+            Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
         }
     }
 }
 
-/// The answers of a server; `None` if it was not asked, or has not answered.
+/// The state of a server. A field is `None` if it was not queried, or the query failed.
 #[derive(Default)]
-struct Answers {
+struct RedisState {
     latency_ms: Option<f64>,
     replication: Option<Replication>,
     memory: Option<Memory>,
 }
 
-impl Answers {
+impl RedisState {
     fn details(&self, outcome: Outcome) -> Outcome {
         let outcome = outcome.detail_if_known("latency_ms", self.latency_ms);
         let outcome = match &self.replication {
@@ -148,7 +147,9 @@ impl Answers {
             Some(Replication::Replica(link)) => {
                 let outcome = outcome.detail("role", DatabaseRole::Replica.to_string());
                 match link {
-                    Link::Down(Some(seconds)) => outcome.detail("link_down_seconds", *seconds),
+                    LinkStatus::Down(Some(seconds)) => {
+                        outcome.detail("link_down_seconds", *seconds)
+                    }
                     _ => outcome,
                 }
             }
@@ -166,11 +167,11 @@ impl Answers {
     }
 }
 
-fn judge_role(expected: DatabaseRole, found: &Replication) -> Finding {
+fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
     use DatabaseRole::{Primary, Replica};
     let (status, text) = match (expected, found) {
         (Primary, Replication::Primary { .. }) => (Status::Healthy, "is a primary"),
-        (Replica, Replication::Replica(Link::Up)) => (Status::Healthy, "is a replica"),
+        (Replica, Replication::Replica(LinkStatus::Up)) => (Status::Healthy, "is a replica"),
         (Primary, Replication::Replica(_)) => (
             Status::Unhealthy,
             "redis is a replica where a primary is expected; check whether it failed over, or correct the address",
@@ -179,11 +180,11 @@ fn judge_role(expected: DatabaseRole, found: &Replication) -> Finding {
             Status::Unhealthy,
             "redis is a primary where a replica is expected; check whether it failed over, or correct the address",
         ),
-        (Replica, Replication::Replica(Link::Synchronising)) => (
+        (Replica, Replication::Replica(LinkStatus::Synchronising)) => (
             Status::Unhealthy,
             "redis replica is loading its primary's data; wait until it is done",
         ),
-        (Replica, Replication::Replica(Link::Down(_))) => (
+        (Replica, Replication::Replica(LinkStatus::Down(_))) => (
             Status::Unhealthy,
             "redis replica has no link to its primary; check the primary and the network",
         ),
@@ -191,11 +192,11 @@ fn judge_role(expected: DatabaseRole, found: &Replication) -> Finding {
     (status, text.to_owned())
 }
 
-fn judge_memory(limits: Limits, memory: &Memory) -> Finding {
+fn judge_memory(limits: Limits, memory: &Memory) -> Assessment {
     let Some(limit_bytes) = memory.limit_bytes else {
         return (
             Status::Degraded,
-            "redis has no maxmemory, so nothing is known of its limit; set one".to_owned(),
+            "redis has no maxmemory, so its limit is unknown; set one".to_owned(),
         );
     };
     let used = used(memory, limit_bytes);
@@ -222,9 +223,9 @@ mod tests {
     fn roles() {
         use DatabaseRole::{Primary, Replica};
         let primary = Replication::Primary { replicas: 1 };
-        let up = Replication::Replica(Link::Up);
-        let synchronising = Replication::Replica(Link::Synchronising);
-        let down = Replication::Replica(Link::Down(Some(3)));
+        let up = Replication::Replica(LinkStatus::Up);
+        let synchronising = Replication::Replica(LinkStatus::Synchronising);
+        let down = Replication::Replica(LinkStatus::Down(Some(3)));
         for (expected, found, status, words) in [
             (Primary, &primary, Status::Healthy, "is a primary"),
             (Primary, &up, Status::Unhealthy, "is a replica where"),
@@ -277,7 +278,7 @@ mod tests {
                 410,
                 None,
                 Degraded,
-                "redis has no maxmemory, so nothing is known of its limit; set one",
+                "redis has no maxmemory, so its limit is unknown; set one",
             ),
         ] {
             let judged = judge_memory(LIMITS, &memory(used, limit));
@@ -286,18 +287,18 @@ mod tests {
     }
 
     #[test]
-    fn the_message_has_the_worst_findings_and_the_details_have_all() {
+    fn the_message_has_the_worst_assessments_and_the_details_have_all() {
         let check = RedisCheck::connect("redis://:swordfish@db01/")
             .unwrap()
             .expect_role(DatabaseRole::Replica)
             .limits(0.5, 0.9)
             .unwrap();
-        let answers = |replication, used| Answers {
+        let state = |replication, used| RedisState {
             latency_ms: Some(0.5),
             replication: Some(replication),
             memory: Some(memory(used, Some(100))),
         };
-        let fine = check.outcome(&answers(Replication::Replica(Link::Up), 10));
+        let fine = check.outcome(&state(Replication::Replica(LinkStatus::Up), 10));
         assert_eq!(
             (fine.status(), fine.message()),
             (
@@ -305,7 +306,7 @@ mod tests {
                 "redis answers, is a replica, memory 10 % used, limit 50 %"
             )
         );
-        let full = check.outcome(&answers(Replication::Replica(Link::Up), 60));
+        let full = check.outcome(&state(Replication::Replica(LinkStatus::Up), 60));
         assert_eq!(
             (full.status(), full.message()),
             (
@@ -313,7 +314,7 @@ mod tests {
                 "redis memory 60 % used, limit 50 %; raise maxmemory, or find what fills it"
             )
         );
-        let down = check.outcome(&answers(Replication::Replica(Link::Down(Some(3))), 60));
+        let down = check.outcome(&state(Replication::Replica(LinkStatus::Down(Some(3))), 60));
         assert_eq!(down.status(), Status::Unhealthy);
         assert!(down.message().starts_with("redis replica has no link"));
         for (name, value) in [

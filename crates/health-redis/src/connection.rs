@@ -7,7 +7,7 @@ use std::sync::Arc;
 use health_checks::InvalidCheck;
 use health_checks::distributed::AdapterError;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, Lookup, Query, ServerError, Stage, timed,
+    ErrorKind, IdleConnections, InFlight, Lookup, QueryFuture, ServerError, Stage, timed,
 };
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
 use redis::io::AsyncDNSResolver;
@@ -40,7 +40,7 @@ enum Source {
     Pool(deadpool_redis::Pool),
     Shared {
         /// Sends a command on the connection.
-        send: Box<dyn Fn(Cmd) -> Query<RedisResult<Value>> + Send + Sync>,
+        send: Box<dyn Fn(Cmd) -> QueryFuture<RedisResult<Value>> + Send + Sync>,
         in_flight: InFlight<RedisResult<Value>>,
     },
     Owned {
@@ -136,7 +136,7 @@ impl ConnectionSource {
         Ok((answer, latency_ms))
     }
 
-    /// What a command waits for that has no answer yet.
+    /// What an unanswered command is waiting for.
     pub(crate) fn stage(&self) -> Stage {
         match &self.0 {
             #[cfg(feature = "deadpool")]
@@ -153,7 +153,7 @@ impl ConnectionSource {
     }
 }
 
-/// Without the address, which may contain a password.
+/// Omits the address, which may contain a password.
 impl fmt::Debug for ConnectionSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectionSource").finish_non_exhaustive()
@@ -241,14 +241,14 @@ fn server_error(error: RedisError) -> ServerError {
             redis::ErrorKind::Parse | redis::ErrorKind::UnexpectedReturnType => {
                 ErrorKind::UnexpectedAnswer
             }
-            _ => kind_of_answer(error.code().unwrap_or_default(), error.detail()),
+            _ => classify_reply(error.code().unwrap_or_default(), error.detail()),
         }
     };
     ServerError::with_error(kind, error)
 }
 
-/// The kind of an error answer, by its first word.
-fn kind_of_answer(code: &str, detail: Option<&str>) -> ErrorKind {
+/// Classifies an error reply by its first word.
+fn classify_reply(code: &str, detail: Option<&str>) -> ErrorKind {
     match code {
         "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
         "NOPERM" => ErrorKind::Permission("allow it the command with ACL SETUSER"),

@@ -19,16 +19,16 @@ pub(crate) async fn info(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Replication {
     Primary { replicas: u64 },
-    Replica(Link),
+    Replica(LinkStatus),
 }
 
 /// A replica's link to its primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Link {
+pub(crate) enum LinkStatus {
     Up,
     /// The replica receives the whole data set.
     Synchronising,
-    /// For how many seconds, if it was ever up.
+    /// The link is down, for this many seconds if it was ever up.
     Down(Option<u64>),
 }
 
@@ -67,15 +67,15 @@ impl Memory {
     }
 }
 
-fn link(info: &InfoDict) -> Result<Link, ServerError> {
+fn link(info: &InfoDict) -> Result<LinkStatus, ServerError> {
     let status: String = field(info, "master_link_status")?;
     if status == "up" {
-        Ok(Link::Up)
+        Ok(LinkStatus::Up)
     } else if info.get("master_sync_in_progress") == Some(1) {
-        Ok(Link::Synchronising)
+        Ok(LinkStatus::Synchronising)
     } else {
-        // It is -1 before the first link.
-        Ok(Link::Down(info.get("master_link_down_since_seconds")))
+        // The field is -1 before the first link.
+        Ok(LinkStatus::Down(info.get("master_link_down_since_seconds")))
     }
 }
 
@@ -95,8 +95,8 @@ mod tests {
 
     #[test]
     fn replication_as_servers_write_it() {
-        let up = Replication::Replica(Link::Up);
-        let down = |seconds| Replication::Replica(Link::Down(seconds));
+        let up = Replication::Replica(LinkStatus::Up);
+        let down = |seconds| Replication::Replica(LinkStatus::Down(seconds));
         for (text, read) in [
             (
                 "# Replication\r\nrole:master\r\nconnected_slaves:2\r\n",
@@ -113,7 +113,7 @@ mod tests {
             ),
             (
                 "role:slave\r\nmaster_link_status:down\r\nmaster_sync_in_progress:1\r\n",
-                Some(Replication::Replica(Link::Synchronising)),
+                Some(Replication::Replica(LinkStatus::Synchronising)),
             ),
             ("role:sentinel\r\n", None),
             ("role:slave\r\n", None),

@@ -31,9 +31,9 @@ use redis::InfoDict;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::info::{Link, Replication, field, info};
+use crate::info::{LinkStatus, Replication, field, info};
 
-/// Limits a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// How many replicas of a primary are read at most.
 const MAX_REPLICAS: usize = 10_000;
@@ -50,7 +50,7 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set; wait 
 /// its address and port. Detail: `state`.
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
-/// present one. A replica that is not connected is not named, and has no data. A replica that is
+/// present one. A replica that is not connected is not listed, and has no data. A replica that is
 /// receiving the whole data set has no data until it has received it.
 #[derive(Debug)]
 pub struct RedisPrimary {
@@ -133,12 +133,12 @@ impl LagSource for RedisReplica {
             None => None,
         };
         let mut reading = FollowerReading::new(&self.name, replica.sample(primary));
-        if let Link::Down(_) = replica.link {
+        if let LinkStatus::Down(_) = replica.link {
             reading = reading.remark(NOT_LINKED);
         }
         let readings = Readings::new().follower(reading);
         Ok(match primary {
-            Some(primary) => readings.leader(primary.offset, primary.history),
+            Some(primary) => readings.leader(primary.offset, primary.replication_id),
             None => readings,
         })
     }
@@ -155,16 +155,18 @@ async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
 struct Position {
     offset: u64,
     /// The first 64 bits of the replication id.
-    history: u64,
+    replication_id: u64,
 }
 
 impl Position {
     fn read(info: &InfoDict, offset: &str) -> Result<Self, SourceError> {
         let id: String = field(info, "master_replid").map_err(source_error)?;
-        let history = id.get(..16).map(|digits| u64::from_str_radix(digits, 16));
+        let replication_id = id.get(..16).map(|digits| u64::from_str_radix(digits, 16));
         Ok(Self {
             offset: field(info, offset).map_err(source_error)?,
-            history: history.and_then(Result::ok).ok_or_else(foreign)?,
+            replication_id: replication_id
+                .and_then(Result::ok)
+                .ok_or_else(unexpected_answer)?,
         })
     }
 }
@@ -180,9 +182,10 @@ fn primary_position(info: &InfoDict) -> Result<Position, SourceError> {
 fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
     let primary = primary_position(info)?;
     let lines = (0..MAX_REPLICAS).map_while(|number| info.get::<String>(&format!("slave{number}")));
-    let mut readings = Readings::new().leader(primary.offset, primary.history);
+    let mut readings = Readings::new().leader(primary.offset, primary.replication_id);
     for line in lines {
-        readings = readings.follower(connected_replica(&line, primary).ok_or_else(foreign)?);
+        readings =
+            readings.follower(connected_replica(&line, primary).ok_or_else(unexpected_answer)?);
     }
     Ok(readings)
 }
@@ -207,7 +210,7 @@ fn connected_replica(line: &str, primary: Position) -> Option<FollowerReading> {
             "the replica has acknowledged nothing yet; wait a second",
         ))
     } else {
-        Ok(Sample::new(primary.offset, acknowledged).epoch(primary.history))
+        Ok(Sample::new(primary.offset, acknowledged).epoch(primary.replication_id))
     };
     let name = if ip.contains(':') {
         format!("[{ip}]:{port}")
@@ -220,7 +223,7 @@ fn connected_replica(line: &str, primary: Position) -> Option<FollowerReading> {
 /// What a replica reports about itself.
 #[derive(Clone, Copy, Debug)]
 struct ReplicaState {
-    link: Link,
+    link: LinkStatus,
     applied: Position,
     /// What it has received; Redis reports it since version 7.
     received: Option<u64>,
@@ -239,23 +242,23 @@ impl ReplicaState {
     }
 
     fn sample(self, primary: Option<Position>) -> Result<Sample, SourceError> {
-        if self.link == Link::Synchronising {
+        if self.link == LinkStatus::Synchronising {
             return Err(SourceError::new(SYNCHRONISING));
         }
-        if primary.is_some_and(|primary| primary.history != self.applied.history) {
+        if primary.is_some_and(|primary| primary.replication_id != self.applied.replication_id) {
             return Err(SourceError::new(
-                "the replica does not follow this primary, or has not seen yet that it failed over; see its master_host",
+                "the replica does not follow this primary, or has not noticed yet that it failed over; see its master_host",
             ));
         }
         let is_behind = primary.is_some_and(|primary| self.applied.offset < primary.offset);
-        if self.link != Link::Up && !is_behind {
+        if self.link != LinkStatus::Up && !is_behind {
             return Err(SourceError::new(NOT_LINKED));
         }
         let received = self.received.unwrap_or(self.applied.offset);
         let leader = primary.map_or(received, |primary| primary.offset);
         Ok(Sample {
             received: self.received,
-            ..Sample::new(leader, self.applied.offset).epoch(self.applied.history)
+            ..Sample::new(leader, self.applied.offset).epoch(self.applied.replication_id)
         })
     }
 }
@@ -268,7 +271,7 @@ fn source_error(error: ServerError) -> SourceError {
     }
 }
 
-fn foreign() -> SourceError {
+fn unexpected_answer() -> SourceError {
     source_error(ServerError::new(ErrorKind::UnexpectedAnswer))
 }
 
@@ -346,7 +349,7 @@ mod tests {
         let up = "master_link_status:up";
         let down = "master_link_status:down";
         let synchronising = "master_link_status:down\r\nmaster_sync_in_progress:1";
-        for (link, applied, alone, (offset, history), with_primary) in [
+        for (link, applied, alone, (offset, replication_id), with_primary) in [
             (up, 90, "90/95 of 7", (100, 7), "90/100 of 7"),
             (up, 95, "95/95 of 7", (95, 7), "95/95 of 7"),
             (up, 90, "90/95 of 7", (90, 8), OTHER),
@@ -360,7 +363,10 @@ mod tests {
             ));
             let replica = ReplicaState::read(&replica).unwrap();
             assert_eq!(brief(&replica.sample(None)), alone);
-            let primary = Position { offset, history };
+            let primary = Position {
+                offset,
+                replication_id,
+            };
             assert_eq!(brief(&replica.sample(Some(primary))), with_primary);
         }
         let primary = info("role:master\r\nconnected_slaves:0\r\nmaster_repl_offset:1");

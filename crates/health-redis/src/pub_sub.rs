@@ -25,7 +25,7 @@ pub struct RedisPubSub {
 }
 
 impl RedisPubSub {
-    /// Connects as the client says.
+    /// Connects with the settings of `client`.
     pub fn new(client: Client) -> Self {
         Self {
             publisher: client.clone().into(),
@@ -68,7 +68,7 @@ impl RedisPubSub {
     }
 }
 
-/// Without the address, which may contain a password.
+/// Omits the address, which may contain a password.
 impl fmt::Debug for RedisPubSub {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RedisPubSub").finish_non_exhaustive()

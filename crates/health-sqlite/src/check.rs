@@ -15,10 +15,10 @@ use crate::error::sqlite_error;
 /// How long a run waits for the lock of another connection.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Checks that a database file can be opened and read. On request it also checks that the file can be
+/// Checks that a database file can be opened and read. Optionally it also checks that the file can be
 /// written, and that it is not damaged.
 ///
-/// Each run opens the file anew, so it notices a file that was deleted or replaced. It never creates
+/// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates
 /// the file. Registered as `sqlite`: non-critical, every 10 s, with a timeout of 10 s, unhealthy after 3
 /// failures and healthy after 2 successes. Its detail is `latency_ms`.
 ///
@@ -46,8 +46,8 @@ pub struct SqliteCheck {
 #[derive(Clone, Debug)]
 struct DatabaseFile {
     path: PathBuf,
-    is_written: bool,
-    is_searched: bool,
+    expect_writable: bool,
+    quick_check: bool,
 }
 
 impl SqliteCheck {
@@ -56,8 +56,8 @@ impl SqliteCheck {
         Self {
             file: DatabaseFile {
                 path: path.into(),
-                is_written: false,
-                is_searched: false,
+                expect_writable: false,
+                quick_check: false,
             },
             in_flight: InFlight::default(),
         }
@@ -65,7 +65,7 @@ impl SqliteCheck {
 
     /// Unhealthy unless a write transaction can begin within 5 s. It changes nothing.
     pub fn expect_writable(mut self) -> Self {
-        self.file.is_written = true;
+        self.file.expect_writable = true;
         self
     }
 
@@ -74,7 +74,7 @@ impl SqliteCheck {
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn quick_check(mut self) -> Self {
-        self.file.is_searched = true;
+        self.file.quick_check = true;
         self
     }
 }
@@ -98,9 +98,9 @@ impl Check for SqliteCheck {
             timed(self.in_flight.run(run)).await
         };
         let examined = within(server::deadline(cx), Stage::Query, run).await;
-        match examined.and_then(|examined| examined) {
+        match examined.flatten() {
             Ok(((), latency_ms)) => Outcome::healthy()
-                .with_message(self.file.praise())
+                .with_message(self.file.healthy_message())
                 .detail("latency_ms", latency_ms),
             Err(error) => error.outcome(NAME),
         }
@@ -109,7 +109,7 @@ impl Check for SqliteCheck {
 
 impl DatabaseFile {
     async fn examine(&self) -> Result<(), ServerError> {
-        let damage = self.damage().await.map_err(sqlite_error)?;
+        let damage = self.query().await.map_err(sqlite_error)?;
         match damage {
             None => Ok(()),
             Some(damage) => Err(ServerError::with_error(
@@ -119,22 +119,22 @@ impl DatabaseFile {
         }
     }
 
-    /// The first damage, if it is searched for.
-    async fn damage(&self) -> Result<Option<String>, Error> {
+    /// Runs the queries of the check. Returns the first damage that `quick_check` finds.
+    async fn query(&self) -> Result<Option<String>, Error> {
         let options = SqliteConnectOptions::new()
             .filename(&self.path)
-            .read_only(!self.is_written)
+            .read_only(!self.expect_writable)
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();
         let mut connection = options.connect().await?;
         let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_schema");
         tables.fetch_one(&mut connection).await?;
-        if self.is_written {
+        if self.expect_writable {
             let transaction = connection.begin_with("BEGIN IMMEDIATE").await?;
             transaction.rollback().await?;
         }
         let mut damage = None;
-        if self.is_searched {
+        if self.quick_check {
             let search = query_scalar::<_, String>("PRAGMA quick_check(1)");
             damage = Some(search.fetch_one(&mut connection).await?).filter(|found| found != "ok");
         }
@@ -142,8 +142,8 @@ impl DatabaseFile {
         Ok(damage)
     }
 
-    fn praise(&self) -> &'static str {
-        match (self.is_written, self.is_searched) {
+    fn healthy_message(&self) -> &'static str {
+        match (self.expect_writable, self.quick_check) {
             (false, false) => "sqlite reads the file",
             (true, false) => "sqlite reads the file, takes writes",
             (false, true) => "sqlite reads the file, finds no damage",

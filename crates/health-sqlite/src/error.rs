@@ -5,7 +5,7 @@ use health_sqlx::server_error;
 use sqlx::error::{DatabaseError, Error};
 
 pub(crate) fn sqlite_error(error: Error) -> ServerError {
-    server_error(error, |error| kind_of(code(error)))
+    server_error(error, |error| classify(code(error)))
 }
 
 /// Whether another connection has the lock that is needed.
@@ -21,7 +21,7 @@ fn code(error: &dyn DatabaseError) -> u32 {
     code.unwrap_or_default() & 0xff
 }
 
-fn kind_of(code: u32) -> ErrorKind {
+fn classify(code: u32) -> ErrorKind {
     ErrorKind::Specific(match code {
         5 | 6 => "is locked; find the process that keeps a transaction open",
         8 => "cannot write the file; check the permissions of the file and its directory",
@@ -50,12 +50,12 @@ mod tests {
             (14, "cannot open the file"),
             (26, "no database in the file"),
         ] {
-            let kind = kind_of(code);
+            let kind = classify(code);
             assert!(
                 matches!(kind, ErrorKind::Specific(advice) if advice.contains(words)),
                 "{kind:?}"
             );
         }
-        assert_eq!(kind_of(1), ErrorKind::Other);
+        assert_eq!(classify(1), ErrorKind::Other);
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-/// The numbers by which Linux knows them: `man 2 statfs`, and `linux/magic.h`.
+/// The magic numbers of network file systems: see `man 2 statfs`, and `linux/magic.h`.
 #[cfg(target_os = "linux")]
 const NETWORK: [(u32, &str); 9] = [
     (0x6969, "NFS"),
@@ -26,10 +26,10 @@ pub(crate) fn network_file_system(path: &Path) -> io::Result<Option<&'static str
         _ => Path::new("."),
     };
     let existing = if path.exists() { path } else { directory };
-    Ok(name_of(rustix::fs::statfs(existing)?.f_type))
+    Ok(network_name(rustix::fs::statfs(existing)?.f_type))
 }
 
-/// Which file `path` leads to. Another file at the same path has another number.
+/// The device and inode of `path`. They change when the file is replaced.
 #[cfg(unix)]
 pub(crate) fn file_id(path: &Path) -> io::Result<(u64, u64)> {
     use std::os::unix::fs::MetadataExt;
@@ -42,7 +42,7 @@ pub(crate) fn file_id(path: &Path) -> io::Result<(u64, u64)> {
     path.metadata().map(|_| (0, 0))
 }
 
-/// Other systems do not tell it in the same way.
+/// Network file systems are detected only on Linux.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn network_file_system(_path: &Path) -> io::Result<Option<&'static str>> {
     Ok(None)
@@ -50,8 +50,11 @@ pub(crate) fn network_file_system(_path: &Path) -> io::Result<Option<&'static st
 
 /// The type of the number differs between architectures; only its low 32 bits count.
 #[cfg(target_os = "linux")]
-#[allow(clippy::useless_conversion, reason = "it is an `i64` on some of them")]
-fn name_of(number: rustix::fs::FsWord) -> Option<&'static str> {
+#[allow(
+    clippy::useless_conversion,
+    reason = "it is an `i64` on some architectures"
+)]
+fn network_name(number: rustix::fs::FsWord) -> Option<&'static str> {
     let known = |(known, _): &&(u32, _)| i64::from(*known) == i64::from(number) & 0xFFFF_FFFF;
     NETWORK.iter().find(known).map(|(_, name)| *name)
 }
@@ -69,7 +72,7 @@ mod tests {
             (0xEF53, None),
             (0x0102_1994, None),
         ] {
-            assert_eq!(name_of(number), name, "{number:x}");
+            assert_eq!(network_name(number), name, "{number:x}");
         }
     }
 

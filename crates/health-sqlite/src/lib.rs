@@ -10,9 +10,9 @@
 //!
 //! The store is `SqliteStore`, behind the feature `cluster`.
 //!
-//! Files are read and written on threads of `sqlx`, one for each connection, so a disk that hangs does
-//! not block the runtime. SQLite itself is compiled with this crate. If the service also uses `rusqlite`, both must
-//! depend on the same version of `libsqlite3-sys`.
+//! Files are read and written on threads of `sqlx`, one for each connection, so a disk that hangs
+//! does not block the runtime. SQLite itself is compiled with this crate. If the service also uses
+//! `rusqlite`, both must depend on the same version of `libsqlite3-sys`.
 
 mod check;
 mod error;

@@ -62,7 +62,7 @@ const WRITE: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, value)
 #[derive(Debug)]
 pub struct SqliteStore {
     reader: Mutex<SqliteConnection>,
-    /// Of its own, because a write may wait for the lock of another member.
+    /// A separate connection, because a write may wait for the lock of another member.
     writer: Mutex<SqliteConnection>,
     cluster: String,
     path: PathBuf,
@@ -73,13 +73,15 @@ impl SqliteStore {
     /// Opens the file at `path`, and creates it if it is missing. The name of the cluster is `default`.
     pub async fn open(path: impl Into<PathBuf>) -> Result<Self, StoreError> {
         let path = path.into();
-        refuse_network(path.clone()).await.map_err(unavailable)?;
+        require_local_disk(path.clone())
+            .await
+            .map_err(unavailable)?;
         let reader = connect(&path).await?;
         Ok(Self {
             reader: Mutex::new(reader),
             writer: Mutex::new(connect(&path).await?),
             cluster: "default".to_owned(),
-            file_id: file_id(&path).map_err(no_file)?,
+            file_id: file_id(&path).map_err(file_lost)?,
             path,
         })
     }
@@ -88,8 +90,8 @@ impl SqliteStore {
     fn require_same_file(&self) -> Result<(), StoreError> {
         match file_id(&self.path) {
             Ok(file) if file == self.file_id => Ok(()),
-            Ok(_) => Err(no_file("another file is there")),
-            Err(error) => Err(no_file(error)),
+            Ok(_) => Err(file_lost("the file was replaced")),
+            Err(error) => Err(file_lost(error)),
         }
     }
 
@@ -100,7 +102,7 @@ impl SqliteStore {
     }
 }
 
-async fn refuse_network(path: PathBuf) -> Result<(), ServerError> {
+async fn require_local_disk(path: PathBuf) -> Result<(), ServerError> {
     let found = tokio::task::spawn_blocking(move || network_file_system(&path)).await;
     let cannot_open = "cannot open the file; correct its path, and check its permissions";
     match found {
@@ -119,8 +121,8 @@ async fn refuse_network(path: PathBuf) -> Result<(), ServerError> {
     }
 }
 
-fn no_file(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> StoreError {
-    let message = "the file is not at its path any more; restart this member";
+fn file_lost(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> StoreError {
+    let message = "no longer finds the file at its path; restart this member";
     unavailable(ServerError::with_error(ErrorKind::Specific(message), error))
 }
 

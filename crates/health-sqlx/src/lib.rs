@@ -1,7 +1,7 @@
-//! What `health-mysql`, `health-postgres` and `health-sqlite` share: a query through a pool of `sqlx`, or the
-//! reason why there is no answer.
+//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql`,
+//! `health-postgres` and `health-sqlite`.
 //!
-//! A service uses those crates. This one is apart from `health-checks` so that only they build `sqlx`.
+//! A service uses those crates. This one is separate from `health-checks` so that only they build `sqlx`.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -16,12 +16,12 @@ use tokio::time::timeout;
 /// After this time without a connection, [`acquire`] looks for the reason.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
 
-/// The kind of an error of the server.
+/// Classifies an error that the server returned.
 pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
 
 /// Sends `sql` on a connection from `pool`. Returns the rows, and the latency in milliseconds.
 ///
-/// A connection without an answer is closed, not given back to the pool.
+/// A connection without an answer is closed, not returned to the pool.
 pub async fn query<DB: Database>(
     pool: &Pool<DB>,
     sql: &str,
@@ -43,11 +43,12 @@ where
     answer.map_err(|error| server_error(error, classify))
 }
 
-/// A connection from `pool`.
+/// Acquires a connection from `pool`.
 ///
 /// While the server refuses connections, the pool tries again until its `acquire_timeout`, and then
-/// reports only a timeout. So if there is none after 100 ms, one connection is made outside of the pool, to find the
-/// reason. It does not count as one of the pool's `max_connections`.
+/// reports only a timeout. So if no connection is available after 100 ms, one connection is made
+/// outside of the pool, to find the reason. It does not count as one of the pool's
+/// `max_connections`.
 async fn acquire<DB: Database>(
     pool: &Pool<DB>,
     deadline: Instant,
@@ -72,7 +73,7 @@ async fn acquire<DB: Database>(
 pub fn server_error(error: Error, classify: Classify) -> ServerError {
     let kind = match &error {
         Error::Database(error) => classify(error.as_ref()),
-        Error::Io(error) => ErrorKind::of_io(error),
+        Error::Io(error) => ErrorKind::from_io(error),
         Error::Tls(_) => ErrorKind::Tls,
         Error::Protocol(_) => ErrorKind::UnexpectedAnswer,
         Error::PoolTimedOut => ErrorKind::TimedOut(Stage::Pool),

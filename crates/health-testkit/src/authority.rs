@@ -61,12 +61,12 @@ fn params(name: &str, days: i32) -> CertificateParams {
         .push(rcgen::DnType::CommonName, name);
     let now = SystemTime::now();
     // An hour more, so that the days stay whole during a test.
-    let span = DAY * days.unsigned_abs();
+    let validity = DAY * days.unsigned_abs();
     params.not_before = (now - DAY * 1000).into();
     params.not_after = if days < 0 {
-        (now - span).into()
+        (now - validity).into()
     } else {
-        (now + span + Duration::from_hours(1)).into()
+        (now + validity + Duration::from_hours(1)).into()
     };
     params
 }

@@ -14,9 +14,9 @@ use crate::harness::WAIT_LIMIT;
 use crate::server::Server;
 
 /// After this time a member drops a call.
-const CALL: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How soon a call fails if the server has ended.
-const REFUSED: Duration = Duration::from_secs(5);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many members write at the same time.
 const WRITERS: u64 = 4;
 /// How often each of them writes.
@@ -48,8 +48,10 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     server.suspend();
     for _ in 0..10 {
         let write = store.write("outage", Some(version), Some(b"during"));
-        let (read, write) =
-            tokio::join!(timeout(CALL / 10, store.read()), timeout(CALL / 10, write));
+        let (read, write) = tokio::join!(
+            timeout(CALL_TIMEOUT / 10, store.read()),
+            timeout(CALL_TIMEOUT / 10, write)
+        );
         assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
         assert!(
             !matches!(write, Ok(Ok(_) | Err(StoreError::Conflict))),
@@ -57,31 +59,34 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
         );
     }
     server.resume();
-    let version = available_again(&*store).await;
+    let version = wait_until_available(&*store).await;
 
     server.kill();
     let write = store.write("outage", Some(version), Some(b"during"));
     for error in [
-        timeout(REFUSED, store.read()).await.unwrap().unwrap_err(),
-        timeout(REFUSED, write).await.unwrap().unwrap_err(),
+        timeout(FAILURE_TIMEOUT, store.read())
+            .await
+            .unwrap()
+            .unwrap_err(),
+        timeout(FAILURE_TIMEOUT, write).await.unwrap().unwrap_err(),
     ] {
         assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
     }
     server.restart();
-    let version = available_again(&*store).await;
+    let version = wait_until_available(&*store).await;
     store.write("outage", Some(version), None).await.unwrap();
 }
 
 /// Waits until the store answers, and returns the version of the record `outage`.
-async fn available_again(store: &dyn Store) -> Version {
+async fn wait_until_available(store: &dyn Store) -> Version {
     let begin = Instant::now();
     loop {
-        let read = timeout(CALL, store.read()).await;
+        let read = timeout(CALL_TIMEOUT, store.read()).await;
         if let Ok(Ok(records)) = read {
             return records["outage"].version;
         }
         assert!(begin.elapsed() < WAIT_LIMIT, "{read:?}");
-        sleep(CALL / 100).await;
+        sleep(CALL_TIMEOUT / 100).await;
     }
 }
 
@@ -160,27 +165,27 @@ async fn no_update_is_lost(open: &impl AsyncFn(&'static str) -> SharedStore) {
     let mut writers = JoinSet::new();
     for _ in 0..WRITERS {
         let store = open("shop").await;
-        writers.spawn(async move { count(&*store, WRITES).await });
+        writers.spawn(async move { add_to_count(&*store, WRITES).await });
     }
     while let Some(writer) = writers.join_next().await {
         writer.unwrap();
     }
-    assert_eq!(counted(&*open("shop").await).await, WRITERS * WRITES);
+    assert_eq!(read_count(&*open("shop").await).await, WRITERS * WRITES);
 }
 
 /// Increments the record `count` this many times.
-pub async fn count(store: &dyn Store, times: u64) {
+pub async fn add_to_count(store: &dyn Store, times: u64) {
     for _ in 0..times {
         while !increment(store).await {}
     }
 }
 
 /// The number in the record `count`.
-pub async fn counted(store: &dyn Store) -> u64 {
+pub async fn read_count(store: &dyn Store) -> u64 {
     number(&value(store, "count").await.unwrap())
 }
 
-/// Whether no other member wrote first.
+/// Increments the record `count`. Returns `false` if another member wrote first.
 async fn increment(store: &dyn Store) -> bool {
     let records = store.read().await.unwrap();
     let record = records.get("count");

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use health_core::Registration;
 
+use crate::assertions::{assert_defaults, wait_for_cleanup};
 use crate::harness::{Monitored, alone, connections, leaks_nothing};
 use crate::resolver;
 use crate::server::Server;
-use crate::store::{assert_defaults, nothing_left};
 
 /// How long a run of a check may take while its server is suspended.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub trait ServerCheck {
     }
 
     /// The check on each kind of client that does not connect again.
-    async fn shared_once(_port: u16) -> Vec<Registration> {
+    async fn shared_without_reconnect(_port: u16) -> Vec<Registration> {
         Vec::new()
     }
 }
@@ -60,7 +60,7 @@ pub fn run<S: ServerCheck>(test: &str) {
 }
 
 /// Runs the check in a process whose name server hangs. `test` is the path of the calling test.
-pub fn run_without_names<S: ServerCheck>(test: &str) {
+pub fn run_with_hung_resolver<S: ServerCheck>(test: &str) {
     resolver::hangs(test, S::by_name);
 }
 
@@ -75,7 +75,7 @@ async fn all<S: ServerCheck>() {
     for check in S::shared(port).await {
         leaks_nothing(check).await;
     }
-    for check in S::shared_once(port).await {
+    for check in S::shared_without_reconnect(port).await {
         leaks_nothing(check).await;
     }
 
@@ -83,7 +83,7 @@ async fn all<S: ServerCheck>() {
     server
         .hang_under(S::own(port).timeout(TIMEOUT), "in time")
         .await;
-    nothing_left(port).await;
+    wait_for_cleanup(port).await;
     for check in S::shared(port).await {
         server.hang_under(check.timeout(TIMEOUT), "in time").await;
     }
@@ -96,7 +96,7 @@ async fn all<S: ServerCheck>() {
 }
 
 async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, port: u16) {
-    nothing_left(port).await;
+    wait_for_cleanup(port).await;
     let monitored = Monitored::start(check);
     for _ in 0..RUNS {
         let state = monitored.run_now().await;
@@ -104,5 +104,5 @@ async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, 
         assert_eq!(connections(port), 1, "the check keeps one connection");
     }
     monitored.stop().await;
-    nothing_left(port).await;
+    wait_for_cleanup(port).await;
 }

@@ -14,7 +14,7 @@ pub const WAIT_LIMIT: Duration = Duration::from_mins(1);
 /// The pause before a condition is evaluated again.
 const PAUSE: Duration = Duration::from_millis(10);
 /// After this many runs a check has allocated everything that it keeps.
-const WARM: u32 = 100;
+const WARM_UP_RUNS: u32 = 100;
 /// How much memory the allocator may keep.
 const SLACK_BYTES: u64 = 1 << 20;
 /// Set in a process that was started for one test.
@@ -86,7 +86,7 @@ pub async fn result(registration: impl Into<Registration>) -> Arc<CheckState> {
 pub struct RecordedOutcomes(Arc<Mutex<String>>);
 
 impl RecordedOutcomes {
-    /// The same check, with its outcomes recorded.
+    /// Wraps a check so that its outcomes are recorded.
     pub fn record(&self, registration: impl Into<Registration>) -> Registration {
         let outcomes = self.clone();
         registration
@@ -145,30 +145,30 @@ pub fn alone(test: &str, body: impl FnOnce()) {
     alone_under("env", &[], test, body);
 }
 
-/// The same with mounts of its own, which end with the process. This needs root, or a system on
-/// which every user may create user namespaces. Elsewhere the test is skipped, and prints that.
+/// Like [`alone`], in a new mount namespace. This needs root, or a system on
+/// which every user may create user namespaces. Elsewhere the test is skipped with a message.
 pub fn alone_with_mounts(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--map-root-user", "--mount"], test, body);
 }
 
-/// The same for tests that mount real disks, which only root may do.
+/// Like [`alone_with_mounts`], for tests that mount real disks, which only root may do.
 pub fn alone_with_disks(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--mount"], test, body);
 }
 
-/// The same as root that may not kill the processes of other users.
+/// Like [`alone`], as root without the capability to kill the processes of other users.
 pub fn alone_without_kill(test: &str, body: impl FnOnce()) {
     let arguments = ["--bounding-set=-kill", "--inh-caps=-kill"];
     alone_under("setpriv", &arguments, test, body);
 }
 
-/// The same as the first process of a container, which adopts orphaned processes.
+/// Like [`alone`], as PID 1 of a new PID namespace, which adopts orphaned processes.
 pub fn alone_in_container(test: &str, body: impl FnOnce()) {
     let arguments = ["--map-root-user", "--pid", "--fork", "--mount-proc"];
     alone_under("unshare", &arguments, test, body);
 }
 
-/// The same with mounts and a network of its own, which has only loopback.
+/// Like [`alone_with_mounts`], also in a new network namespace, which has only loopback.
 pub fn alone_with_network(test: &str, body: impl FnOnce()) {
     let arguments = ["--map-root-user", "--mount", "--net"];
     alone_under("unshare", &arguments, test, || {
@@ -235,7 +235,7 @@ pub async fn leaks_nothing(registration: impl Into<Registration>) {
     let mut failures = 0;
     let runs = leak_runs();
     for run in 0..runs {
-        if run == WARM {
+        if run == WARM_UP_RUNS {
             before = (descriptors(), resident_bytes());
         }
         let state = monitored.run_now().await;
@@ -247,7 +247,7 @@ pub async fn leaks_nothing(registration: impl Into<Registration>) {
         }
     }
     // Descriptors may be closed a moment after a run.
-    eventually("the descriptors to be as many as before", || {
+    eventually("the descriptors to be closed", || {
         let now = descriptors();
         (now > before.0).then_some((before.0, now))
     })

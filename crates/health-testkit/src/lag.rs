@@ -8,13 +8,13 @@ use tokio::time::{sleep, timeout};
 use crate::harness::WAIT_LIMIT;
 
 /// How long a poll may take, also on a busy machine.
-const LIMIT: Duration = Duration::from_secs(2);
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The message for a poll that takes too long.
 pub const HANGS: &str = "the poll hangs";
 /// The message for a follower that is missing in the readings.
-pub const NOT_NAMED: &str = "the follower is not named";
+pub const MISSING: &str = "the follower is missing";
 
 /// A source, and the follower that is tested.
 pub struct Polled {
@@ -32,7 +32,7 @@ impl Polled {
 
     async fn poll(&self) -> Result<Readings, SourceError> {
         let hangs = |_| Err(SourceError::new(HANGS));
-        let poll = timeout(LIMIT, self.source.poll()).await;
+        let poll = timeout(POLL_TIMEOUT, self.source.poll()).await;
         poll.unwrap_or_else(hangs)
     }
 
@@ -41,7 +41,7 @@ impl Polled {
         let readings = self.poll().await?;
         let mut followers = readings.followers().iter();
         let reading = followers.find(|reading| reading.follower == self.follower);
-        reading.cloned().ok_or(SourceError::new(NOT_NAMED))
+        reading.cloned().ok_or(SourceError::new(MISSING))
     }
 
     async fn until(

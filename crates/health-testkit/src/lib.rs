@@ -1,5 +1,5 @@
-//! What the tests of this workspace share: real servers, conditions to wait for, and leaks to count.
-#![allow(missing_docs, reason = "it is for the tests of this workspace")]
+//! Test support for this workspace: starts real servers, waits for conditions, and detects leaks.
+#![allow(missing_docs, reason = "the crate is not published")]
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
@@ -8,9 +8,10 @@
     clippy::new_without_default,
     clippy::panic,
     clippy::unwrap_used,
-    reason = "a test fails by panicking, and gives up after some time"
+    reason = "a test fails by panicking, and reads the real clock for its deadlines"
 )]
 
+pub mod assertions;
 pub mod authority;
 #[cfg(feature = "cluster")]
 pub mod cluster;
@@ -26,4 +27,3 @@ pub mod postgres;
 pub mod raw;
 pub mod resolver;
 pub mod server;
-pub mod store;

@@ -55,7 +55,7 @@ impl Log {
         Capture(())
     }
 
-    /// Everything up to now.
+    /// All lines captured so far.
     pub fn text(&self) -> String {
         self.text.lock().unwrap().clone()
     }

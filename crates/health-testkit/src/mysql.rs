@@ -77,7 +77,9 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
             install
                 .args(["--no-defaults", "--auth-root-authentication-method=normal"])
                 .args(["--skip-test-db", "--skip-name-resolve"]);
-            let output = for_user(&mut install, &data).output().unwrap();
+            let output = add_user_and_directories(&mut install, &data)
+                .output()
+                .unwrap();
             assert!(output.status.success(), "{output:?}");
         }
         let mut serve = Command::new("mariadbd");
@@ -99,17 +101,21 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
             .arg(format!("--server-id={id}"))
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", data.join("socket").display()));
-        for_user(&mut serve, &data).args(arguments);
+        add_user_and_directories(&mut serve, &data).args(arguments);
         serve
     })
 }
 
-fn for_user<'a>(command: &'a mut Command, data: &Path) -> &'a mut Command {
+fn add_user_and_directories<'a>(command: &'a mut Command, data: &Path) -> &'a mut Command {
     if rustix::process::getuid().is_root() {
         // A test in a user namespace has no other user.
         let users = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-        let alone = users.split_whitespace().last() == Some("1");
-        command.arg(if alone { "--user=root" } else { "--user=mysql" });
+        let is_only_user = users.split_whitespace().last() == Some("1");
+        command.arg(if is_only_user {
+            "--user=root"
+        } else {
+            "--user=mysql"
+        });
     }
     // Servers that share this directory remove each other's files.
     let temporary = data.with_file_name("tmp");
@@ -132,7 +138,7 @@ async fn connected(address: &str) -> Conn {
     loop {
         match Conn::new(Opts::from_url(address).unwrap()).await {
             Ok(conn) => return conn,
-            Err(error) => assert!(begin.elapsed() < WAIT_LIMIT, "not let in: {error}"),
+            Err(error) => assert!(begin.elapsed() < WAIT_LIMIT, "cannot connect: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

@@ -19,7 +19,7 @@ pub async fn start() -> Server {
     start_with(None).await
 }
 
-/// The same with TLS for clients that request it.
+/// Like [`start`], with TLS for clients that request it.
 pub async fn start_with_tls(identity: Identity) -> Server {
     start_with(Some(identity)).await
 }
@@ -28,10 +28,10 @@ async fn start_with(identity: Option<Identity>) -> Server {
     let server = Server::start(move |directory, port| {
         let data = directory.join("data");
         if !data.exists() {
-            own(directory);
+            chown_to_server_user(directory);
             let password = directory.join("password");
             std::fs::write(&password, PASSWORD).unwrap();
-            own(&password);
+            chown_to_server_user(&password);
             run(program("initdb")
                 .args(["--username=postgres", "--auth=scram-sha-256", "--no-sync"])
                 .args(["--encoding=UTF8", "--locale=C"])
@@ -47,7 +47,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
                 let path = directory.join(name);
                 std::fs::write(&path, pem).unwrap();
                 std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).unwrap();
-                own(&path);
+                chown_to_server_user(&path);
                 command.args(["-c", &format!("{option}={}", path.display())]);
             }
             command.args(["-c", "ssl=on"]);
@@ -70,7 +70,7 @@ pub fn start_standby(primary: &Server) -> Server {
     Server::start(move |directory, port| {
         let data = directory.join("data");
         if !data.exists() {
-            own(directory);
+            chown_to_server_user(directory);
             run(program("pg_basebackup")
                 .args(["--host=127.0.0.1", "--username=postgres", "--no-sync"])
                 .args(["--write-recovery-conf", "--checkpoint=fast"])
@@ -105,7 +105,7 @@ pub async fn admin(port: u16) -> Client {
     }
 }
 
-/// A client such as a service has.
+/// A client of the user `app`.
 pub async fn client(port: u16) -> Arc<Client> {
     Arc::new(open(&address("app", port)).await.unwrap())
 }
@@ -116,7 +116,7 @@ pub async fn open(address: &str) -> Result<Client, tokio_postgres::Error> {
     Ok(client)
 }
 
-/// The number of connections of checks that the server has.
+/// How many connections checks have open on the server.
 pub async fn connections(admin: &Client) -> i64 {
     let sql = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'health-check'";
     admin.query_one(sql, &[]).await.unwrap().get(0)
@@ -158,7 +158,7 @@ fn program(name: &str) -> Command {
     command
 }
 
-fn own(path: &Path) {
+fn chown_to_server_user(path: &Path) {
     if let Some((uid, gid)) = server_user() {
         chown(path, Some(uid), Some(gid)).unwrap();
     }

@@ -59,18 +59,18 @@ async fn run_all(checks: Vec<Registration>) {
         }
     }
     let threads = threads();
-    let of = |name: &str| {
+    let count = |name: &str| {
         threads
             .iter()
             .filter(|thread| thread.starts_with(name))
             .count()
     };
     assert_eq!(
-        of("health-blocking"),
+        count("health-blocking"),
         monitored.len(),
         "each check resolves names by `health_checks::server::Lookup`: {threads:?}"
     );
-    assert_eq!(of("tokio"), 0, "{threads:?}");
+    assert_eq!(count("tokio"), 0, "{threads:?}");
     for monitored in monitored {
         monitored.stop().await;
     }

@@ -23,12 +23,12 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Makes the command of a server from its directory and its port.
 type MakeCommand = dyn Fn(&Path, u16) -> Command + Send;
 /// Whether the server on a port answers.
-type Answers = fn(u16) -> bool;
+type IsReady = fn(u16) -> bool;
 
 /// A running server. Dropping it kills the server and removes its files.
 pub struct Server {
     command: Box<MakeCommand>,
-    answers: Answers,
+    is_ready: IsReady,
     child: Child,
     directory: TempDir,
     pub port: u16,
@@ -44,9 +44,9 @@ impl Server {
         )
     }
 
-    /// The same for a server that is ready once it `answers`.
+    /// Like [`start`](Self::start), but waits until `is_ready` returns `true`.
     pub fn start_until(
-        answers: Answers,
+        is_ready: IsReady,
         command: impl Fn(&Path, u16) -> Command + Send + 'static,
     ) -> Self {
         let directory = TempDir::new().unwrap();
@@ -58,10 +58,10 @@ impl Server {
         for _ in 0..10 {
             let port = free_port();
             let mut child = spawn(&command, directory.path(), port);
-            if ready(&mut child, port, answers) {
+            if wait_until_ready(&mut child, port, is_ready) {
                 return Self {
                     command: Box::new(command),
-                    answers,
+                    is_ready,
                     child,
                     directory,
                     port,
@@ -76,12 +76,12 @@ impl Server {
         self.directory.path()
     }
 
-    /// The id of its process.
+    /// The process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What it has printed.
+    /// The output of the server so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(log_path(self.directory())).unwrap()
     }
@@ -92,7 +92,7 @@ impl Server {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
         until("the end of the server's children", || {
-            children.iter().all(|pid| threads_are(*pid, "ZX"))
+            children.iter().all(|pid| all_threads_in_state(*pid, "ZX"))
         });
     }
 
@@ -100,7 +100,7 @@ impl Server {
     pub fn restart(&mut self) {
         until("the server's return", || {
             self.child = spawn(&self.command, self.directory.path(), self.port);
-            ready(&mut self.child, self.port, self.answers)
+            wait_until_ready(&mut self.child, self.port, self.is_ready)
         });
     }
 
@@ -113,7 +113,9 @@ impl Server {
             self.signal_children(Signal::STOP);
             let mut processes = self.children();
             processes.push(Pid::from_child(&self.child));
-            processes.iter().all(|pid| threads_are(*pid, "TtZX"))
+            processes
+                .iter()
+                .all(|pid| all_threads_in_state(*pid, "TtZX"))
         });
     }
 
@@ -201,7 +203,7 @@ impl Server {
 }
 
 /// Whether all threads of a process are in one of these states, or the process has ended.
-fn threads_are(pid: Pid, states: &str) -> bool {
+fn all_threads_in_state(pid: Pid, states: &str) -> bool {
     let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero())) else {
         return true;
     };
@@ -253,10 +255,10 @@ fn log_path(directory: &Path) -> PathBuf {
 }
 
 /// Waits until the server answers; `false` if it ends before.
-fn ready(child: &mut Child, port: u16, answers: Answers) -> bool {
+fn wait_until_ready(child: &mut Child, port: u16, is_ready: IsReady) -> bool {
     let mut answered = false;
     until("the server", || {
-        answered = answers(port);
+        answered = is_ready(port);
         answered || child.try_wait().unwrap().is_some()
     });
     answered
@@ -270,7 +272,7 @@ fn ready(child: &mut Child, port: u16, answers: Answers) -> bool {
 pub fn free_port() -> u16 {
     const FIRST: u32 = 10_000;
     const COUNT: u32 = 20_000;
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     /// A UDP socket with this address reserves the port. It remains free at 127.0.0.1.
     const RESERVED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
     static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
@@ -278,7 +280,7 @@ pub fn free_port() -> u16 {
         // Processes that run at the same time begin at different ports.
         let next = std::process::id()
             .wrapping_mul(97)
-            .wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed));
+            .wrapping_add(ATTEMPTS.fetch_add(1, Ordering::Relaxed));
         let port = u16::try_from(FIRST + next % COUNT).unwrap();
         if let Ok(reservation) = UdpSocket::bind((RESERVED, port))
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()

@@ -38,7 +38,8 @@ impl<C> Drop for Borrowed<C> {
     }
 }
 
-/// The idle connections of a check or a store. There are as many as were in use at the same time.
+/// The idle connections of a check or a store. Their number is bounded by the peak number of
+/// concurrent calls.
 ///
 /// A call takes a connection, and returns it if it still works. If the call fails or is dropped, the
 /// connection is closed.
@@ -65,13 +66,13 @@ impl<C> IdleConnections<C> {
 }
 
 /// A query that owns everything it needs, such as its connection.
-pub type Query<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+pub type QueryFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Limits a check to one query in flight on a client that the service shares with it.
 ///
 /// Such a client queues its queries. Without the limit each run against a server that hangs would
-/// add one. A query may outlive the run that started it; the next run waits for it. It is for one run at a time.
-pub struct InFlight<T>(Mutex<Option<Query<T>>>);
+/// add one. A query may outlive the run that started it; the next run waits for it. Runs must not overlap.
+pub struct InFlight<T>(Mutex<Option<QueryFuture<T>>>);
 
 impl<T> Default for InFlight<T> {
     fn default() -> Self {
@@ -93,7 +94,7 @@ impl<T> InFlight<T> {
     }
 
     /// Runs `query`. Call [`wait`](Self::wait) first. Cancel safe: the next run waits for the query.
-    pub async fn run(&self, query: Query<T>) -> T {
+    pub async fn run(&self, query: QueryFuture<T>) -> T {
         let mut running = Running {
             query: None,
             in_flight: self,
@@ -103,14 +104,14 @@ impl<T> InFlight<T> {
         answer
     }
 
-    fn slot(&self) -> MutexGuard<'_, Option<Query<T>>> {
+    fn slot(&self) -> MutexGuard<'_, Option<QueryFuture<T>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Keeps an unanswered query when the run is dropped.
 struct Running<'a, T> {
-    query: Option<Query<T>>,
+    query: Option<QueryFuture<T>>,
     in_flight: &'a InFlight<T>,
 }
 
@@ -152,24 +153,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_is_given_back_after_an_answer_and_closed_without_one() {
-        let (events, seen) = channel();
+    async fn a_connection_is_returned_after_an_answer_and_closed_without_one() {
+        let (events, received) = channel();
         let connection = || Connection(events.clone());
         let answer = with_connection(connection(), close, async |_| 7).await;
         assert_eq!(answer, 7);
-        assert_eq!(seen.try_iter().collect::<Vec<_>>(), ["dropped"]);
+        assert_eq!(received.try_iter().collect::<Vec<_>>(), ["dropped"]);
 
         let hangs = with_connection(connection(), close, async |_| pending::<()>().await);
         let late = timeout(Duration::from_secs(1), hangs).await;
         assert!(late.is_err());
-        assert_eq!(seen.try_iter().collect::<Vec<_>>(), ["closed", "dropped"]);
+        assert_eq!(
+            received.try_iter().collect::<Vec<_>>(),
+            ["closed", "dropped"]
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_query_without_an_answer_is_sent_once_and_waited_for() {
         const SHORT: Duration = Duration::from_secs(1);
         let (server, in_flight) = (Arc::new(Semaphore::new(0)), InFlight::default());
-        let query = |answer: u8| -> Query<u8> {
+        let query = |answer: u8| -> QueryFuture<u8> {
             let server = server.clone();
             Box::pin(async move {
                 server.acquire().await.unwrap().forget();

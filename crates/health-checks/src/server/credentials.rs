@@ -64,8 +64,8 @@ mod tests {
             );
             assert!(!format!("{read:?}").contains("ro"), "{read:?}");
         }
-        for none in ["", ":sw0rdfish", "%ff:sw0rdfish", "root:%ff"] {
-            assert_eq!(Credentials::parse(none), None, "{none}");
+        for invalid in ["", ":sw0rdfish", "%ff:sw0rdfish", "root:%ff"] {
+            assert_eq!(Credentials::parse(invalid), None, "{invalid}");
         }
     }
 }

@@ -37,7 +37,7 @@ pub enum ErrorKind {
     Permission(&'static str),
     /// The TLS handshake failed.
     Tls,
-    /// The answer is not one of such a server.
+    /// The response does not follow the protocol of the server.
     UnexpectedAnswer,
     /// The service closed the pool.
     PoolClosed,
@@ -46,7 +46,7 @@ pub enum ErrorKind {
     /// There was no result in time.
     TimedOut(Stage),
     /// Another error of the server, with its code.
-    Answered(String),
+    Code(String),
     /// An error that only this server has; the text says what is wrong, and the remedy.
     Specific(&'static str),
     /// Anything else.
@@ -54,10 +54,10 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// The kind of an error of a socket.
-    pub fn of_io(error: &io::Error) -> Self {
+    /// Classifies a socket error.
+    pub fn from_io(error: &io::Error) -> Self {
         match error.kind() {
-            // A Unix socket without its file is a server that does not run.
+            // A missing socket file means that the server is not running.
             io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Self::Refused,
             io::ErrorKind::ConnectionReset
             | io::ErrorKind::ConnectionAborted
@@ -126,7 +126,7 @@ impl ErrorKind {
             Self::TimedOut(Stage::Answer(remedy)) => {
                 format!("did not answer in time; {remedy}").into()
             }
-            Self::Answered(code) => format!("answers with {code}; see the log").into(),
+            Self::Code(code) => format!("answers with {code}; see the log").into(),
             Self::Specific(advice) => (*advice).into(),
             Self::Other => "cannot be checked; see the log".into(),
         };
@@ -138,14 +138,14 @@ impl ErrorKind {
 #[derive(Debug)]
 pub struct ServerError {
     kind: ErrorKind,
-    /// Only the log shows it.
+    /// The underlying error, which only the log shows.
     error: Option<Box<dyn Error + Send + Sync>>,
     /// The latency of the answer before the error.
     latency_ms: Option<f64>,
 }
 
 impl ServerError {
-    /// An error without an underlying one.
+    /// Creates an error without an underlying error.
     pub fn new(kind: ErrorKind) -> Self {
         Self {
             kind,
@@ -154,7 +154,7 @@ impl ServerError {
         }
     }
 
-    /// An error with the one that only the log shows.
+    /// Creates an error with an underlying error, which only the log shows.
     pub fn with_error(kind: ErrorKind, error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self {
             kind,
@@ -169,7 +169,7 @@ impl ServerError {
     }
 
     /// Adds the latency of an answer that came before the error.
-    pub fn after(self, latency_ms: Option<f64>) -> Self {
+    pub fn with_latency(self, latency_ms: Option<f64>) -> Self {
         Self { latency_ms, ..self }
     }
 
@@ -178,7 +178,7 @@ impl ServerError {
         (self.kind.advice(name), self.error)
     }
 
-    /// The same as an error. The error for the log is its source.
+    /// Converts into a standard error that displays the public message. Its source is the underlying error.
     pub fn into_error(self, name: &str) -> Box<dyn Error + Send + Sync> {
         let (message, source) = self.into_parts(name);
         Box::new(NamedError { message, source })
@@ -247,8 +247,8 @@ mod tests {
     #[test]
     fn each_kind_has_a_remedy() {
         use ErrorKind::{
-            Answered, Blocked, Cancelled, Credentials, Ended, NoDatabase, NotReady, Other,
-            Permission, Pool, PoolClosed, Refused, Specific, TimedOut, Tls, TooManyConnections,
+            Blocked, Cancelled, Code, Credentials, Ended, NoDatabase, NotReady, Other, Permission,
+            Pool, PoolClosed, Refused, Specific, TimedOut, Tls, TooManyConnections,
             UnexpectedAnswer, Unreachable,
         };
         for (kind, words) in [
@@ -282,10 +282,7 @@ mod tests {
                 TimedOut(Stage::Answer("wake it")),
                 "postgres did not answer in time; wake it",
             ),
-            (
-                Answered("SQLSTATE XX000".into()),
-                "answers with SQLSTATE XX000",
-            ),
+            (Code("SQLSTATE XX000".into()), "answers with SQLSTATE XX000"),
             (Specific("sleeps; wake it"), "postgres sleeps; wake it"),
             (Other, "see the log"),
         ] {
@@ -316,7 +313,7 @@ mod tests {
     fn an_earlier_latency_is_a_detail() {
         for measured in [None, Some(0.5)] {
             let outcome = ServerError::new(ErrorKind::Ended)
-                .after(measured)
+                .with_latency(measured)
                 .outcome("mysql");
             let latency = outcome.details().get("latency_ms");
             assert_eq!(latency.and_then(serde_json::Value::as_f64), measured);
@@ -336,7 +333,7 @@ mod tests {
             (Kind::HostUnreachable, ErrorKind::Unreachable),
             (Kind::Other, ErrorKind::Unreachable),
         ] {
-            assert_eq!(ErrorKind::of_io(&io.into()), kind, "{io}");
+            assert_eq!(ErrorKind::from_io(&io.into()), kind, "{io}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Judges a database: whether it accepts writes, its role, and its connections. Pure.
+//! Compares the state of a database with the expectations of a check: writability, role and connections.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub struct Expectations {
     pub writable: bool,
     /// The database has this role.
     pub role: Option<DatabaseRole>,
-    /// Not more than these fractions of the connections are in use.
+    /// The limits on the fraction of connections in use.
     pub connections: Option<Limits>,
 }
 
@@ -40,18 +40,18 @@ impl Expectations {
     }
 }
 
-/// The state of a database; `None` if it was not queried.
+/// The state of a database. A field is `None` if it was not queried.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ServerState {
     /// The latency of the query, in milliseconds.
     pub latency_ms: f64,
     /// Whether it accepts writes, or the reason and the remedy.
     pub writable: Option<Result<(), &'static str>>,
-    /// Its role.
+    /// The role in replication.
     pub role: Option<DatabaseRole>,
     /// Whether a replica receives changes.
     pub replicating: Option<bool>,
-    /// Its connections.
+    /// The connections in use, and their limit.
     pub connections: Option<Connections>,
     /// Whether the connection uses TLS.
     pub tls: Option<&'static str>,
@@ -68,24 +68,24 @@ pub struct Connections {
 
 /// Compares the state with the expectations. An expectation without a state is not met.
 pub fn judge(name: &str, expectations: Expectations, state: &ServerState) -> Outcome {
-    let mut findings = vec![(Status::Healthy, format!("{name} answers"))];
+    let mut assessments = vec![(Status::Healthy, format!("{name} answers"))];
     if expectations.writable {
-        findings.push(judge_writable(name, state.writable));
+        assessments.push(judge_writable(name, state.writable));
     }
     if let Some(expected) = expectations.role {
-        findings.push(judge_role(name, expected, state));
+        assessments.push(judge_role(name, expected, state));
     }
     if let Some(limits) = expectations.connections {
-        findings.push(judge_connections(name, limits, state.connections));
+        assessments.push(judge_connections(name, limits, state.connections));
     }
-    details(state, worst(&findings))
+    details(state, worst(&assessments))
 }
 
-fn unknown(name: &str, what: &str) -> Finding {
-    (Status::Unhealthy, format!("{name} does not tell {what}"))
+fn unknown(name: &str, what: &str) -> Assessment {
+    (Status::Unhealthy, format!("{name} does not report {what}"))
 }
 
-fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Finding {
+fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Assessment {
     match writable {
         Some(Ok(())) => (Status::Healthy, "takes writes".to_owned()),
         Some(Err(reason)) => (
@@ -96,7 +96,7 @@ fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Fin
     }
 }
 
-fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Finding {
+fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assessment {
     match (state.role, state.replicating) {
         (Some(DatabaseRole::Replica), Some(false)) if expected == DatabaseRole::Replica => (
             Status::Unhealthy,
@@ -113,7 +113,7 @@ fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Findin
     }
 }
 
-fn judge_connections(name: &str, limits: Limits, connections: Option<Connections>) -> Finding {
+fn judge_connections(name: &str, limits: Limits, connections: Option<Connections>) -> Assessment {
     let Some(connections) = connections else {
         return unknown(name, "its connections");
     };
@@ -121,7 +121,7 @@ fn judge_connections(name: &str, limits: Limits, connections: Option<Connections
     let (status, limit) = limits.judge(used);
     let Connections {
         used: count,
-        limit: most,
+        limit: max,
     } = connections;
     let subject = match status {
         Status::Healthy => String::new(),
@@ -134,7 +134,7 @@ fn judge_connections(name: &str, limits: Limits, connections: Option<Connections
     (
         status,
         format!(
-            "{subject}{count} of {most} connections in use, {} %, limit {} %{remedy}",
+            "{subject}{count} of {max} connections in use, {} %, limit {} %{remedy}",
             percent(used),
             percent(limit)
         ),
@@ -183,15 +183,15 @@ impl fmt::Display for DatabaseRole {
 }
 
 /// A status, and the text that explains it.
-pub type Finding = (Status, String);
+pub type Assessment = (Status, String);
 
-/// The worst status, with the texts of all findings of that status.
-pub fn worst(findings: &[Finding]) -> Outcome {
-    let status = findings.iter().map(|(status, _)| *status).max();
+/// The worst status, with the texts of all assessments that have it.
+pub fn worst(assessments: &[Assessment]) -> Outcome {
+    let status = assessments.iter().map(|(status, _)| *status).max();
     let status = status.unwrap_or(Status::Unhealthy);
-    let texts: Vec<&str> = findings
+    let texts: Vec<&str> = assessments
         .iter()
-        .filter(|(of, _)| *of == status)
+        .filter(|(other, _)| *other == status)
         .map(|(_, text)| text.as_str())
         .collect();
     Outcome::new(status, texts.join(", "))
@@ -204,7 +204,7 @@ mod tests {
     use DatabaseRole::{Primary, Replica};
     use Status::{Degraded, Healthy, Unhealthy};
 
-    fn demand(writable: bool, role: Option<DatabaseRole>, connections: bool) -> Expectations {
+    fn expecting(writable: bool, role: Option<DatabaseRole>, connections: bool) -> Expectations {
         Expectations {
             writable,
             role,
@@ -229,76 +229,76 @@ mod tests {
         };
         for (expectations, state, status, message) in [
             (
-                demand(false, None, false),
+                expecting(false, None, false),
                 bare.clone(),
                 Healthy,
                 "db answers",
             ),
             (
-                demand(false, None, false),
+                expecting(false, None, false),
                 writes(Err("x")),
                 Healthy,
                 "db answers",
             ),
             (
-                demand(true, None, false),
+                expecting(true, None, false),
                 writes(Ok(())),
                 Healthy,
                 "db answers, takes writes",
             ),
             (
-                demand(true, None, false),
+                expecting(true, None, false),
                 writes(Err("x")),
                 Unhealthy,
                 "db takes no writes: x",
             ),
             (
-                demand(true, None, false),
+                expecting(true, None, false),
                 bare.clone(),
                 Unhealthy,
-                "db does not tell whether it takes writes",
+                "db does not report whether it takes writes",
             ),
             (
-                demand(false, Some(Primary), false),
+                expecting(false, Some(Primary), false),
                 role(Primary),
                 Healthy,
                 "db answers, is a primary",
             ),
             (
-                demand(false, Some(Replica), false),
+                expecting(false, Some(Replica), false),
                 follows(true),
                 Healthy,
                 "db answers, is a replica",
             ),
             (
-                demand(false, Some(Replica), false),
+                expecting(false, Some(Replica), false),
                 role(Replica),
                 Healthy,
                 "db answers, is a replica",
             ),
             (
-                demand(false, Some(Replica), false),
+                expecting(false, Some(Replica), false),
                 follows(false),
                 Unhealthy,
                 "db is a replica that does not follow; see its replication status",
             ),
             (
-                demand(false, Some(Primary), false),
+                expecting(false, Some(Primary), false),
                 follows(false),
                 Unhealthy,
                 "db is a replica where a primary is expected; check whether it failed over, or correct the address",
             ),
             (
-                demand(false, Some(Replica), false),
+                expecting(false, Some(Replica), false),
                 role(Primary),
                 Unhealthy,
                 "db is a primary where a replica is expected; check whether it failed over, or correct the address",
             ),
             (
-                demand(true, Some(Replica), true),
+                expecting(true, Some(Replica), true),
                 bare.clone(),
                 Unhealthy,
-                "db does not tell whether it takes writes, db does not tell its role, db does not tell its connections",
+                "db does not report whether it takes writes, db does not report its role, db does not report its connections",
             ),
         ] {
             let outcome = judge("db", expectations, &state);
@@ -333,7 +333,7 @@ mod tests {
                 Unhealthy,
                 "db has 95 of 100 connections in use, 95 %, limit 95 %; close unused connections, or raise max_connections",
             ),
-            // Reserved ones are taken too.
+            // The reserved connections are in use too.
             (
                 100,
                 97,
@@ -345,7 +345,7 @@ mod tests {
                 connections: Some(Connections { used, limit }),
                 ..ServerState::default()
             };
-            let outcome = judge("db", demand(false, None, true), &state);
+            let outcome = judge("db", expecting(false, None, true), &state);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             assert_eq!(outcome.details()["connections_used"], used);
             assert_eq!(outcome.details()["connections_limit"], limit);
@@ -355,30 +355,30 @@ mod tests {
             ..ServerState::default()
         };
         assert_eq!(
-            judge("db", demand(false, None, true), &none).status(),
+            judge("db", expecting(false, None, true), &none).status(),
             Unhealthy
         );
     }
 
     #[test]
     fn limits_of_connections() {
-        for (degraded, unhealthy, good) in [
+        for (degraded, unhealthy, is_valid) in [
             (0.5, 0.9, true),
             (0.9, 0.8, false),
             (0.0, 0.5, false),
             (0.5, 1.1, false),
             (f64::NAN, 0.5, false),
         ] {
-            let mut expectations = demand(false, None, false);
+            let mut expectations = expecting(false, None, false);
             let refused = expectations
                 .limit_connections("db", degraded, unhealthy)
                 .err();
-            assert_eq!(refused.is_none(), good, "{degraded} {unhealthy}");
-            assert_eq!(expectations.connections.is_some(), good);
+            assert_eq!(refused.is_none(), is_valid, "{degraded} {unhealthy}");
+            assert_eq!(expectations.connections.is_some(), is_valid);
             let refused = refused.map(|refused| refused.to_string());
             assert!(refused.is_none_or(|refused| refused.starts_with("db: ")));
         }
-        let mut expectations = demand(false, None, false);
+        let mut expectations = expecting(false, None, false);
         expectations.limit_connections("db", 0.1, 0.2).unwrap();
         let limited = expectations;
         expectations.watch_connections();
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn the_message_has_the_worst_finding() {
+    fn the_message_has_the_worst_assessment() {
         let state = ServerState {
             latency_ms: 0.5,
             writable: Some(Err("it is a replica")),
@@ -398,7 +398,7 @@ mod tests {
             }),
             tls: Some("none"),
         };
-        let outcome = judge("db", demand(true, Some(Replica), true), &state);
+        let outcome = judge("db", expecting(true, Some(Replica), true), &state);
         assert_eq!(outcome.message(), "db takes no writes: it is a replica");
         for (key, value) in [
             ("latency_ms", "0.5"),
@@ -413,9 +413,9 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_findings_are_reported() {
+    fn the_worst_assessments_are_reported() {
         use Status::{Degraded, Healthy, Unhealthy};
-        for (findings, status, message) in [
+        for (assessments, status, message) in [
             (&[][..], Unhealthy, ""),
             (&[(Healthy, "a"), (Healthy, "b")], Healthy, "a, b"),
             (&[(Healthy, "a"), (Degraded, "b")], Degraded, "b"),
@@ -425,11 +425,11 @@ mod tests {
                 "a, c",
             ),
         ] {
-            let findings: Vec<Finding> = findings
+            let assessments: Vec<Assessment> = assessments
                 .iter()
                 .map(|(status, text)| (*status, (*text).to_owned()))
                 .collect();
-            let outcome = worst(&findings);
+            let outcome = worst(&assessments);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
     }

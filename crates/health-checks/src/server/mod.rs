@@ -15,11 +15,11 @@ use health_core::{Check, CheckContext, Registration};
 
 pub use crate::limits::{Limits, figure, percent};
 pub use crate::lookup::Lookup;
-pub use connection::{IdleConnections, InFlight, Query, with_connection};
+pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
 pub use credentials::Credentials;
 pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{
-    Connections, DatabaseRole, Expectations, Finding, ServerState, judge, worst,
+    Assessment, Connections, DatabaseRole, Expectations, ServerState, judge, worst,
 };
 
 use crate::clock;

@@ -4,15 +4,15 @@ use etcd_client::GetOptions;
 use health_checks::distributed::{KeyValue, KeyValueCheck};
 use health_etcd::EtcdKeyValue;
 
-use crate::relay::Relay;
-use crate::{client, endpoint, ready, start};
+use crate::proxy::Proxy;
+use crate::{client, endpoint, start, wait_for_leader};
 use health_testkit::harness::{alone, leaks_nothing};
 use health_testkit::server::Server;
 
 #[tokio::test]
 async fn values_are_kept_by_a_lease_and_deleted() {
     let server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     let mut other = client(&server).await;
     for store in [
         EtcdKeyValue::connect(&endpoint(&server)).unwrap(),
@@ -41,13 +41,13 @@ async fn leases(server: &Server) -> usize {
 #[tokio::test]
 async fn a_lease_whose_grant_got_no_answer_is_revoked() {
     let server = start(&[]);
-    ready(&server).await;
-    let relay = Relay::to(server.port).await;
-    let store = EtcdKeyValue::connect(&format!("127.0.0.1:{}", relay.port)).unwrap();
+    wait_for_leader(&server).await;
+    let proxy = Proxy::start(server.port).await;
+    let store = EtcdKeyValue::connect(&format!("127.0.0.1:{}", proxy.port)).unwrap();
     assert_eq!(store.get("probe").await.unwrap(), None);
-    relay.cut();
+    proxy.cut();
     store.put("probe", b"value").await.unwrap();
-    assert!(relay.is_cut());
+    assert!(proxy.is_cut());
     assert_eq!(leases(&server).await, 1);
     assert_eq!(
         store.get("probe").await.unwrap().as_deref(),
@@ -61,13 +61,13 @@ async fn a_lease_whose_grant_got_no_answer_is_revoked() {
 #[tokio::test]
 async fn a_later_delete_revokes_the_lease() {
     let mut server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     let store = EtcdKeyValue::connect(&endpoint(&server)).unwrap();
     store.put("probe", b"value").await.unwrap();
     server.kill();
     assert!(store.delete("probe").await.is_err());
     server.restart();
-    ready(&server).await;
+    wait_for_leader(&server).await;
     assert_eq!(leases(&server).await, 1);
     store.delete("probe").await.unwrap();
     assert_eq!(leases(&server).await, 0);
@@ -77,7 +77,7 @@ async fn a_later_delete_revokes_the_lease() {
 #[tokio::test]
 async fn the_loopback_recovers_from_a_kill() {
     let mut server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     for store in [
         EtcdKeyValue::connect(&endpoint(&server)).unwrap(),
         EtcdKeyValue::new(client(&server).await),
@@ -96,7 +96,7 @@ fn many_values_leak_nothing() {
         let runtime = { runtime }.enable_all().build().unwrap();
         runtime.block_on(async {
             let server = start(&[]);
-            ready(&server).await;
+            wait_for_leader(&server).await;
             let mut other = client(&server).await;
             let store = EtcdKeyValue::connect(&endpoint(&server)).unwrap();
             leaks_nothing(KeyValueCheck::new(store)).await;

@@ -6,17 +6,17 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, ConnectOptions};
 use health_core::{CheckState, CheckStatus, Registration};
 use health_etcd::{ConnectionSource, EtcdCheck};
 
-use crate::{client, endpoint, member, ready, start};
+use crate::{client, endpoint, member, start, wait_for_leader};
+use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy, detail};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::server::{Server, free_port};
-use health_testkit::store::{SECRET, assert_run_unhealthy, assert_unhealthy, detail};
 
 /// A check whose status follows each run.
-fn responsive(check: EtcdCheck) -> Registration {
+fn without_hysteresis(check: EtcdCheck) -> Registration {
     check.thresholds(1, 1)
 }
 
-fn connecting(server: &Server) -> EtcdCheck {
+fn connect(server: &Server) -> EtcdCheck {
     EtcdCheck::connect(&endpoint(server)).unwrap()
 }
 
@@ -29,8 +29,8 @@ fn with_secret(endpoint: &str) -> EtcdCheck {
 #[tokio::test]
 async fn a_member_of_a_quorum_is_healthy() {
     let server = start(&[]);
-    ready(&server).await;
-    for check in [connecting(&server), EtcdCheck::new(client(&server).await)] {
+    wait_for_leader(&server).await;
+    for check in [connect(&server), EtcdCheck::new(client(&server).await)] {
         let state = result(check).await;
         assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
         assert!(detail(&state, "latency_ms").parse::<f64>().unwrap() > 0.0);
@@ -44,7 +44,7 @@ async fn a_member_of_a_quorum_is_healthy() {
 #[tokio::test]
 async fn wrong_credentials_are_reported_and_not_shown() {
     let server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     assert_run_unhealthy(with_secret(&endpoint(&server)), "has no authentication").await;
     let mut admin = client(&server).await;
     admin.user_add("root", "right", None).await.unwrap();
@@ -59,7 +59,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
         for source in [
             ConnectionSource::connect_with(&endpoint, options.clone()),
             ConnectionSource::connect(&format!("http://{user}:r%69ght@{endpoint}")),
-            // Those in the URL replace those in the options.
+            // Credentials in the URL replace those in the options.
             ConnectionSource::connect_with(
                 &format!("{user}:right@{endpoint}"),
                 options.clone().with_user("root", SECRET),
@@ -73,7 +73,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
     let in_the_url = format!("http://root:{SECRET}@{endpoint}");
     let in_the_url = EtcdCheck::connect(&in_the_url).unwrap();
     assert_run_unhealthy(in_the_url, "rejects the credentials").await;
-    assert_run_unhealthy(connecting(&server), "requires a user").await;
+    assert_run_unhealthy(connect(&server), "requires a user").await;
 }
 
 #[tokio::test]
@@ -88,8 +88,8 @@ async fn an_unreachable_server_is_unhealthy() {
 #[tokio::test]
 async fn an_alarm_is_unhealthy_until_it_is_disarmed() {
     let server = start(&["--quota-backend-bytes", "100000"]);
-    ready(&server).await;
-    let monitored = Monitored::start(responsive(connecting(&server)));
+    wait_for_leader(&server).await;
+    let monitored = Monitored::start(without_hysteresis(connect(&server)));
     let mut filling = client(&server).await;
     let mut filled = 0;
     while filling.put("key", vec![0; 10_000], None).await.is_ok() {
@@ -104,9 +104,9 @@ async fn an_alarm_is_unhealthy_until_it_is_disarmed() {
 
     let (disarm, space) = (AlarmAction::Deactivate, AlarmType::Nospace);
     let raised = filling.alarm(AlarmAction::Get, space, None).await.unwrap();
-    let mut of_member = AlarmOptions::new();
-    of_member.with_member(raised.alarms()[0].member_id());
-    filling.alarm(disarm, space, Some(of_member)).await.unwrap();
+    let mut options = AlarmOptions::new();
+    options.with_member(raised.alarms()[0].member_id());
+    filling.alarm(disarm, space, Some(options)).await.unwrap();
     monitored
         .run_until("the end of the alarm", CheckState::healthy)
         .await;
@@ -123,9 +123,10 @@ async fn a_member_without_a_quorum_is_unhealthy() {
     let two = std::thread::spawn(move || start("two"));
     let one = start("one");
     let mut two = two.join().unwrap();
-    ready(&one).await;
+    wait_for_leader(&one).await;
 
-    let monitored = Monitored::start(responsive(connecting(&one)).timeout(Duration::from_secs(2)));
+    let monitored =
+        Monitored::start(without_hysteresis(connect(&one)).timeout(Duration::from_secs(2)));
     assert!(monitored.run_now().await.healthy());
     two.kill();
     monitored

@@ -6,7 +6,7 @@ use health_etcd::{EtcdCheck, EtcdKeyValue};
 use health_testkit::conformance::{self, ServerCheck};
 use health_testkit::server::Server;
 
-use crate::{ready, start};
+use crate::{start, wait_for_leader};
 
 struct Etcd;
 
@@ -19,7 +19,7 @@ impl ServerCheck for Etcd {
 
     async fn start() -> Server {
         let server = start(&[]);
-        ready(&server).await;
+        wait_for_leader(&server).await;
         server
     }
 
@@ -47,8 +47,8 @@ fn the_check_conforms() {
 }
 
 #[test]
-fn a_name_server_that_hangs_is_a_timeout_and_delays_nothing() {
-    conformance::run_without_names::<Etcd>(
-        "conformance::a_name_server_that_hangs_is_a_timeout_and_delays_nothing",
+fn a_hung_resolver_does_not_block_the_runtime() {
+    conformance::run_with_hung_resolver::<Etcd>(
+        "conformance::a_hung_resolver_does_not_block_the_runtime",
     );
 }

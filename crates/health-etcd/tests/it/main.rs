@@ -6,7 +6,7 @@
 )]
 #![allow(
     clippy::disallowed_methods,
-    reason = "a test that waits must give up some time"
+    reason = "tests read the real clock for their deadlines"
 )]
 
 use std::path::Path;
@@ -22,7 +22,7 @@ use health_testkit::server::{Server, free_port};
 mod adapters;
 mod check;
 mod conformance;
-mod relay;
+mod proxy;
 mod roles;
 mod store;
 mod tls;
@@ -40,7 +40,7 @@ fn start(arguments: &'static [&'static str]) -> Server {
 /// The command of the member `name` of a cluster with these members and peer ports.
 fn member(directory: &Path, port: u16, name: &str, peers: &[(&str, u16)]) -> Command {
     let at = |port: u16| format!("http://127.0.0.1:{port}");
-    let peer = peers.iter().find(|(of, _)| *of == name).unwrap().1;
+    let peer = peers.iter().find(|(peer, _)| *peer == name).unwrap().1;
     let cluster: Vec<String> = peers
         .iter()
         .map(|(name, port)| format!("{name}={}", at(*port)))
@@ -71,7 +71,7 @@ async fn client(server: &Server) -> Client {
 }
 
 /// Waits until the member has been elected leader.
-async fn ready(server: &Server) {
+async fn wait_for_leader(server: &Server) {
     let check = EtcdCheck::connect(&endpoint(server)).unwrap();
     let monitored = Monitored::start(check.thresholds(1, 1));
     monitored.run_until("a leader", CheckState::healthy).await;

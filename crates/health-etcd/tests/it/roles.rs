@@ -5,12 +5,12 @@ use health_cluster::{Store, StoreError};
 use health_etcd::EtcdStore;
 use health_testkit::cluster;
 
-use crate::{client, endpoint, ready, start};
+use crate::{client, endpoint, start, wait_for_leader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_needs_only_its_role() {
     let server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     let mut root = client(&server).await;
     let keys = Permission::read_write("health-cluster/shop/").with_prefix();
     root.role_add("shop").await.unwrap();
@@ -25,8 +25,8 @@ async fn the_store_needs_only_its_role() {
     let shop = Client::connect([endpoint(&server)], Some(options)).await;
     let open = |name| EtcdStore::new(shop.as_ref().unwrap().clone()).cluster(name);
     let store = open("shop");
-    cluster::count(&store, 10).await;
-    assert_eq!(cluster::counted(&store).await, 10);
+    cluster::add_to_count(&store, 10).await;
+    assert_eq!(cluster::read_count(&store).await, 10);
     let refused = open("billing").write("leader", None, Some(b"a")).await;
     assert!(
         matches!(refused, Err(StoreError::Unavailable(_))),

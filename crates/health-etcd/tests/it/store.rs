@@ -6,12 +6,12 @@ use health_cluster::Store;
 use health_etcd::EtcdStore;
 use health_testkit::cluster;
 
-use crate::{client, endpoint, ready, start};
+use crate::{client, endpoint, start, wait_for_leader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_conforms_with_each_client() {
     let mut server = start(&[]);
-    ready(&server).await;
+    wait_for_leader(&server).await;
     let (endpoint, client) = (endpoint(&server), client(&server).await);
     for own in [true, false] {
         let open = |name: &str| -> Arc<dyn Store> {

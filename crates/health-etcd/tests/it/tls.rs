@@ -57,7 +57,7 @@ async fn the_server_and_the_members_verify_each_other() {
         EtcdStore::new(connect(known)),
         EtcdStore::new(shared.unwrap()),
     ] {
-        cluster::count(&store, 10).await;
+        cluster::add_to_count(&store, 10).await;
     }
 
     let unknown = ConnectOptions::new().with_tls(trusting);

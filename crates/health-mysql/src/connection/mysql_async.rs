@@ -12,7 +12,7 @@ use health_checks::server::{
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
 
-use super::{Answer, ConnectionSource, Executor, Row, kind_of_code};
+use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_code};
 use crate::NAME;
 
 impl From<Pool> for ConnectionSource {
@@ -37,9 +37,9 @@ impl ConnectionSource {
     ///
     /// The connection is made in the first query and then kept. If the server has closed it, the
     /// next query makes a new one. Host names are resolved on a thread of its own, so that a name
-    /// server that hangs blocks neither the runtime nor its end.
+    /// server that hangs blocks neither the runtime nor its shutdown.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
-        // The error of the client is not passed on: it may contain the password.
+        // The client's error is discarded, because it may contain the password.
         let opts = Opts::from_url(url).map_err(|_| {
             InvalidCheck::new(
                 NAME,
@@ -52,7 +52,7 @@ impl ConnectionSource {
 
 #[async_trait]
 impl Executor for Pool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
         let connection = within(deadline, Stage::Pool, self.get_conn()).await?;
         let mut connection = connection.map_err(server_error)?;
         // The pool closes a connection that comes back while an answer is outstanding.
@@ -69,14 +69,14 @@ struct OwnConnection {
 
 #[async_trait]
 impl Executor for OwnConnection {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
         if let Some(mut connection) = self.idle.take()
             && let Ok(answer) = query_on(&mut connection, sql, deadline).await?
         {
             self.idle.keep(connection);
             return Ok(answer);
         }
-        // There is none yet, or the server has closed it since the last query.
+        // There is no connection yet, or the server has closed it since the last query.
         let mut connection = within(deadline, Stage::Connect, self.connect()).await??;
         let answer = query_on(&mut connection, sql, deadline).await?;
         let answer = answer.map_err(server_error)?;
@@ -112,32 +112,34 @@ async fn query_on(
     connection: &mut Conn,
     sql: &str,
     deadline: Instant,
-) -> Result<Result<Answer, Error>, ServerError> {
+) -> Result<Result<ResultSet, Error>, ServerError> {
     let query = connection.query::<mysql_async::Row, _>(sql);
     let answer = within(deadline, Stage::Query, timed(query)).await?;
-    Ok(answer.map(|(rows, latency_ms)| Answer {
+    Ok(answer.map(|(rows, latency_ms)| ResultSet {
         rows: rows.iter().map(row).collect(),
         latency_ms,
     }))
 }
 
-fn row(row: &mysql_async::Row) -> Row {
+fn row(row: &mysql_async::Row) -> TextRow {
     let names = row.columns_ref().iter().map(|column| column.name_str());
     let text = |index| row.get_opt(index)?.ok();
-    Row(names
-        .enumerate()
-        .map(|(index, name)| (name.into_owned(), text(index)))
-        .collect())
+    TextRow(
+        names
+            .enumerate()
+            .map(|(index, name)| (name.into_owned(), text(index)))
+            .collect(),
+    )
 }
 
 fn server_error(error: Error) -> ServerError {
-    ServerError::with_error(kind_of_error(&error), error)
+    ServerError::with_error(classify(&error), error)
 }
 
-fn kind_of_error(error: &Error) -> ErrorKind {
+fn classify(error: &Error) -> ErrorKind {
     match error {
-        Error::Server(error) => kind_of_code(error.code),
-        Error::Io(IoError::Io(error)) => ErrorKind::of_io(error),
+        Error::Server(error) => classify_code(error.code),
+        Error::Io(IoError::Io(error)) => ErrorKind::from_io(error),
         // Other variants exist if the service enables TLS.
         #[allow(unreachable_patterns, reason = "the features of the service decide")]
         Error::Io(_) | Error::Driver(DriverError::NoClientSslFlagFromServer) => ErrorKind::Tls,
@@ -160,7 +162,7 @@ mod tests {
 
     #[test]
     fn urls() {
-        for (url, good) in [
+        for (url, is_valid) in [
             ("mysql://alice:sw0rdfish@db01:3307/shop", true),
             ("mysql://db01", true),
             ("mysql://alice:sw0rdfish@db01:port/shop", false),
@@ -175,11 +177,11 @@ mod tests {
         ] {
             let shown = match ConnectionSource::connect(url) {
                 Ok(source) => {
-                    assert!(good, "{url}");
+                    assert!(is_valid, "{url}");
                     format!("{source:?}")
                 }
                 Err(error) => {
-                    assert!(!good, "{url}");
+                    assert!(!is_valid, "{url}");
                     error.to_string()
                 }
             };

@@ -37,7 +37,7 @@ mod tests {
     #[test]
     fn positions_stay_when_files_are_added_and_purged() {
         let mut logs = Binlogs::default();
-        for (files, end, asked, position) in [
+        for (files, end, location, position) in [
             (
                 &[("a.1", 100), ("a.2", 50)][..],
                 Some(150),
@@ -69,7 +69,7 @@ mod tests {
                 .map(|(file, size)| ((*file).to_owned(), *size))
                 .collect();
             assert_eq!(logs.update(&files), end, "{files:?}");
-            assert_eq!(logs.position(asked.0, asked.1), position, "{files:?}");
+            assert_eq!(logs.position(location.0, location.1), position, "{files:?}");
         }
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::progress::Transactions;
 
 /// The largest number of a transaction, as MySQL defines it: below 2^63 - 1.
-const LARGEST: u64 = i64::MAX as u64 - 1;
-const LONGEST_TAG: usize = 32;
+const MAX_TRANSACTION: u64 = i64::MAX as u64 - 1;
+const MAX_TAG_LEN: usize = 32;
 
 /// The ranges of transactions by the UUID of their server and, since MySQL 8.3, their tag. The ranges are
 /// inclusive, sorted, and do not touch.
@@ -20,23 +20,27 @@ impl GtidSet {
         for set in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             let mut parts = set.split(':').map(str::trim);
             let source = uuid(parts.next()?)?;
-            let (mut name, mut count) = (String::new(), None);
+            let mut name = String::new();
+            let mut has_range = false;
             for part in parts {
                 if let Some(range) = range(part) {
-                    count = Some(());
+                    has_range = true;
                     ranges
                         .entry((source, name.clone()))
                         .or_default()
                         .push(range);
                 } else {
                     // A tag without transactions is invalid.
-                    if count.take().is_none() && !name.is_empty() {
+                    if !has_range && !name.is_empty() {
                         return None;
                     }
                     name = tag(part)?;
+                    has_range = false;
                 }
             }
-            count?;
+            if !has_range {
+                return None;
+            }
         }
         for ranges in ranges.values_mut() {
             merge(ranges);
@@ -87,9 +91,9 @@ fn uuid(text: &str) -> Option<u128> {
 
 /// A letter or an underscore, and up to 31 of these and digits, in any case.
 fn tag(text: &str) -> Option<String> {
-    let is_good = |c: u8| c.is_ascii_alphanumeric() || c == b'_';
+    let is_valid = |c: u8| c.is_ascii_alphanumeric() || c == b'_';
     let begins = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
-    let is_tag = begins && text.len() <= LONGEST_TAG && text.bytes().all(is_good);
+    let is_tag = begins && text.len() <= MAX_TAG_LEN && text.bytes().all(is_valid);
     is_tag.then(|| text.to_ascii_lowercase())
 }
 
@@ -97,7 +101,7 @@ fn tag(text: &str) -> Option<String> {
 fn range(text: &str) -> Option<(u64, u64)> {
     let (from, to) = text.split_once('-').unwrap_or((text, text));
     let (from, to) = (number(from)?, number(to)?);
-    (1 <= from && from <= to && to <= LARGEST).then_some((from, to))
+    (1 <= from && from <= to && to <= MAX_TRANSACTION).then_some((from, to))
 }
 
 fn number(text: &str) -> Option<u64> {
@@ -110,7 +114,7 @@ fn number(text: &str) -> Option<u64> {
 fn merge(ranges: &mut Vec<(u64, u64)>) {
     ranges.sort_unstable();
     ranges.dedup_by(|(from, to), (_, last)| {
-        // This cannot overflow: no range goes beyond `LARGEST`.
+        // This cannot overflow: no range goes beyond `MAX_TRANSACTION`.
         let touches = *from <= *last + 1;
         if touches {
             *last = (*last).max(*to);
@@ -181,7 +185,7 @@ mod tests {
             ("A:Domain_1:1-3:15-21,\nA:domain_1:1-4,A:1", Some(12)),
             ("A:_x9:1", Some(1)),
             // The largest range, and a sum that saturates.
-            ("A:1-9223372036854775806", Some(LARGEST)),
+            ("A:1-9223372036854775806", Some(MAX_TRANSACTION)),
             (
                 "A:1-9223372036854775806,B:1-9223372036854775806:t:1-9223372036854775806",
                 Some(u64::MAX),
@@ -285,7 +289,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_set(
+        fn it_behaves_like_a_btree_set(
             mine in proptest::collection::btree_set(1_u64..60, 0..40),
             theirs in proptest::collection::btree_set(1_u64..60, 0..40),
         ) {
@@ -297,7 +301,7 @@ mod tests {
         }
 
         #[test]
-        fn nothing_makes_it_panic(text in "[0-9a-fA-F:,\\- \n_xé]{0,80}") {
+        fn parsing_never_panics(text in "[0-9a-fA-F:,\\- \n_xé]{0,80}") {
             let _ = GtidSet::parse(&text);
         }
     }

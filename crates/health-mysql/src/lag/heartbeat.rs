@@ -1,4 +1,4 @@
-//! A replica by a time that is written to a table on its primary.
+//! Measures the lag of a replica with a timestamp that is written to a table on its primary.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,8 +15,8 @@ use crate::connection::{ConnectionSource, NO_TABLE};
 /// The format of `pt-heartbeat`. Its texts sort by time.
 const FORMAT: &str = "'%Y-%m-%dT%H:%i:%s.%f'";
 
-/// One replica under a name of your choice, by a heartbeat: a time that is written to a table on its
-/// primary, and replicated with everything else.
+/// The lag of one replica, under a name of your choice, measured with a heartbeat: a timestamp that
+/// is written to a table on its primary, and replicated with everything else.
 ///
 /// Positions are the microseconds of that time. The clock of the primary need not be right, as only its
 /// progress matters.
@@ -113,7 +113,7 @@ impl MysqlHeartbeat {
         };
         row.value(0).map(Some).ok_or_else(|| {
             SourceError::new(
-                "the heartbeat is no time; see that its column ts holds a time as pt-heartbeat writes it",
+                "the heartbeat is not a timestamp; write the column ts in the format of pt-heartbeat",
             )
         })
     }
@@ -163,7 +163,7 @@ impl MysqlHeartbeat {
             return Ok(());
         }
         Err(SourceError::new(format!(
-            "the heartbeat on the primary stands still for more than {:?}; check whether what writes it runs",
+            "the heartbeat on the primary stands still for more than {:?}; check whether its writer is running",
             self.silence
         )))
     }
@@ -195,7 +195,7 @@ impl LagSource for MysqlHeartbeat {
         } else {
             let written = written.ok_or_else(|| {
                 SourceError::new(
-                    "the primary has no heartbeat; run what writes it, or have this source write it",
+                    "the primary has no heartbeat; start its writer, or have this source write it",
                 )
             })?;
             self.check_progress(written)?;
@@ -204,7 +204,7 @@ impl LagSource for MysqlHeartbeat {
         let sample = match (written, applied) {
             (Some(written), Some(applied)) => Ok(Sample::new(written, applied).epoch(id)),
             _ => Err(SourceError::new(
-                "no heartbeat of its primary has come to the replica yet; check whether it replicates the table",
+                "no heartbeat of its primary has reached the replica yet; check whether it replicates the table",
             )),
         };
         let reading = FollowerReading::new(&self.name, sample);
@@ -212,7 +212,7 @@ impl LagSource for MysqlHeartbeat {
     }
 }
 
-/// Both names in backticks.
+/// Quotes both parts of `database.table`; `None` if a part is invalid.
 fn quoted(table: &str) -> Option<String> {
     let (database, table) = table.split_once('.')?;
     let is_valid = |name: &str| {

@@ -21,7 +21,7 @@ pub(super) struct Primary {
 
 /// The positions of a replica and its primary.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct ReplicaProgress {
     channel: Channel,
     leader: u64,
     applied: u64,
@@ -32,11 +32,11 @@ pub(super) struct Progress {
     from_primary: bool,
 }
 
-impl Progress {
+impl ReplicaProgress {
     fn sample(&self) -> Result<Sample, SourceError> {
         let knows_leader = self.from_primary || self.channel.receives;
         let is_behind = knows_leader && self.applied < self.leader;
-        match broken(&self.channel) {
+        match failure_reason(&self.channel) {
             Some(reason) if !is_behind => Err(SourceError::new(reason)),
             _ => Ok(Sample {
                 received: self.received,
@@ -52,7 +52,7 @@ impl Progress {
         if let Some(seconds) = self.channel.seconds_behind {
             reading = reading.detail("seconds_behind", seconds);
         }
-        if let Some(reason) = broken(&self.channel) {
+        if let Some(reason) = failure_reason(&self.channel) {
             reading = reading.remark(reason);
         }
         let readings = Readings::new().follower(reading);
@@ -65,7 +65,7 @@ impl Progress {
 }
 
 /// Why replication does not proceed.
-fn broken(channel: &Channel) -> Option<&'static str> {
+fn failure_reason(channel: &Channel) -> Option<&'static str> {
     match (channel.receives, channel.applies) {
         (true, true) => None,
         (true, false) => Some(
@@ -90,29 +90,29 @@ pub(super) trait Transactions: Sized {
     fn union(&self, other: &Self) -> Self;
 }
 
-/// By a GTID position of MariaDB.
+/// Computes the progress from a GTID position of MariaDB.
 pub(super) fn by_gtid_position(
     channel: Channel,
     applied: &str,
     primary: Option<&Primary>,
-) -> Result<Progress, SourceError> {
+) -> Result<ReplicaProgress, SourceError> {
     let parse = |text: &str| GtidPosition::parse(text).ok_or_else(unexpected_answer);
     let applied = parse(applied)?;
     let received = parse(channel.received_gtids.as_deref().unwrap_or_default())?;
     let received = Some(received).filter(|it| *it != GtidPosition::default());
     if primary.is_none() && received.is_none() {
         return Err(SourceError::new(
-            "the replica does not follow by ids; CHANGE MASTER TO MASTER_USE_GTID=slave_pos, or give its primary",
+            "the replica does not replicate by GTID; CHANGE MASTER TO MASTER_USE_GTID=slave_pos, or give its primary",
         ));
     }
     by_transactions(channel, &applied, received.as_ref(), primary, parse)
 }
 
-/// By the GTID sets of MySQL.
+/// Computes the progress from the GTID sets of MySQL.
 pub(super) fn by_gtid_set(
     channel: Channel,
     primary: Option<&Primary>,
-) -> Result<Progress, SourceError> {
+) -> Result<ReplicaProgress, SourceError> {
     let parse = |text: &str| GtidSet::parse(text).ok_or_else(unexpected_answer);
     let set = |text: &Option<String>| parse(text.as_deref().ok_or_else(unexpected_answer)?);
     let retrieved = set(&channel.retrieved_gtid_set)?;
@@ -126,7 +126,7 @@ fn by_transactions<T: Transactions>(
     received: Option<&T>,
     primary: Option<&Primary>,
     parse: impl Fn(&str) -> Result<T, SourceError>,
-) -> Result<Progress, SourceError> {
+) -> Result<ReplicaProgress, SourceError> {
     let written = match primary {
         Some(primary) => {
             check_follows(&channel, primary)?;
@@ -139,7 +139,7 @@ fn by_transactions<T: Transactions>(
         .as_ref()
         .or(received.as_ref())
         .ok_or_else(unexpected_answer)?;
-    Ok(Progress {
+    Ok(ReplicaProgress {
         leader: leader.count(),
         applied: applied.count_in(leader),
         received: received.as_ref().map(|it| it.count_in(leader)),
@@ -149,23 +149,23 @@ fn by_transactions<T: Transactions>(
     })
 }
 
-/// By the files of the binary log, with their sizes on the primary.
+/// Computes the progress from the files of the binary log, with their sizes on the primary.
 pub(super) fn by_file(
     channel: Channel,
     primary: &Primary,
     files: &[(String, u64)],
     binlogs: &mut Binlogs,
-) -> Result<Progress, SourceError> {
+) -> Result<ReplicaProgress, SourceError> {
     let leader = binlogs.update(files);
     let leader = leader.ok_or_else(|| SourceError::new(NO_LOG))?;
     let applied = binlogs
         .position(&channel.applied.0, channel.applied.1)
         .ok_or_else(|| {
             SourceError::new(
-                "the replica applies a file of the log that its primary has no more; check whether it follows this primary",
+                "the replica applies a file of the log that its primary no longer has; check whether it follows this primary",
             )
         })?;
-    Ok(Progress {
+    Ok(ReplicaProgress {
         leader,
         applied,
         received: binlogs.position(&channel.received.0, channel.received.1),
@@ -183,7 +183,7 @@ pub(super) fn check_follows(channel: &Channel, primary: &Primary) -> Result<(), 
     // The id is 0 until the first connection.
     if channel.primary_id != 0 && channel.primary_id != primary.id {
         return Err(SourceError::new(format!(
-            "the replica follows server {}, and its primary is said to be server {}; check whether it failed over, or correct an address",
+            "the replica follows server {}, but the configured primary is server {}; check whether it failed over, or correct an address",
             channel.primary_id, primary.id
         )));
     }
@@ -214,7 +214,7 @@ mod tests {
         }
     }
 
-    fn positions(progress: &Progress) -> (u64, u64, Option<u64>) {
+    fn positions(progress: &ReplicaProgress) -> (u64, u64, Option<u64>) {
         (progress.leader, progress.applied, progress.received)
     }
 
@@ -233,7 +233,7 @@ mod tests {
             ((false, false), 90, false, Err("is stopped")),
             ((false, false), 90, true, Ok(10)),
         ] {
-            let progress = Progress {
+            let progress = ReplicaProgress {
                 channel: channel(receives, applies),
                 leader: 100,
                 applied,
@@ -259,7 +259,7 @@ mod tests {
         };
         let found = progress(&[("log.1", 100), ("log.2", 50)]).unwrap();
         assert_eq!(positions(&found), (150, 90, Some(130)));
-        for (files, words) in [(&[][..], "log_bin"), (&[("x.1", 9)], "has no more")] {
+        for (files, words) in [(&[][..], "log_bin"), (&[("x.1", 9)], "no longer has")] {
             let error = progress(files).unwrap_err();
             assert!(error.message().contains(words), "{error}");
         }
@@ -344,7 +344,7 @@ mod tests {
         for (error, words) in [
             (
                 follows(8, &seven),
-                "follows server 8, and its primary is said to be server 7",
+                "follows server 8, but the configured primary is server 7",
             ),
             (follows(7, &without_binlog), "log_bin"),
         ] {

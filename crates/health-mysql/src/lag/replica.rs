@@ -1,4 +1,4 @@
-//! A replica by its positions, with or without those of its primary.
+//! Measures the lag of a replica from its replication positions.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -6,19 +6,19 @@ use async_trait::async_trait;
 use health_lag::{LagSource, Readings, SourceError};
 
 use super::binlog::Binlogs;
-use super::progress::{self, Primary, Progress};
+use super::progress::{self, Primary, ReplicaProgress};
 use super::{deadline, query, source_error, unexpected_answer, value};
-use crate::connection::{ConnectionSource, Row};
+use crate::connection::{ConnectionSource, TextRow};
 use crate::replication::{Channel, is_mariadb};
 
-/// One replica under a name of your choice, by what it has applied: against its primary, or with GTID
-/// also against what it has received.
+/// The lag of one replica, under a name of your choice. Compares what the replica has applied with
+/// its primary or, with GTID, with what the replica has received.
 ///
-/// While replication is broken (one of its threads does not run), the replica is as far behind as it is,
-/// with a remark. If it has everything then, that is an error, not a lag of zero: it may miss the next
-/// write. Without its primary there is data only while it receives. A replica that follows another server
-/// than this primary is an error. Details: `receives`, `applies`, and `seconds_behind` as the server
-/// computes it.
+/// While replication is broken (one of its threads does not run), the lag is reported with a
+/// remark. A broken replica that has applied everything is an error, not a lag of zero: it may miss
+/// the next write. Without the primary there is data only while the IO thread runs. A replica that
+/// follows another server than this primary is an error. Details: `receives`, `applies`, and
+/// `seconds_behind` as the server computes it.
 ///
 /// The user needs `REPLICATION CLIENT`, or with MariaDB `SLAVE MONITOR` on the replica and
 /// `BINLOG MONITOR` on the primary.
@@ -27,12 +27,12 @@ pub struct MysqlReplica {
     name: String,
     replica: ConnectionSource,
     channel: Option<String>,
-    positions: Positions,
+    positions: PositionSource,
 }
 
 /// What the positions are read from.
 #[derive(Debug)]
-enum Positions {
+enum PositionSource {
     Gtid {
         primary: Option<ConnectionSource>,
     },
@@ -43,7 +43,7 @@ enum Positions {
 }
 
 impl MysqlReplica {
-    /// By global transaction ids: a position is a number of transactions.
+    /// Measures by global transaction ids: a position is a number of transactions.
     ///
     /// Without its [primary](Self::primary) the replica is compared with what it has received; MariaDB
     /// needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers. Transactions that
@@ -53,11 +53,11 @@ impl MysqlReplica {
             name: name.into(),
             replica: replica.into(),
             channel: None,
-            positions: Positions::Gtid { primary: None },
+            positions: PositionSource::Gtid { primary: None },
         }
     }
 
-    /// By files of the binary log: a position is a number of bytes.
+    /// Measures by the files of the binary log: a position is a number of bytes.
     pub fn by_file(
         name: impl Into<String>,
         replica: impl Into<ConnectionSource>,
@@ -67,7 +67,7 @@ impl MysqlReplica {
             name: name.into(),
             replica: replica.into(),
             channel: None,
-            positions: Positions::File {
+            positions: PositionSource::File {
                 primary: primary.into(),
                 binlogs: Mutex::default(),
             },
@@ -77,8 +77,8 @@ impl MysqlReplica {
     /// Compares the replica with this primary.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
         match &mut self.positions {
-            Positions::Gtid { primary } => *primary = Some(source.into()),
-            Positions::File { primary, .. } => *primary = source.into(),
+            PositionSource::Gtid { primary } => *primary = Some(source.into()),
+            PositionSource::File { primary, .. } => *primary = source.into(),
         }
         self
     }
@@ -90,11 +90,11 @@ impl MysqlReplica {
         self
     }
 
-    async fn progress(&self) -> Result<Progress, SourceError> {
+    async fn progress(&self) -> Result<ReplicaProgress, SourceError> {
         let version: String = value(&query(&self.replica, "SELECT @@version").await?, 0)?;
         match &self.positions {
-            Positions::Gtid { primary } if is_mariadb(&version) => {
-                // What is applied is read first, as it is then not beyond what is received.
+            PositionSource::Gtid { primary } if is_mariadb(&version) => {
+                // The applied position is read first, so that it cannot exceed the received one.
                 let applied = query(&self.replica, "SELECT @@global.gtid_slave_pos").await?;
                 let channel = self.query_channel(&version).await?;
                 let primary = match primary {
@@ -109,7 +109,7 @@ impl MysqlReplica {
                     primary.as_ref(),
                 )
             }
-            Positions::Gtid { primary } => {
+            PositionSource::Gtid { primary } => {
                 require_gtid_mode(&self.replica, "replica").await?;
                 let channel = self.query_channel(&version).await?;
                 let primary = match primary {
@@ -121,17 +121,17 @@ impl MysqlReplica {
                 };
                 progress::by_gtid_set(channel, primary.as_ref())
             }
-            Positions::File { primary, binlogs } => {
+            PositionSource::File { primary, binlogs } => {
                 let channel = self.query_channel(&version).await?;
-                let id = query_primary(primary, "''").await?;
-                progress::check_follows(&channel, &id)?;
+                let state = query_primary(primary, "''").await?;
+                progress::check_follows(&channel, &state)?;
                 let files = query(primary, "SHOW BINARY LOGS").await?;
-                let file = |row: &Row| Some((row.value(0)?, row.value(1)?));
+                let file = |row: &TextRow| Some((row.value(0)?, row.value(1)?));
                 let files: Option<Vec<_>> = files.rows.iter().map(file).collect();
                 let mut binlogs = binlogs.lock().unwrap_or_else(PoisonError::into_inner);
                 progress::by_file(
                     channel,
-                    &id,
+                    &state,
                     &files.ok_or_else(unexpected_answer)?,
                     &mut binlogs,
                 )
@@ -163,7 +163,7 @@ async fn query_primary(source: &ConnectionSource, gtids: &str) -> Result<Primary
     })
 }
 
-/// With any other mode, transactions of MySQL may have no id.
+/// Requires `gtid_mode=ON`. In any other mode, transactions of MySQL may have no id.
 async fn require_gtid_mode(source: &ConnectionSource, server: &str) -> Result<(), SourceError> {
     let answer = query(source, "SELECT @@global.gtid_mode").await?;
     if value::<String>(&answer, 0)?.eq_ignore_ascii_case("ON") {
@@ -177,7 +177,7 @@ async fn require_gtid_mode(source: &ConnectionSource, server: &str) -> Result<()
 /// The channel with this name, or the only one.
 fn select_channel(channels: Vec<Channel>, name: Option<&str>) -> Result<Channel, SourceError> {
     let error = match (channels.len(), name) {
-        (0, _) => "mysql is no replica; check whether it failed over, or correct the address",
+        (0, _) => "mysql is not a replica; check whether it failed over, or correct the address",
         (2.., None) => "the replica follows several primaries; name its channel",
         _ => "the replica has no channel of this name; correct the name",
     };
@@ -205,7 +205,7 @@ mod tests {
             (&two, Some("b"), Ok("b")),
             (&two, None, Err("name its channel")),
             (&two, Some("c"), Err("no channel of this name")),
-            (&[], None, Err("is no replica")),
+            (&[], None, Err("is not a replica")),
         ] {
             match (select_channel(channels.to_vec(), name), expected) {
                 (Ok(channel), Ok(name)) => assert_eq!(channel.name, name),

@@ -9,11 +9,11 @@ use mysql_async::{Conn, Opts, OptsBuilder, Pool, PoolConstraints, PoolOpts};
 use sqlx::mysql::{MySqlPool, MySqlPoolOptions};
 
 use crate::pools;
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::mysql::{self, address};
 use health_testkit::server::PASSWORD;
 use health_testkit::server::Server;
-use health_testkit::store::{assert_failed_with, failed_with};
 
 pub(super) const SHORT: Duration = Duration::from_millis(500);
 
@@ -53,7 +53,7 @@ pub(super) fn connect(port: u16) -> MysqlCheck {
 async fn a_server_in_every_state() {
     let server = mysql::start().await;
     through_each_connection(&server).await;
-    what_is_wrong_with_the_login(&server).await;
+    refused_logins(&server).await;
     read_only(&server).await;
     connections_run_out(&server).await;
     details_through_each_pool(&server).await;
@@ -79,7 +79,7 @@ async fn through_each_connection(server: &Server) {
     }
 }
 
-async fn what_is_wrong_with_the_login(server: &Server) {
+async fn refused_logins(server: &Server) {
     let port = server.port;
     // Bound without listening, so that no other process listens there.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
@@ -95,7 +95,7 @@ async fn what_is_wrong_with_the_login(server: &Server) {
             "refuses the login",
         ),
         (
-            format!("mysql://nobody:{PASSWORD}@127.0.0.1:{port}/service"),
+            format!("mysql://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
             "refuses the login",
         ),
         (
@@ -145,7 +145,7 @@ async fn connections_run_out(server: &Server) {
     let port = server.port;
     let monitored = Monitored::start(connect(port).limits(0.5, 0.9).unwrap());
     let state = monitored
-        .run_until("those of earlier to leave", CheckState::healthy)
+        .run_until("earlier connections to close", CheckState::healthy)
         .await;
     assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 10);
 
@@ -171,11 +171,15 @@ async fn connections_run_out(server: &Server) {
 
     taken.truncate(5);
     let state = monitored
-        .run_until("a few left", |state| state.status == CheckStatus::Degraded)
+        .run_until("few free connections", |state| {
+            state.status == CheckStatus::Degraded
+        })
         .await;
     assert_failed_with(&state, "connections in use");
     drop(taken);
-    monitored.run_until("most left", CheckState::healthy).await;
+    monitored
+        .run_until("enough free connections", CheckState::healthy)
+        .await;
     monitored.stop().await;
 }
 
@@ -211,7 +215,7 @@ async fn roles(primary: &Server) {
     let state = result(connect(replica.port).expect_role(DatabaseRole::Replica)).await;
     assert_failed_with(&state, "SLAVE MONITOR");
 
-    // The replica stops, and then it is no replica any more.
+    // The replica stops, and then it is not a replica any more.
     let mut admin = mysql::admin(replica.port).await;
     let as_replica = watch(&replica, DatabaseRole::Replica);
     let monitored = Monitored::start(as_replica.thresholds(1, 1));

@@ -23,7 +23,7 @@ async fn run(conn: &mut Conn, sql: &str) {
     conn.query_drop(sql).await.unwrap();
 }
 
-/// Commits so many transactions of a kilobyte each.
+/// Commits transactions of a kilobyte each.
 async fn load(conn: &mut Conn, transactions: u32) {
     let create = "CREATE TABLE IF NOT EXISTS service.load (id int, text text)";
     run(conn, create).await;
@@ -81,10 +81,10 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     // Broken and behind. A new file of the log changes no position.
     run(&mut on_primary, "FLUSH BINARY LOGS").await;
     load(&mut on_primary, 50).await;
-    for (source, least) in all.into_iter().zip([50, 50, 50_000]) {
+    for (source, min) in all.into_iter().zip([50, 50, 50_000]) {
         source
             .sample("the load", |sample| {
-                sample.behind() >= least && sample.received == Some(sample.leader)
+                sample.behind() >= min && sample.received == Some(sample.leader)
             })
             .await;
     }
@@ -132,7 +132,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
     let as_watcher =
         || MysqlReplica::by_file("r", user(&replica, "watcher"), user(&primary, "watcher"));
     for (source, words) in [
-        (alone(&primary), "is no replica"),
+        (alone(&primary), "is not a replica"),
         (alone(&replica).primary(root(&replica)), "follows server 1"),
         (alone(&replica).channel("other"), "no channel of this name"),
         (
@@ -188,7 +188,7 @@ async fn a_failover_begins_another_epoch() {
     load(&mut on_second, 10).await;
     first.restart();
     // Neither follows the other now.
-    old.unknown("is no replica; check whether it failed over")
+    old.unknown("is not a replica; check whether it failed over")
         .await;
 
     let mut on_first = admin(first.port).await;
@@ -282,7 +282,7 @@ async fn a_heartbeat_of_another_writer() {
         assert_eq!((sample.leader, sample.epoch), (expected, 1));
     }
     run(&mut on_primary, "UPDATE service.heartbeat SET ts = NULL").await;
-    source.unknown("the heartbeat is no time").await;
+    source.unknown("the heartbeat is not a timestamp").await;
     end(replica);
     end(primary);
 }

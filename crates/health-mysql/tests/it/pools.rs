@@ -5,10 +5,10 @@ use health_mysql::MysqlCheck;
 use mysql_async::prelude::Queryable;
 
 use crate::check::{SHORT, pool, sqlx};
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::Monitored;
 use health_testkit::mysql::address;
 use health_testkit::server::Server;
-use health_testkit::store::{assert_failed_with, failed_with};
 
 const EXHAUSTED: &str = "no free connection in the pool";
 
@@ -57,7 +57,7 @@ pub(super) async fn suspended(server: &Server) {
     // `mysql_async` does not report whether it is connecting.
     unanswered(server, &check, EXHAUSTED).await;
     server.resume();
-    check.run_until("the return", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::healthy).await;
     let mut connection = pool.get_conn().await.unwrap();
     let two: Option<u8> = connection.query_first("SELECT 2").await.unwrap();
     assert_eq!(two, Some(2));
@@ -73,7 +73,7 @@ pub(super) async fn suspended(server: &Server) {
         .await
         .unwrap();
     assert_eq!(two, 2);
-    check.run_until("the return", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::healthy).await;
     check.stop().await;
 }
 

@@ -71,11 +71,11 @@ async fn probe() {
         assert!(state.healthy(), "{state:?}");
     }
     monitored.stop().await;
-    // All but those, if any, for which a busy machine stood still for 200 ms.
+    // A few connections may be aborted if a busy machine stalls for 200 ms.
     assert!(aborted_connects(&mut admin).await < before + 10);
     login().await.unwrap().disconnect().await.unwrap();
 
-    // What the check must not do: the server does lock out a client that connects and closes.
+    // As a control: the server does lock out a client that connects and closes.
     until("the failed logins to be counted", || {
         drop(TcpStream::connect(&endpoint).unwrap());
         let mut greeting = Vec::new();

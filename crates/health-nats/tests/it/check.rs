@@ -8,16 +8,16 @@ use health_nats::{ConnectionSource, NatsCheck};
 use rustix::process::Signal;
 
 use crate::{start, url};
+use health_testkit::assertions::{SECRET, assert_run_unhealthy, detail};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::server::{Server, free_port};
-use health_testkit::store::{SECRET, assert_run_unhealthy, detail};
 
 /// A check with a short timeout, whose status follows each run.
-fn responsive(check: NatsCheck) -> Registration {
+fn without_hysteresis(check: NatsCheck) -> Registration {
     check.thresholds(1, 1).timeout(Duration::from_secs(1))
 }
 
-fn connecting(server: &Server) -> NatsCheck {
+fn connect(server: &Server) -> NatsCheck {
     NatsCheck::connect(&url(server)).unwrap()
 }
 
@@ -30,7 +30,7 @@ async fn a_server_that_delivers_messages_is_healthy() {
     let server = start(&[]);
     let closed = format!("127.0.0.1:{}", free_port());
     for check in [
-        connecting(&server),
+        connect(&server),
         shared(&server).await,
         NatsCheck::connect(&format!("{closed},{}", url(&server))).unwrap(),
     ] {
@@ -51,7 +51,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
     for source in [
         ConnectionSource::connect_with(&at(""), user("right")),
         ConnectionSource::connect(&at("alice:r%69ght@")),
-        // Those in the URL replace those in the options.
+        // Credentials in the URL replace those in the options.
         ConnectionSource::connect_with(&at("alice:right@"), user(SECRET)),
     ] {
         let state = result(NatsCheck::new(source.unwrap())).await;
@@ -83,14 +83,14 @@ async fn a_wrong_token_is_reported_and_not_shown() {
 
 #[tokio::test]
 async fn an_unreachable_server_is_unhealthy() {
-    for (place, words) in [
+    for (address, words) in [
         (
             format!("127.0.0.1:{}", free_port()),
             "accepts no connection",
         ),
         ("db.invalid:4222".to_owned(), "cannot be reached"),
     ] {
-        let url = format!("nats://{SECRET}:{SECRET}@{place}");
+        let url = format!("nats://{SECRET}:{SECRET}@{address}");
         assert_run_unhealthy(NatsCheck::connect(&url).unwrap(), words).await;
     }
 }
@@ -98,7 +98,7 @@ async fn an_unreachable_server_is_unhealthy() {
 #[tokio::test]
 async fn a_server_in_lame_duck_mode_is_degraded() {
     let server = start(&[]);
-    let monitored = Monitored::start(responsive(connecting(&server)));
+    let monitored = Monitored::start(without_hysteresis(connect(&server)));
     assert!(monitored.run_now().await.healthy());
     server.signal(Signal::USR2);
     let state = monitored

@@ -45,8 +45,8 @@ fn the_check_conforms() {
 }
 
 #[test]
-fn a_name_server_that_hangs_is_a_timeout_and_delays_nothing() {
-    conformance::run_without_names::<Nats>(
-        "conformance::a_name_server_that_hangs_is_a_timeout_and_delays_nothing",
+fn a_hung_resolver_does_not_block_the_runtime() {
+    conformance::run_with_hung_resolver::<Nats>(
+        "conformance::a_hung_resolver_does_not_block_the_runtime",
     );
 }

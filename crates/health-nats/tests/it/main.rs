@@ -6,7 +6,7 @@
 )]
 #![allow(
     clippy::disallowed_methods,
-    reason = "a test that waits must give up some time"
+    reason = "tests read the real clock for their deadlines"
 )]
 
 use std::process::Command;

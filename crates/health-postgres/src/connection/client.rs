@@ -10,7 +10,7 @@ use health_checks::server::{ErrorKind, InFlight, ServerError, Stage, timed, with
 use tokio::sync::Mutex;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::{Answer, ConnectionSource, Executor, Row, kind_of_sqlstate};
+use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_sqlstate};
 
 impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
@@ -22,7 +22,7 @@ impl From<Arc<Client>> for ConnectionSource {
     fn from(client: Arc<Client>) -> Self {
         Self(Box::new(SharedClient {
             client,
-            turn: Mutex::new(()),
+            query_lock: Mutex::new(()),
             in_flight: InFlight::default(),
         }))
     }
@@ -31,20 +31,20 @@ impl From<Arc<Client>> for ConnectionSource {
 struct SharedClient {
     client: Arc<Client>,
     /// Held during a query, because a member of a cluster queries from two tasks.
-    turn: Mutex<()>,
+    query_lock: Mutex<()>,
     in_flight: InFlight<Result<Vec<SimpleQueryMessage>, tokio_postgres::Error>>,
 }
 
 #[async_trait]
 impl Executor for SharedClient {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
-        let _turn = within(deadline, Stage::Query, self.turn.lock()).await?;
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
+        let _guard = within(deadline, Stage::Query, self.query_lock.lock()).await?;
         within(deadline, Stage::Query, self.in_flight.wait()).await?;
         let (client, sql) = (self.client.clone(), sql.to_owned());
         let query = Box::pin(async move { client.simple_query(&sql).await });
         let query = within(deadline, Stage::Query, self.in_flight.run(query));
         let (messages, latency_ms) = timed(query).await?;
-        Ok(Answer {
+        Ok(ResultSet {
             rows: rows(&messages.map_err(server_error)?),
             latency_ms,
             tls: None,
@@ -52,7 +52,7 @@ impl Executor for SharedClient {
     }
 }
 
-pub(super) fn rows(messages: &[SimpleQueryMessage]) -> Vec<Row> {
+pub(super) fn rows(messages: &[SimpleQueryMessage]) -> Vec<TextRow> {
     let row = |message: &SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => Some(
             (0..row.len())
@@ -65,12 +65,12 @@ pub(super) fn rows(messages: &[SimpleQueryMessage]) -> Vec<Row> {
 }
 
 pub(super) fn server_error(error: tokio_postgres::Error) -> ServerError {
-    ServerError::with_error(kind_of(&error), error)
+    ServerError::with_error(classify(&error), error)
 }
 
-fn kind_of(error: &tokio_postgres::Error) -> ErrorKind {
+fn classify(error: &tokio_postgres::Error) -> ErrorKind {
     if let Some(code) = error.code() {
-        return kind_of_sqlstate(code.code());
+        return classify_sqlstate(code.code());
     }
     if error.is_closed() {
         return ErrorKind::Ended;
@@ -87,7 +87,7 @@ fn kind_of(error: &tokio_postgres::Error) -> ErrorKind {
     let mut next: Option<&(dyn Error + 'static)> = Some(error);
     while let Some(error) = next {
         if let Some(error) = error.downcast_ref::<io::Error>() {
-            return ErrorKind::of_io(error);
+            return ErrorKind::from_io(error);
         }
         if error.to_string() == "password missing" {
             return ErrorKind::Credentials;

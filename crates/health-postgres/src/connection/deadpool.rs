@@ -8,7 +8,7 @@ use health_checks::server::{ErrorKind, ServerError, Stage, timed, with_connectio
 use tokio::time::timeout_at;
 
 use super::client::{rows, server_error};
-use super::{Answer, ConnectionSource, Executor};
+use super::{ConnectionSource, Executor, ResultSet};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -18,7 +18,7 @@ impl From<Pool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for Pool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
         let Ok(connection) = timeout_at(deadline.into(), self.get()).await else {
             let pool = self.status();
             let is_full = pool.size >= pool.max_size;
@@ -31,7 +31,7 @@ impl Executor for Pool {
             async |connection: &mut Object| connection.simple_query(sql).await,
         );
         let (messages, latency_ms) = timed(within(deadline, Stage::Query, query)).await?;
-        Ok(Answer {
+        Ok(ResultSet {
             rows: rows(&messages.map_err(server_error)?),
             latency_ms,
             tls: None,

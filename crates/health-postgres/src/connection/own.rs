@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, Lookup, Query, ServerError, Stage, timed, within,
+    ErrorKind, IdleConnections, InFlight, Lookup, QueryFuture, ServerError, Stage, timed, within,
 };
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -19,21 +19,21 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
 
 use super::client::{rows, server_error};
-use super::{Answer, ConnectionSource, Executor};
+use super::{ConnectionSource, Executor, ResultSet};
 use crate::NAME;
 
-/// After this time an attempt to connect is given up.
+/// The timeout of a connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a call waits for the one before it, to use the same connection. A server that is slower gets
-/// another connection, so that a slow call does not hold up the others.
+/// How long a call waits to reuse the connection of the previous call. After that it opens another
+/// connection, so that a slow call does not hold up the others.
 const MAX_WAIT: Duration = Duration::from_millis(20);
 
 impl ConnectionSource {
     /// A connection of its own without TLS, to `postgres://user:password@host:port/database` or
-    /// `host=… user=… dbname=…`. The rest is as for [`connect_with`](Self::connect_with).
+    /// `host=… user=… dbname=…`. Otherwise like [`connect_with`](Self::connect_with).
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        // The error of the client is not passed on: it may hold the password.
+        // The client's error is discarded, because it may hold the password.
         let config: Config = address.parse().map_err(|_| {
             InvalidCheck::new(
                 NAME,
@@ -57,7 +57,7 @@ impl ConnectionSource {
     /// next query makes a new one. Of several hosts the first that accepts is used. The server sees
     /// it as `health-check` unless the configuration has an `application_name`. Host names are
     /// resolved on a thread of its own, so that a resolver that hangs blocks neither the runtime
-    /// nor its end.
+    /// nor its shutdown.
     pub fn connect_with<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
@@ -68,11 +68,11 @@ impl ConnectionSource {
         if config.get_application_name().is_none() {
             config.application_name("health-check");
         }
-        // The client sees by the type of the connector that it has no TLS. `TlsObserver` hides it.
+        // The client skips TLS if the connector is `NoTls`, but `TlsObserver` hides that type.
         if TypeId::of::<T>() == TypeId::of::<NoTls>() && config.get_ssl_mode() == SslMode::Prefer {
             config.ssl_mode(SslMode::Disable);
         }
-        let connect = move |config: Config| -> Query<Result<Connection, Error>> {
+        let connect = move |config: Config| -> QueryFuture<Result<Connection, Error>> {
             let is_used = Arc::new(AtomicBool::new(false));
             let tls = TlsObserver {
                 tls: tls.clone(),
@@ -90,7 +90,7 @@ impl ConnectionSource {
             })
         };
         let connector = Connector {
-            hosts: for_each_host(&config)?,
+            hosts: split_by_host(&config)?,
             connect: Box::new(connect),
             lookup: Lookup::default(),
         };
@@ -98,26 +98,26 @@ impl ConnectionSource {
             connector: Arc::new(connector),
             connecting: InFlight::default(),
             idle: IdleConnections::default(),
-            turn: Mutex::default(),
+            query_lock: Mutex::default(),
         })))
     }
 }
 
 struct OwnConnection {
     connector: Arc<Connector>,
-    /// Outlives a call that is dropped. On a busy server connecting may take longer than a call, and would
-    /// otherwise begin anew each time.
+    /// The connection attempt, which outlives a cancelled call. On a busy server connecting may
+    /// take longer than a call, and would otherwise start over each time.
     connecting: InFlight<Result<Connection, ServerError>>,
     idle: IdleConnections<Connection>,
     /// Held during a call, so that the next one can use the same connection. See [`MAX_WAIT`].
-    turn: Mutex<()>,
+    query_lock: Mutex<()>,
 }
 
 struct Connector {
     /// One configuration for each host.
     hosts: Vec<Config>,
     /// Connects to one host.
-    connect: Box<dyn Fn(Config) -> Query<Result<Connection, Error>> + Send + Sync>,
+    connect: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, Error>> + Send + Sync>,
     lookup: Lookup,
 }
 
@@ -130,33 +130,37 @@ struct Connection {
 
 #[async_trait]
 impl Executor for OwnConnection {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
-        let _turn = timeout(MAX_WAIT, self.turn.lock()).await;
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
+        let _guard = timeout(MAX_WAIT, self.query_lock.lock()).await;
         if let Some(kept) = self.idle.take()
             && let Ok(answer) = self.query_on(kept, sql, deadline).await?
         {
             return Ok(answer);
         }
-        // There is none yet, or the server has closed it since the last query.
-        self.query_anew(sql, deadline).await
+        // There is no connection yet, or the server has closed it since the last query.
+        self.query_on_new_connection(sql, deadline).await
     }
 
     #[cfg(feature = "cluster")]
-    async fn write(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
-        let _turn = timeout(MAX_WAIT, self.turn.lock()).await;
+    async fn write(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
+        let _guard = timeout(MAX_WAIT, self.query_lock.lock()).await;
         let kept = self.idle.take();
         match kept.filter(|connection| !connection.client.is_closed()) {
             Some(kept) => {
                 let answer = self.query_on(kept, sql, deadline).await?;
                 answer.map_err(server_error)
             }
-            None => self.query_anew(sql, deadline).await,
+            None => self.query_on_new_connection(sql, deadline).await,
         }
     }
 }
 
 impl OwnConnection {
-    async fn query_anew(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn query_on_new_connection(
+        &self,
+        sql: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         let connection = within(deadline, Stage::Connect, self.connect()).await??;
         let answer = self.query_on(connection, sql, deadline).await?;
         answer.map_err(server_error)
@@ -168,13 +172,13 @@ impl OwnConnection {
         mut connection: Connection,
         sql: &str,
         deadline: Instant,
-    ) -> Result<Result<Answer, Error>, ServerError> {
+    ) -> Result<Result<ResultSet, Error>, ServerError> {
         let query = within(deadline, Stage::Query, connection.query(sql));
         let (messages, latency_ms) = timed(query).await?;
         Ok(messages.map(|messages| {
             let uses_tls = connection.uses_tls;
             self.idle.keep(connection);
-            Answer {
+            ResultSet {
                 rows: rows(&messages),
                 latency_ms,
                 // What the connector of the service verifies is not known here.
@@ -245,7 +249,7 @@ impl Connection {
     }
 }
 
-/// A connector that notes whether TLS is used, which the client does not tell.
+/// A connector that records whether TLS is used, which the client does not expose.
 struct TlsObserver<T> {
     tls: T,
     is_used: Arc<AtomicBool>,
@@ -257,7 +261,7 @@ impl<T: MakeTlsConnect<Socket>> MakeTlsConnect<Socket> for TlsObserver<T> {
     type Error = T::Error;
 
     fn make_tls_connect(&mut self, domain: &str) -> Result<Self::TlsConnect, T::Error> {
-        // This begins another address, after a connection that may have used TLS.
+        // The client tries a new address. The previous attempt may have used TLS.
         self.is_used.store(false, Ordering::Relaxed);
         Ok(TlsObserver {
             tls: self.tls.make_tls_connect(domain)?,
@@ -277,9 +281,8 @@ impl<C: TlsConnect<Socket>> TlsConnect<Socket> for TlsObserver<C> {
     }
 }
 
-/// Splits a configuration with several hosts, so that the name of each can be resolved when it is
-/// its turn.
-fn for_each_host(config: &Config) -> Result<Vec<Config>, InvalidCheck> {
+/// Splits a configuration with several hosts, so that a name is resolved only when its host is tried.
+fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidCheck> {
     let (hosts, addresses) = (config.get_hosts(), config.get_hostaddrs());
     let ports = config.get_ports();
     let count = hosts.len().max(addresses.len());
@@ -418,7 +421,7 @@ mod tests {
         ] {
             for options in ["", options] {
                 let with_options = |hosts: &str| config(&format!("{hosts} {options}"));
-                let split = for_each_host(&with_options(hosts)).unwrap();
+                let split = split_by_host(&with_options(hosts)).unwrap();
                 let expected: Vec<_> = expected.iter().map(|it| with_options(it)).collect();
                 assert_eq!(split, expected, "{hosts} {options}");
             }

@@ -8,7 +8,7 @@ use sqlx::Row as _;
 use sqlx::error::DatabaseError;
 use sqlx::postgres::{PgPool, PgRow};
 
-use super::{Answer, ConnectionSource, Executor, Row, kind_of_sqlstate};
+use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_sqlstate};
 
 impl From<PgPool> for ConnectionSource {
     fn from(pool: PgPool) -> Self {
@@ -18,9 +18,9 @@ impl From<PgPool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for PgPool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<Answer, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
         let (rows, latency_ms) = health_sqlx::query(self, sql, deadline, classify).await?;
-        Ok(Answer {
+        Ok(ResultSet {
             rows: rows.iter().map(columns).collect(),
             latency_ms,
             tls: None,
@@ -29,11 +29,11 @@ impl Executor for PgPool {
 }
 
 fn classify(error: &dyn DatabaseError) -> ErrorKind {
-    kind_of_sqlstate(&error.code().unwrap_or_default())
+    classify_sqlstate(&error.code().unwrap_or_default())
 }
 
 /// The simple protocol sends all values as text.
-fn columns(row: &PgRow) -> Row {
+fn columns(row: &PgRow) -> TextRow {
     let text = |column| Some(row.try_get_raw(column).ok()?.as_str().ok()?.to_owned());
     (0..row.len()).map(text).collect()
 }

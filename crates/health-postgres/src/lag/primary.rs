@@ -11,10 +11,10 @@ use health_checks::InvalidCheck;
 use health_checks::server;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
-use super::{foreign, leader, position, query, text};
-use crate::connection::{ConnectionSource, Row};
+use super::{leader, position, query, text, unexpected_answer};
+use crate::connection::{ConnectionSource, TextRow};
 
-/// The standbys come first: their positions are then not beyond that of the primary. Subscribers are
+/// The standbys are read first, so that they cannot appear ahead of the primary. Subscribers are
 /// left out, by the type of their slot. `reply_time` is read as JSON, as PostgreSQL has it from 12 on.
 const SQL: &str = concat!(
     "SELECT r.application_name, s.slot_name, \
@@ -26,7 +26,7 @@ const SQL: &str = concat!(
     leader_sql!()
 );
 
-/// What names a standby.
+/// Where the name of a standby comes from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NamedBy {
@@ -76,7 +76,7 @@ impl PostgresPrimary {
         ConnectionSource::connect(address).map(Self::new)
     }
 
-    /// What names a standby.
+    /// Sets where the name of a standby comes from.
     pub fn named_by(mut self, named_by: NamedBy) -> Self {
         self.named_by = named_by;
         self
@@ -89,8 +89,8 @@ impl PostgresPrimary {
         self
     }
 
-    fn readings(&self, rows: &[Row], now: Instant) -> Result<Readings, SourceError> {
-        let (primary, standbys) = rows.split_last().ok_or_else(foreign)?;
+    fn readings(&self, rows: &[TextRow], now: Instant) -> Result<Readings, SourceError> {
+        let (primary, standbys) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
         let mut replies = self.replies.lock().unwrap_or_else(PoisonError::into_inner);
@@ -133,7 +133,7 @@ impl PostgresPrimary {
         Ok(readings)
     }
 
-    fn name<'a>(&self, row: &'a Row) -> Result<&'a str, SourceError> {
+    fn name<'a>(&self, row: &'a TextRow) -> Result<&'a str, SourceError> {
         let (application, slot, address) = (text(row, 0)?, text(row, 1)?, text(row, 2)?);
         let preferred = match self.named_by {
             NamedBy::ApplicationName => application,
@@ -165,11 +165,11 @@ mod tests {
         PostgresPrimary::connect("host=db01").unwrap()
     }
 
-    fn leader() -> Row {
+    fn leader() -> TextRow {
         row(&["0/100", "000000020000000000000003"])
     }
 
-    fn standby(name: &str, applied: &str, reply_time: &str) -> Row {
+    fn standby(name: &str, applied: &str, reply_time: &str) -> TextRow {
         row(&[
             name,
             "slot1",
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn hidden_and_foreign_answers_are_errors() {
+    fn hidden_and_unexpected_answers_are_errors() {
         for (rows, words) in [
             (vec![row(&[""; 9]), leader()], "GRANT pg_monitor"),
             (vec![row(&["", ""])], "is a standby"),

@@ -5,8 +5,8 @@ use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
-use super::{boolean, foreign, leader, number, position, query, text};
-use crate::connection::{ConnectionSource, Row};
+use super::{boolean, leader, number, position, query, text, unexpected_answer};
+use crate::connection::{ConnectionSource, TextRow};
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
 /// table. Columns that not every version has are read as JSON.
@@ -71,8 +71,8 @@ impl PostgresSlots {
         self
     }
 
-    fn readings(&self, rows: &[Row]) -> Result<Readings, SourceError> {
-        let (primary, slots) = rows.split_last().ok_or_else(foreign)?;
+    fn readings(&self, rows: &[TextRow]) -> Result<Readings, SourceError> {
+        let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline).complete();
         for row in slots {
@@ -104,9 +104,9 @@ struct Slot<'a> {
 }
 
 impl<'a> Slot<'a> {
-    fn read(row: &'a Row) -> Result<Self, SourceError> {
+    fn read(row: &'a TextRow) -> Result<Self, SourceError> {
         Ok(Self {
-            name: text(row, 0)?.ok_or_else(foreign)?,
+            name: text(row, 0)?.ok_or_else(unexpected_answer)?,
             is_logical: text(row, 1)? == Some("logical"),
             is_active: boolean(row, 2)?,
             restart: position(row, 3)?,
@@ -149,7 +149,7 @@ impl<'a> Slot<'a> {
     fn sample(&self, end: u64, timeline: u64) -> Result<Sample, SourceError> {
         if self.wal_status == Some("lost") {
             return Err(SourceError::new(
-                "the slot has lost its log; drop it, and set its consumer up anew",
+                "the slot has lost its log; drop it, and set its consumer up again",
             ));
         }
         let confirmed = if self.is_logical {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_answers_are_errors() {
+    fn unexpected_answers_are_errors() {
         for columns in [
             ["", "logical", "t", "0/80", "0/A0", "", ""],
             ["a", "logical", "", "0/80", "0/A0", "", ""],

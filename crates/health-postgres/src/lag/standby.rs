@@ -1,4 +1,4 @@
-//! A standby by itself: what it has applied, and what its primary last sent.
+//! The lag of a standby, read from the standby alone.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
-use super::{boolean, foreign, number, position, query, text};
-use crate::connection::{ConnectionSource, Row};
+use super::{boolean, number, position, query, text, unexpected_answer};
+use crate::connection::{ConnectionSource, TextRow};
 
-/// The applied position comes first: it is then not beyond the received one. Columns that not every
+/// The applied position is read first, so that it cannot exceed the received one. Columns that not every
 /// version has are read as JSON. The age of the last message is measured by the clock of the standby
 /// alone.
 const SQL: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
@@ -22,8 +22,8 @@ const SQL: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
     extract(epoch FROM pg_catalog.clock_timestamp() - w.last_msg_receipt_time)::float8 \
     FROM (SELECT) one LEFT JOIN pg_catalog.pg_stat_wal_receiver w ON true";
 
-/// One standby by itself, under a name of your choice: what it has applied, against the latest known
-/// position of its primary.
+/// The lag of one standby, under a name of your choice. Compares what the standby has applied with
+/// the latest known position of its primary.
 ///
 /// That position is what the standby has received, or `latest_end_lsn`: how far the primary had
 /// written when it sent its last message. So a primary that is ahead of what it sends, or is cut off,
@@ -63,9 +63,9 @@ impl PostgresStandby {
         self
     }
 
-    fn reading(&self, rows: &[Row]) -> Result<FollowerReading, SourceError> {
+    fn reading(&self, rows: &[TextRow]) -> Result<FollowerReading, SourceError> {
         let [recovery, wal_receiver] = rows else {
-            return Err(foreign());
+            return Err(unexpected_answer());
         };
         let is_paused = text(recovery, 2)? == Some("t");
         let reading = FollowerReading::new(&self.name, self.sample(recovery, wal_receiver))
@@ -77,7 +77,7 @@ impl PostgresStandby {
         })
     }
 
-    fn sample(&self, recovery: &Row, wal_receiver: &Row) -> Result<Sample, SourceError> {
+    fn sample(&self, recovery: &TextRow, wal_receiver: &TextRow) -> Result<Sample, SourceError> {
         let no_data = |reason: &'static str| Err(SourceError::new(reason));
         if !boolean(recovery, 0)? {
             return no_data(
@@ -108,7 +108,7 @@ impl PostgresStandby {
             position(wal_receiver, 3)?,
             number(wal_receiver, 4)?,
         ) else {
-            return no_data("the primary has not told the standby its position yet");
+            return no_data("the primary has not sent its position yet");
         };
         let last_message: Option<f64> = number(wal_receiver, 6)?;
         if last_message.is_some_and(|age| age > self.silence.as_secs_f64()) {

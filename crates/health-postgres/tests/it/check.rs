@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use health_core::{CheckState, CheckStatus, Health, Probe, Registration, integration::Cause};
 use health_postgres::{DatabaseRole, PostgresCheck};
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, eventually, result};
 use health_testkit::log::Log;
 use health_testkit::postgres::{self, address};
 use health_testkit::server::{PASSWORD, Server, free_port};
-use health_testkit::store::{assert_failed_with, failed_with};
 
 use crate::{connect, pools, run};
 
@@ -35,7 +35,7 @@ async fn refused_logins(server: &Server) {
             "refuses the login",
         ),
         (
-            format!("postgres://nobody:{PASSWORD}@127.0.0.1:{port}/service"),
+            format!("postgres://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
             "refuses the login",
         ),
         (
@@ -87,7 +87,7 @@ async fn connections_run_out(server: &Server) {
     let monitored = Monitored::start(connect(port).limits(0.5, 0.9).unwrap());
     let state = monitored.run_now().await;
     assert!(state.healthy(), "{state:?}");
-    // Ten without those that are reserved for superusers.
+    // Ten, minus three that are reserved for superusers.
     assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 7);
 
     let mut clients = Vec::new();
@@ -113,11 +113,15 @@ async fn connections_run_out(server: &Server) {
 
     clients.truncate(3);
     let state = monitored
-        .run_until("a few left", |state| state.status == CheckStatus::Degraded)
+        .run_until("few free connections", |state| {
+            state.status == CheckStatus::Degraded
+        })
         .await;
     assert_failed_with(&state, "connections in use");
     drop(clients);
-    monitored.run_until("most left", CheckState::healthy).await;
+    monitored
+        .run_until("enough free connections", CheckState::healthy)
+        .await;
     monitored.stop().await;
 }
 
@@ -196,7 +200,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     }
 
     server.restart();
-    until("the return", || health.verdict(Probe::Ready).passing).await;
+    until("recovery", || health.verdict(Probe::Ready).passing).await;
     until("the return in the log", || {
         let text = log.text();
         let is_back = |part: &str| {

@@ -35,7 +35,7 @@ impl ServerCheck for Postgres {
         pools.map(|pool| PostgresCheck::new(pool).into()).into()
     }
 
-    async fn shared_once(port: u16) -> Vec<Registration> {
+    async fn shared_without_reconnect(port: u16) -> Vec<Registration> {
         vec![PostgresCheck::new(postgres::client(port).await).into()]
     }
 }
@@ -46,8 +46,8 @@ fn the_check_conforms() {
 }
 
 #[test]
-fn a_name_server_that_hangs_is_a_timeout_and_delays_nothing() {
-    conformance::run_without_names::<Postgres>(
-        "conformance::a_name_server_that_hangs_is_a_timeout_and_delays_nothing",
+fn a_hung_resolver_does_not_block_the_runtime() {
+    conformance::run_with_hung_resolver::<Postgres>(
+        "conformance::a_hung_resolver_does_not_block_the_runtime",
     );
 }

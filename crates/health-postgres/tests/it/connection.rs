@@ -1,4 +1,4 @@
-//! Connections of each kind to a server that hangs, ends and returns, or that is no PostgreSQL.
+//! Connections of each kind to a server that hangs, ends and returns, or that is not PostgreSQL.
 
 use std::io::Write as _;
 use std::net::Shutdown;
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use health_core::{CheckState, integration::Cause};
 use health_postgres::PostgresCheck;
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::postgres::{self, address};
 use health_testkit::raw;
 use health_testkit::server::Server;
-use health_testkit::store::{assert_failed_with, failed_with};
 
 use crate::{connect, deadpool, pools, run, sqlx};
 
-/// A check that gives up soon, and whose status follows each run.
+/// Starts a check with a short timeout, whose status follows each run.
 fn watch(check: PostgresCheck) -> Monitored {
     let timeout = Duration::from_millis(500);
     Monitored::start(check.timeout(timeout).thresholds(1, 1))
@@ -43,7 +43,7 @@ async fn own_connection_to_a_server_that_hangs(server: &Server) {
         .run_until(words, |state| failed_with(state, words))
         .await;
     server.resume();
-    check.run_until("the return", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::healthy).await;
     check.stop().await;
 }
 
@@ -60,7 +60,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     let row = client.query_one("SELECT 2", &[]).await.unwrap();
     assert_eq!(row.get::<_, i32>(0), 2);
     drop(client);
-    check.run_until("the return", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::healthy).await;
     check.stop().await;
 
     let pool = sqlx(&address, 1);
@@ -70,7 +70,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     server.resume();
     let query = ::sqlx::query_scalar::<_, i32>("SELECT 2");
     assert_eq!(query.fetch_one(&pool).await.unwrap(), 2);
-    check.run_until("the return", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::healthy).await;
     check.stop().await;
 }
 
@@ -90,8 +90,8 @@ async fn client_to_a_server_that_hangs(server: &Server) {
         runs_before = state.runs;
     }
     server.resume();
-    let state = check.run_until("the return", CheckState::healthy).await;
-    // One query of the time without an answer, and one of each run since.
+    let state = check.run_until("recovery", CheckState::healthy).await;
+    // One query during the hang, and one in each run since.
     let runs = state.runs - runs_before;
     let queries = queries(server) - queries_before;
     assert!(
@@ -163,7 +163,7 @@ async fn killed(server: &mut Server) {
     }
     server.restart();
     for check in others {
-        check.run_until("the return", CheckState::healthy).await;
+        check.run_until("recovery", CheckState::healthy).await;
         check.stop().await;
     }
     // A client does not reconnect.
@@ -171,10 +171,10 @@ async fn killed(server: &mut Server) {
     client.stop().await;
 }
 
-/// Each of these is an error with a reason, and nothing that was sent is shown.
+/// The check reports a reason, and does not repeat the bytes that it received.
 #[tokio::test]
-async fn servers_that_are_no_postgres() {
-    const FOREIGN: &[&str] = &[
+async fn servers_that_speak_another_protocol() {
+    const UNEXPECTED: &[&str] = &[
         "gives an unexpected answer",
         "closed the connection",
         "cannot be",
@@ -182,11 +182,11 @@ async fn servers_that_are_no_postgres() {
     ];
     for (bytes, closes, reasons) in [
         (&b""[..], false, &["accepted no connection in time"][..]),
-        (b"", true, FOREIGN),
-        (&[0; 4_096], true, FOREIGN),
-        (&[0xff; 4_096], true, FOREIGN),
-        (b"HTTP/1.1 400 sw0rdfish\r\n\r\n", true, FOREIGN),
-        (b"SSH-2.0-sw0rdfish\r\n", true, FOREIGN),
+        (b"", true, UNEXPECTED),
+        (&[0; 4_096], true, UNEXPECTED),
+        (&[0xff; 4_096], true, UNEXPECTED),
+        (b"HTTP/1.1 400 sw0rdfish\r\n\r\n", true, UNEXPECTED),
+        (b"SSH-2.0-sw0rdfish\r\n", true, UNEXPECTED),
     ] {
         let port = raw::serve(move |mut stream| {
             let _ = stream.write_all(bytes);

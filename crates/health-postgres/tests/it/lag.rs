@@ -16,23 +16,23 @@ use tokio_postgres::Client;
 
 use crate::{pools, run};
 
-/// The name of a standby that was given none.
+/// The default name of a standby.
 const STANDBY: &str = "walreceiver";
-const SOON: Duration = Duration::from_secs(2);
+const SHORT: Duration = Duration::from_secs(2);
 
-/// A source that is polled all the time.
-pub(super) struct Polled {
+/// A source that a monitor polls in the background.
+pub(super) struct WatchedSource {
     _polling: Polling,
     watch: PollWatch,
 }
 
-impl Polled {
+impl WatchedSource {
     pub(super) fn start(source: impl LagSource) -> Self {
         let polling = LagMonitor::new()
             .poll("test", source)
             .every(Duration::from_millis(20))
             .max_backoff(Duration::from_millis(20))
-            .timeout(SOON)
+            .timeout(SHORT)
             .start()
             .unwrap();
         Self {
@@ -109,7 +109,7 @@ pub(super) fn sample(state: &PollState, follower: &str) -> Option<Sample> {
     reading(state, follower)?.sample.as_ref().ok().copied()
 }
 
-/// Writes some of the log.
+/// Inserts rows to advance the write-ahead log.
 pub(super) async fn write(client: &Client, rows: u32) {
     let sql = format!(
         "CREATE TABLE IF NOT EXISTS load (id int, text text); \
@@ -127,13 +127,13 @@ fn standby_source(server: &Server) -> PostgresStandby {
 }
 
 #[tokio::test]
-async fn a_pair_is_seen_from_both_sides() {
+async fn primary_and_standby_report_the_same_lag() {
     let primary = start().await;
     let standby = start_standby(&primary);
     let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
     let mut both = [
-        Polled::start(primary_source(&primary)),
-        Polled::start(standby_source(&standby)),
+        WatchedSource::start(primary_source(&primary)),
+        WatchedSource::start(standby_source(&standby)),
     ];
     for polled in &mut both {
         let sample = polled.caught_up(STANDBY).await;
@@ -156,7 +156,7 @@ async fn a_pair_is_seen_from_both_sides() {
 
     // Received, but not applied.
     run(&on_standby, "SELECT pg_wal_replay_pause()").await;
-    holds(
+    wait_until_true(
         &on_standby,
         "SELECT pg_get_wal_replay_pause_state() = 'paused'",
     )
@@ -182,7 +182,7 @@ async fn a_pair_is_seen_from_both_sides() {
 }
 
 /// Waits until a query answers with `true`.
-async fn holds(client: &Client, sql: &str) {
+async fn wait_until_true(client: &Client, sql: &str) {
     let end = Instant::now() + WAIT_LIMIT;
     while !client.query_one(sql, &[]).await.unwrap().get::<_, bool>(0) {
         assert!(Instant::now() < end, "timed out waiting for {sql}");
@@ -200,10 +200,10 @@ async fn connections_and_privileges() {
         "SELECT pg_create_physical_replication_slot('kept', true)",
     )
     .await;
-    Polled::start(primary_source(&primary))
+    WatchedSource::start(primary_source(&primary))
         .caught_up(STANDBY)
         .await;
-    Polled::start(standby_source(&standby))
+    WatchedSource::start(standby_source(&standby))
         .caught_up(STANDBY)
         .await;
 
@@ -212,7 +212,7 @@ async fn connections_and_privileges() {
         if is_granted {
             run(&on_primary, "GRANT pg_monitor TO app").await;
             // The standby has the privilege as soon as it has applied the change.
-            Polled::start(primary_source(&primary))
+            WatchedSource::start(primary_source(&primary))
                 .caught_up(STANDBY)
                 .await;
         }
@@ -252,8 +252,8 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     let primary = start().await;
     let mut standby = start_standby(&primary);
     let on_primary = admin(primary.port).await;
-    let mut from_primary = Polled::start(primary_source(&primary).silence(SOON));
-    let mut from_standby = Polled::start(standby_source(&standby));
+    let mut from_primary = WatchedSource::start(primary_source(&primary).silence(SHORT));
+    let mut from_standby = WatchedSource::start(standby_source(&standby));
     // How often the standby replies while the primary is idle.
     let on_standby = admin(standby.port).await;
     run(
@@ -296,14 +296,14 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
 async fn a_failover_begins_another_epoch() {
     let mut primary = start().await;
     let standby = start_standby(&primary);
-    let mut old = Polled::start(primary_source(&primary));
-    let mut follower = Polled::start(standby_source(&standby).silence(SOON));
-    let mut new = Polled::start(primary_source(&standby).named_by(NamedBy::Slot));
+    let mut old = WatchedSource::start(primary_source(&primary));
+    let mut follower = WatchedSource::start(standby_source(&standby).silence(SHORT));
+    let mut new = WatchedSource::start(primary_source(&standby).named_by(NamedBy::Slot));
     let before = old.caught_up(STANDBY).await;
     follower.caught_up(STANDBY).await;
     new.fails("is a standby where a primary is expected").await;
 
-    // A standby that hears nothing does not seem to have caught up.
+    // A standby whose primary is silent must not count as caught up.
     primary.suspend();
     follower
         .no_data(STANDBY, "has had no message from its primary")
@@ -340,7 +340,7 @@ async fn a_failover_begins_another_epoch() {
     run(&on_second, "SELECT pg_reload_conf()").await;
     write(&on_standby, 10).await;
     assert_eq!(new.caught_up("second").await.epoch, 2);
-    let mut follower = Polled::start(standby_source(&second));
+    let mut follower = WatchedSource::start(standby_source(&second));
     assert_eq!(follower.caught_up(STANDBY).await.epoch, 2);
     drop((old, new, follower));
     end(second);
@@ -363,8 +363,8 @@ async fn receivers_that_apply_nothing_are_left_out() {
         .unwrap();
     let is_connected = "SELECT count(*) > 0 FROM pg_stat_replication \
                         WHERE application_name = 'pg_receivewal' AND state = 'streaming'";
-    holds(&on_primary, is_connected).await;
-    let mut polled = Polled::start(primary_source(&primary));
+    wait_until_true(&on_primary, is_connected).await;
+    let mut polled = WatchedSource::start(primary_source(&primary));
     polled.caught_up(STANDBY).await;
     let state = polled.until("a poll", |_| true).await;
     assert!(state.followers.keys().eq([STANDBY]), "{state:?}");

@@ -5,7 +5,7 @@ use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres::{admin, admin_address, end, start};
 use tokio::time::Instant;
 
-use crate::lag::{Polled, reading, sample, write};
+use crate::lag::{WatchedSource, reading, sample, write};
 use crate::run;
 
 #[tokio::test]
@@ -17,8 +17,8 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     server.restart();
     let admin = admin(server.port).await;
     let source = || PostgresSlots::connect(&admin_address(server.port)).unwrap();
-    let mut all = Polled::start(source());
-    let mut logical = Polled::start(source().logical_only());
+    let mut all = WatchedSource::start(source());
+    let mut logical = WatchedSource::start(source().logical_only());
     let state = all.until("a poll", |state| state.error.is_none()).await;
     assert!(state.followers.is_empty());
     for sql in [
@@ -70,14 +70,14 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     }
     // A checkpoint removes the log. The checkpointer may learn of the new limit only later.
     let is_lost = "SELECT wal_status = 'lost' FROM pg_replication_slots WHERE slot_name = 'feed'";
-    let give_up = Instant::now() + WAIT_LIMIT;
+    let deadline = Instant::now() + WAIT_LIMIT;
     while !admin
         .query_one(is_lost, &[])
         .await
         .unwrap()
         .get::<_, bool>(0)
     {
-        assert!(Instant::now() < give_up, "the slot keeps its log");
+        assert!(Instant::now() < deadline, "the slot keeps its log");
         run(&admin, "CHECKPOINT").await;
     }
     all.no_data("feed", "the slot has lost its log").await;

@@ -18,13 +18,13 @@ use crate::{deadpool, run, sqlx};
 async fn the_store_conforms_through_each_source() {
     let mut server = postgres::start().await;
     let address = address("app", server.port);
-    // Another default than the usual one must not make the members conflict.
+    // A stricter default isolation level must not make the members conflict.
     let strict = format!("{address}?options=-c%20default_transaction_isolation%3Dserializable");
     let own = || ConnectionSource::connect(&strict).unwrap();
     let (deadpool, sqlx) = (deadpool(&address, 3), sqlx(&address, 3));
     let client = postgres::client(server.port).await;
     let sources: [(&str, &dyn Fn() -> ConnectionSource); 4] = [
-        // It does not connect again after an outage.
+        // A client does not reconnect after an outage.
         ("client", &|| client.clone().into()),
         ("own", &own),
         ("deadpool", &|| deadpool.clone().into()),

@@ -14,11 +14,11 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
+use health_testkit::assertions::{assert_failed_with, detail};
 use health_testkit::authority::{Authority, Identity, self_signed};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::postgres;
 use health_testkit::server::PASSWORD;
-use health_testkit::store::{assert_failed_with, detail};
 
 /// A connector that trusts one root.
 fn trusting(root: &str) -> MakeRustlsConnect {
@@ -87,8 +87,8 @@ async fn certificates_are_verified() {
     let admin = postgres::admin(port).await;
     let sql = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) \
         WHERE application_name = 'health-check'";
-    let seen: Option<bool> = admin.query_one(sql, &[]).await.unwrap().get(0);
-    assert_eq!(seen, Some(true), "as the server sees it");
+    let uses_tls: Option<bool> = admin.query_one(sql, &[]).await.unwrap().get(0);
+    assert_eq!(uses_tls, Some(true), "as the server sees it");
     // The same on the connection that is kept.
     assert_eq!(
         detail(&*monitored.run_now().await, "tls"),

@@ -7,11 +7,11 @@ use health_redis::{RedisKeyValue, RedisPubSub};
 use redis::io::tcp::TcpSettings;
 use redis::{Client, IntoConnectionInfo};
 
-use crate::{clients, connection, start, tell, url};
+use crate::{clients, connection, execute, start, url};
 use health_testkit::harness::{WAIT_LIMIT, alone, connections, eventually, leaks_nothing};
 
 #[tokio::test]
-async fn values_are_kept_for_a_while_and_deleted() {
+async fn values_have_an_expiry_and_can_be_deleted() {
     let server = start(&[]);
     let mut other = connection(&server).await;
     for store in [
@@ -23,7 +23,7 @@ async fn values_are_kept_for_a_while_and_deleted() {
         store.put("probe", b"old").await.unwrap();
         store.put("probe", value).await.unwrap();
         assert_eq!(store.get("probe").await.unwrap().as_deref(), Some(value));
-        let left: i64 = tell(&mut other, "TTL probe").await;
+        let left: i64 = execute(&mut other, "TTL probe").await;
         assert!((1..=300).contains(&left), "{left}");
         store.delete("probe").await.unwrap();
         store.delete("probe").await.unwrap();
@@ -47,7 +47,7 @@ async fn messages_arrive_and_no_subscription_is_left() {
             drop(messages);
         }
         let unsubscribed = async {
-            while !tell::<Vec<String>>(&mut other, "PUBSUB CHANNELS")
+            while !execute::<Vec<String>>(&mut other, "PUBSUB CHANNELS")
                 .await
                 .is_empty()
             {
@@ -62,7 +62,7 @@ async fn messages_arrive_and_no_subscription_is_left() {
 }
 
 #[tokio::test]
-async fn what_is_gone_is_an_error_and_ends_subscriptions() {
+async fn a_killed_server_fails_calls_and_ends_subscriptions() {
     let mut server = start(&[]);
     let broker = RedisPubSub::connect(&url(&server)).unwrap();
     let store = RedisKeyValue::connect(&url(&server)).unwrap();
@@ -94,8 +94,7 @@ fn many_messages_leak_nothing() {
         runtime.block_on(async {
             let server = start(&[]);
             let mut other = connection(&server).await;
-            // Each run has a connection of its own. Reset at its end, it takes no place in
-            // the kernel's table of those that wait.
+            // Each run has a connection of its own. Closing it with a reset avoids `TIME_WAIT`.
             let reset = TcpSettings::default().set_linger_time(Duration::ZERO);
             let info = url(&server).into_connection_info().unwrap();
             let client = Client::open(info.set_tcp_settings(reset)).unwrap();
@@ -105,7 +104,7 @@ fn many_messages_leak_nothing() {
                 (left > 1).then_some(left)
             })
             .await;
-            let left: Vec<String> = tell(&mut other, "PUBSUB CHANNELS").await;
+            let left: Vec<String> = execute(&mut other, "PUBSUB CHANNELS").await;
             assert_eq!((left.len(), clients(&mut other).await), (0, 0));
         });
     });

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use health_core::{CheckState, CheckStatus};
 use health_redis::{DatabaseRole, RedisCheck};
+use health_testkit::assertions::{assert_unhealthy, detail};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::server::{Server, free_port};
-use health_testkit::store::{assert_unhealthy, detail};
 
-use crate::{connect, connection, start, start_replica, tell};
+use crate::{connect, connection, execute, start, start_replica};
 
 /// The latency of the `PING` is reported even if a later command fails, and not if the `PING` fails.
 #[tokio::test]
 async fn latency() {
     let server = start(&[]);
     let mut other = connection(&server).await;
-    let () = tell(&mut other, "ACL SETUSER narrow on >right +ping").await;
+    let () = execute(&mut other, "ACL SETUSER narrow on >right +ping").await;
     let url = format!("redis://narrow:right@127.0.0.1:{}", server.port);
     let narrow = RedisCheck::connect(&url).unwrap();
     let state = result(narrow.expect_role(DatabaseRole::Primary)).await;
@@ -69,7 +69,7 @@ async fn memory_against_maxmemory() {
     assert!(state.message.contains("no maxmemory"), "{state:?}");
 
     let mut other = connection(&server).await;
-    let () = tell(&mut other, "CONFIG SET maxmemory 100mb").await;
+    let () = execute(&mut other, "CONFIG SET maxmemory 100mb").await;
     let state = result(connect(&server).memory()).await;
     assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
     assert_eq!(detail(&state, "max_memory_bytes"), "104857600");
@@ -88,8 +88,8 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
         "yes",
     ]);
     let mut other = connection(&server).await;
-    let () = tell(&mut other, "DEBUG POPULATE 4000").await;
-    let () = tell(&mut other, "SAVE").await;
+    let () = execute(&mut other, "DEBUG POPULATE 4000").await;
+    let () = execute(&mut other, "SAVE").await;
     let check = connect(&server).thresholds(1, 1);
     let monitored = Monitored::start(check.timeout(Duration::from_secs(9)));
     server.kill();

@@ -46,7 +46,7 @@ impl ServerCheck for Redis {
         ]
     }
 
-    async fn shared_once(port: u16) -> Vec<Registration> {
+    async fn shared_without_reconnect(port: u16) -> Vec<Registration> {
         let client = client(port);
         let connection = client.get_multiplexed_async_connection().await.unwrap();
         vec![RedisCheck::new(connection).into()]
@@ -59,8 +59,8 @@ fn the_check_conforms() {
 }
 
 #[test]
-fn a_name_server_that_hangs_is_a_timeout_and_delays_nothing() {
-    conformance::run_without_names::<Redis>(
-        "conformance::a_name_server_that_hangs_is_a_timeout_and_delays_nothing",
+fn a_hung_resolver_does_not_block_the_runtime() {
+    conformance::run_with_hung_resolver::<Redis>(
+        "conformance::a_hung_resolver_does_not_block_the_runtime",
     );
 }

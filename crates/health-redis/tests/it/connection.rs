@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use health_core::{CheckState, Registration, integration::Cause};
 use health_redis::RedisCheck;
+use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::server::{Server, free_port};
-use health_testkit::store::{SECRET, assert_run_unhealthy, assert_unhealthy};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, InfoDict};
 
-use crate::{connect, connection, start, tell, url};
+use crate::{connect, connection, execute, start, url};
 
 /// A check with a short timeout, whose status follows each run.
-fn responsive(check: RedisCheck) -> Registration {
+fn without_hysteresis(check: RedisCheck) -> Registration {
     check.thresholds(1, 1).timeout(Duration::from_secs(1))
 }
 
@@ -26,7 +26,7 @@ fn pool(server: &Server, size: usize) -> deadpool_redis::Pool {
 #[tokio::test]
 async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
     let mut server = start(&[]);
-    let monitored = Monitored::start(responsive(connect(&server)));
+    let monitored = Monitored::start(without_hysteresis(connect(&server)));
     assert!(monitored.run_now().await.healthy());
     server.kill();
     server.restart();
@@ -40,10 +40,10 @@ async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
 async fn a_suspended_server_is_sent_one_command() {
     let server = start(&[]);
     // Without a timeout of its own, which would end commands.
-    let patient = AsyncConnectionConfig::new().set_response_timeout(None);
+    let no_timeout = AsyncConnectionConfig::new().set_response_timeout(None);
     let client = Client::open(url(&server)).unwrap();
-    let shared = client.get_multiplexed_async_connection_with_config(&patient);
-    let monitored = Monitored::start(responsive(RedisCheck::new(shared.await.unwrap())));
+    let shared = client.get_multiplexed_async_connection_with_config(&no_timeout);
+    let monitored = Monitored::start(without_hysteresis(RedisCheck::new(shared.await.unwrap())));
     monitored.run_until("an answer", CheckState::healthy).await;
     let mut other = connection(&server).await;
     let before = pings(&mut other).await;
@@ -55,7 +55,7 @@ async fn a_suspended_server_is_sent_one_command() {
         runs = state.runs;
     }
     server.resume();
-    let state = monitored.run_until("the return", CheckState::healthy).await;
+    let state = monitored.run_until("recovery", CheckState::healthy).await;
     // One command during the hang, and one in each run since.
     let (since, sent) = (state.runs - runs, pings(&mut other).await - before);
     assert!((1..=since + 1).contains(&sent), "{sent} in {since} runs");
@@ -64,7 +64,7 @@ async fn a_suspended_server_is_sent_one_command() {
 
 /// How many `PING` the server has answered.
 async fn pings(other: &mut MultiplexedConnection) -> u64 {
-    let stats: InfoDict = tell(other, "INFO commandstats").await;
+    let stats: InfoDict = execute(other, "INFO commandstats").await;
     let stats: String = stats.get("cmdstat_ping").unwrap();
     let calls = stats.split([',', '=']).nth(1).unwrap();
     calls.parse().unwrap()
@@ -75,7 +75,7 @@ async fn a_pool_without_a_connection_is_unhealthy() {
     let server = start(&[]);
     let pool = pool(&server, 1);
     let taken = pool.get().await.unwrap();
-    let monitored = Monitored::start(responsive(RedisCheck::new(pool.clone())));
+    let monitored = Monitored::start(without_hysteresis(RedisCheck::new(pool.clone())));
     let state = monitored.run_now().await;
     assert_unhealthy(&state, "no free connection in the pool");
     assert_eq!(state.cause, Cause::Timeout);

@@ -1,14 +1,14 @@
 //! Replication lag of a primary and its replica: loaded, suspended, cut off, killed, failed over.
 
 use health_redis::lag::{RedisPrimary, RedisReplica};
-use health_testkit::lag::{HANGS, NOT_NAMED, Polled};
+use health_testkit::lag::{HANGS, MISSING, Polled};
 use health_testkit::server::Server;
 use redis::Client;
 use redis::aio::MultiplexedConnection;
 
-use crate::{connection, start, start_replica, tell, url};
+use crate::{connection, execute, start, start_replica, url};
 
-/// Writes about so many bytes.
+/// Writes a value of this size.
 async fn load(connection: &mut MultiplexedConnection, bytes: usize) {
     let mut set = redis::cmd("SET");
     set.arg("load").arg("x".repeat(bytes));
@@ -71,7 +71,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     by_replica.caught_up().await;
 
     replica.kill();
-    by_primary.unknown(NOT_NAMED).await;
+    by_primary.unknown(MISSING).await;
     by_both
         .unknown("redis accepts no connection; start it")
         .await;
@@ -80,7 +80,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     by_both.caught_up().await;
 }
 
-/// Without a link the replica is as far behind as it is, and never at zero.
+/// A replica without a link never reports a lag of zero.
 #[tokio::test]
 async fn a_replica_without_a_link_is_behind_or_unknown() {
     let primary = start(&[]);
@@ -92,9 +92,9 @@ async fn a_replica_without_a_link_is_behind_or_unknown() {
     let before = by_both.caught_up().await;
 
     // The replica cannot log in any more, and its link is cut.
-    let () = tell(&mut on_replica, "CONFIG SET masterauth wrong").await;
-    let () = tell(&mut on_primary, "ACL SETUSER default >right").await;
-    let _: u32 = tell(&mut on_primary, "CLIENT KILL TYPE replica").await;
+    let () = execute(&mut on_replica, "CONFIG SET masterauth wrong").await;
+    let () = execute(&mut on_primary, "ACL SETUSER default >right").await;
+    let _: u32 = execute(&mut on_primary, "CLIENT KILL TYPE replica").await;
     let with_password = format!("redis://:right@127.0.0.1:{}", primary.port);
     let source = RedisReplica::new("replica", client(&replica));
     let by_both = Polled::new(
@@ -108,7 +108,7 @@ async fn a_replica_without_a_link_is_behind_or_unknown() {
         .await;
     let remark = by_both.reading().await.unwrap().remark.unwrap();
     assert!(remark.contains("has no link"), "{remark}");
-    let () = tell(&mut on_replica, "CONFIG SET masterauth right").await;
+    let () = execute(&mut on_replica, "CONFIG SET masterauth right").await;
     assert_eq!(by_both.caught_up().await.epoch, before.epoch);
 }
 
@@ -126,7 +126,7 @@ async fn a_failover_begins_another_epoch() {
     old.unknown("redis accepts no connection").await;
     alone.unknown("has no link to its primary").await;
     let mut on_replica = connection(&replica).await;
-    let () = tell(&mut on_replica, "REPLICAOF NO ONE").await;
+    let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
     alone.unknown("is a primary where a replica").await;
     let second = start_replica(&replica);
     load(&mut on_replica, 1_000).await;
@@ -135,8 +135,8 @@ async fn a_failover_begins_another_epoch() {
 
     // The old primary comes back with a history of its own.
     primary.restart();
-    let strangers = by_both(&primary, &second);
-    strangers.unknown("does not follow this primary").await;
+    let unrelated = by_both(&primary, &second);
+    unrelated.unknown("does not follow this primary").await;
 }
 
 #[tokio::test]
@@ -148,7 +148,7 @@ async fn a_replica_that_receives_the_whole_data_set_is_unknown() {
         "2000",
     ]);
     let mut on_primary = connection(&primary).await;
-    let () = tell(&mut on_primary, "DEBUG POPULATE 1000").await;
+    let () = execute(&mut on_primary, "DEBUG POPULATE 1000").await;
     let replica = start_replica(&primary);
     let by_primary = by_primary(&primary, &replica);
     by_primary.unknown("being sent the whole data set").await;

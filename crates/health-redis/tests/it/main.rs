@@ -6,7 +6,7 @@
 )]
 #![allow(
     clippy::disallowed_methods,
-    reason = "a test that waits must give up some time"
+    reason = "tests read the real clock for their deadlines"
 )]
 
 mod adapters;
@@ -64,7 +64,7 @@ async fn connection(server: &Server) -> MultiplexedConnection {
 }
 
 /// Sends a command to the server, separately from what is tested.
-async fn tell<T: FromRedisValue>(connection: &mut MultiplexedConnection, words: &str) -> T {
+async fn execute<T: FromRedisValue>(connection: &mut MultiplexedConnection, words: &str) -> T {
     let mut words = words.split(' ');
     let mut command = redis::cmd(words.next().unwrap());
     command.arg(words.collect::<Vec<_>>());
@@ -73,6 +73,6 @@ async fn tell<T: FromRedisValue>(connection: &mut MultiplexedConnection, words: 
 
 /// How many clients the server has, besides `connection`.
 async fn clients(connection: &mut MultiplexedConnection) -> usize {
-    let list: String = tell(connection, "CLIENT LIST TYPE normal").await;
+    let list: String = execute(connection, "CLIENT LIST TYPE normal").await;
     list.lines().count() - 1
 }

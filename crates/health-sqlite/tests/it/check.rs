@@ -66,8 +66,8 @@ async fn a_file_in_every_state() {
 
     let mut service = database(&path).await;
     let monitored = Monitored::start(all().thresholds(1, 1));
-    let praise = "reads the file, takes writes, finds no damage";
-    assert_state(&*monitored.run_now().await, true, praise);
+    let healthy_message = "reads the file, takes writes, finds no damage";
+    assert_state(&*monitored.run_now().await, true, healthy_message);
 
     let transaction = service.begin_with("BEGIN IMMEDIATE").await.unwrap();
     assert_state(
@@ -77,7 +77,7 @@ async fn a_file_in_every_state() {
     );
     assert_state(&*monitored.run_now().await, false, "is locked");
     transaction.rollback().await.unwrap();
-    assert_state(&*monitored.run_now().await, true, praise);
+    assert_state(&*monitored.run_now().await, true, healthy_message);
     service.close().await.unwrap();
 
     let mut file = std::fs::File::options().write(true).open(&path).unwrap();

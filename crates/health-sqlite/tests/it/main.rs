@@ -3,7 +3,7 @@
     clippy::disallowed_methods,
     clippy::panic,
     clippy::unwrap_used,
-    reason = "a test fails by panicking, and gives up after some time"
+    reason = "a test fails by panicking, and reads the real clock for its deadlines"
 )]
 
 mod check;

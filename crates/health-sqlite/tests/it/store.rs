@@ -22,14 +22,14 @@ async fn the_store_conforms() {
     .await;
 }
 
-/// In each process that has this variable, the test counts in the file that it names.
+/// Set in child processes: the path of the file in which they increment the counter.
 const FILE: &str = "HEALTH_SQLITE_TEST_FILE";
 
 #[tokio::test]
 async fn processes_lose_no_update() {
     if let Some(path) = std::env::var_os(FILE) {
         let store = SqliteStore::open(path).await.unwrap();
-        return cluster::count(&store, 100).await;
+        return cluster::add_to_count(&store, 100).await;
     }
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
@@ -46,7 +46,7 @@ async fn processes_lose_no_update() {
         assert!(member.wait().unwrap().success());
     }
     let store = SqliteStore::open(&path).await.unwrap();
-    assert_eq!(cluster::counted(&store).await, 400);
+    assert_eq!(cluster::read_count(&store).await, 400);
 }
 
 #[tokio::test]

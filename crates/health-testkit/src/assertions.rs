@@ -36,8 +36,8 @@ pub fn assert_unhealthy(state: &CheckState, words: &str) {
     assert!(!format!("{state:?}").contains(SECRET), "{state:?}");
 }
 
-/// Runs a check once and asserts the same, also for its private error and the log. The runtime must
-/// have one thread.
+/// Runs a check once and calls [`assert_unhealthy`]. The private error and the log must not show
+/// [`SECRET`] either. The runtime must have one thread.
 pub async fn assert_run_unhealthy(check: impl Into<Registration>, words: &str) {
     let outcomes = RecordedOutcomes::default();
     // At TRACE a client logs its messages.
@@ -68,8 +68,8 @@ pub fn detail(state: &CheckState, name: &str) -> String {
 }
 
 /// Waits until this runtime has no tasks, and this process no connections to `port`.
-pub async fn nothing_left(port: u16) {
-    eventually("nothing to be left", || {
+pub async fn wait_for_cleanup(port: u16) {
+    eventually("tasks and connections to end", || {
         let tasks = Handle::current().metrics().num_alive_tasks();
         let left = (tasks, connections(port));
         (left != (0, 0)).then_some(left)

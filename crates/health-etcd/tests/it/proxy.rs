@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 
 /// Forwards bytes in both directions until it is dropped.
-pub(super) struct Relay {
+pub(super) struct Proxy {
     pub(super) port: u16,
     cut: Arc<AtomicBool>,
     task: AbortHandle,
 }
 
-impl Relay {
-    pub(super) async fn to(port: u16) -> Self {
+impl Proxy {
+    pub(super) async fn start(port: u16) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let own = listener.local_addr().unwrap().port();
         let cut = Arc::new(AtomicBool::new(false));
@@ -25,7 +25,7 @@ impl Relay {
         let task = tokio::spawn(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
-                tokio::spawn(pass(client, port, cutting.clone()));
+                tokio::spawn(forward(client, port, cutting.clone()));
             }
         });
         Self {
@@ -45,26 +45,26 @@ impl Relay {
     }
 }
 
-impl Drop for Relay {
+impl Drop for Proxy {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-async fn pass(mut client: TcpStream, port: u16, cut: Arc<AtomicBool>) {
+async fn forward(mut client: TcpStream, port: u16, cut: Arc<AtomicBool>) {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-    let (mut of_client, mut of_server) = ([0; 4096], [0; 4096]);
+    let (mut request, mut response) = ([0; 4096], [0; 4096]);
     loop {
         tokio::select! {
-            Ok(read @ 1..) = client.read(&mut of_client) => {
-                server.write_all(&of_client[..read]).await.unwrap();
+            Ok(read @ 1..) = client.read(&mut request) => {
+                server.write_all(&request[..read]).await.unwrap();
             }
-            Ok(read @ 1..) = server.read(&mut of_server) => {
+            Ok(read @ 1..) = server.read(&mut response) => {
                 // A response has data. Control frames of HTTP/2 are shorter.
                 if read > 60 && cut.swap(false, Ordering::Relaxed) {
                     return;
                 }
-                client.write_all(&of_server[..read]).await.unwrap();
+                client.write_all(&response[..read]).await.unwrap();
             }
             else => return,
         }
