@@ -1,29 +1,12 @@
-//! Assertions about the checks of servers: their defaults, their messages, and that nothing is left
-//! behind.
+//! Assertions about the messages of checks, and about the resources that checks release.
 
-use std::time::Duration;
-
-use health_core::{CheckState, CheckStatus, Impact, Registration};
+use health_core::{CheckState, CheckStatus, Registration};
 use tokio::runtime::Handle;
 use tracing::Level;
 
 use crate::harness::{RecordedOutcomes, connections, eventually, result};
 use crate::log::Log;
 use crate::server::PASSWORD;
-
-/// Asserts the defaults that every check of a server has.
-pub fn assert_defaults(name: &str, check: impl Into<Registration>) {
-    let check = check.into();
-    let spec = check.spec();
-    assert_eq!(
-        (spec.name.as_str(), spec.impact),
-        (name, Impact::NonCritical)
-    );
-    assert!(spec.shared_dependency, "{name}");
-    assert_eq!(spec.interval, Duration::from_secs(10));
-    assert_eq!(spec.timeout, Duration::from_secs(10), "{name}");
-    assert_eq!((spec.thresholds.down, spec.thresholds.up), (3, 2), "{name}");
-}
 
 /// The password of checks that must fail. It must not appear in any message.
 pub const SECRET: &str = "swordfish-9";

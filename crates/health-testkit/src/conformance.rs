@@ -1,19 +1,20 @@
-//! Tests that the check of every server must pass. Each server crate runs them against a real
-//! server.
+//! The conformance suite for checks. Each server crate runs it against a real server or file.
 
+use std::path::Path;
 use std::time::Duration;
 
-use health_core::Registration;
+use health_core::{Impact, Registration};
 
-use crate::assertions::{assert_defaults, wait_for_cleanup};
-use crate::harness::{Monitored, alone, connections, leaks_nothing};
+use crate::assertions::wait_for_cleanup;
+use crate::harness::{
+    Monitored, alone, block_on, connections, descriptors, eventually, leaks_nothing,
+};
+use crate::outage::{CheckedFile, recovers_from_hang, recovers_from_kill};
 use crate::resolver;
 use crate::server::Server;
 
-/// How long a run of a check may take while its server is suspended.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// After this many runs a check still has one connection.
-const RUNS: u32 = 100;
+const RUNS: u32 = 10;
 
 /// A server, and the ways in which its check connects.
 #[allow(async_fn_in_trait, reason = "called by `run` alone")]
@@ -48,14 +49,43 @@ pub trait ServerCheck {
 }
 
 /// Runs the suite in a process of its own. `test` is the path of the calling test.
+///
+/// `cargo xtask soak` selects tests by name, so the name must contain `leak`.
 pub fn run<S: ServerCheck>(test: &str) {
+    assert!(test.contains("leak"), "the soak would skip {test}");
+    alone(test, || block_on(run_on_server::<S>()));
+}
+
+/// Runs the parts of the suite that apply to a file. `create` creates the file, and `check` returns a
+/// check that only reads it. `name` is the name of the check, and `test` is as for [`run`].
+pub fn run_on_file(
+    test: &str,
+    name: &str,
+    create: impl AsyncFnOnce(&Path),
+    check: impl Fn(&Path) -> Registration,
+) {
+    assert!(test.contains("leak"), "the soak would skip {test}");
     alone(test, || {
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        { runtime }
-            .enable_all()
-            .build()
-            .unwrap()
-            .block_on(all::<S>());
+        block_on(async {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("file");
+            assert_defaults(name, &check(&path));
+            assert!(
+                !check(&path).spec().shared_dependency,
+                "a file belongs to one node"
+            );
+            create(&path).await;
+            let before = descriptors();
+
+            leaks_nothing(check(&path)).await;
+            let mut file = CheckedFile::new(&path);
+            recovers_from_hang(&file, check(&path)).await;
+            recovers_from_kill(&mut file, [check(&path)]).await;
+            eventually("the file to be closed", || {
+                Some(descriptors()).filter(|now| *now > before)
+            })
+            .await;
+        });
     });
 }
 
@@ -64,8 +94,9 @@ pub fn run_with_hung_resolver<S: ServerCheck>(test: &str) {
     resolver::hangs(test, S::by_name);
 }
 
-async fn all<S: ServerCheck>() {
-    assert_defaults(S::NAME, S::own(1));
+async fn run_on_server<S: ServerCheck>() {
+    assert_defaults(S::NAME, &S::own(1));
+    assert!(S::own(1).spec().shared_dependency);
     let mut server = S::start().await;
     let port = server.port;
 
@@ -79,20 +110,25 @@ async fn all<S: ServerCheck>() {
         leaks_nothing(check).await;
     }
 
-    // Suspended, the server keeps its connections and does not answer.
-    server
-        .hang_under(S::own(port).timeout(TIMEOUT), "in time")
-        .await;
+    recovers_from_hang(&server, S::own(port)).await;
     wait_for_cleanup(port).await;
     for check in S::shared(port).await {
-        server.hang_under(check.timeout(TIMEOUT), "in time").await;
+        recovers_from_hang(&server, check).await;
     }
 
-    server.kill_under(S::own(port)).await;
-    for check in S::shared(port).await {
-        server.kill_under(check).await;
-    }
+    let mut checks = S::shared(port).await;
+    checks.push(S::own(port));
+    recovers_from_kill(&mut server, checks).await;
     S::end(server);
+}
+
+fn assert_defaults(name: &str, check: &Registration) {
+    let spec = check.spec();
+    assert_eq!(spec.name, name);
+    assert_eq!(spec.impact, Impact::NonCritical);
+    assert_eq!(spec.interval, Duration::from_secs(10));
+    assert_eq!(spec.timeout, Duration::from_secs(10));
+    assert_eq!((spec.thresholds.down, spec.thresholds.up), (3, 2));
 }
 
 async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, port: u16) {

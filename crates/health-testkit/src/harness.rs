@@ -139,6 +139,21 @@ pub async fn eventually<T: std::fmt::Debug>(what: &str, mut missing: impl FnMut(
     }
 }
 
+/// Runs a future on a new runtime with one thread.
+pub fn block_on<F: Future>(future: F) -> F::Output {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.unwrap().block_on(future)
+}
+
+/// Runs a command, asserts that it succeeds, and returns its standard output.
+pub fn run_command(command: &mut Command) -> Vec<u8> {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    output.stdout
+}
+
 /// Runs `body` in a process of its own, because descriptors and memory are counted per process.
 /// `test` is the path of the calling test: `concat!(module_path!(), "::name")` without its crate.
 pub fn alone(test: &str, body: impl FnOnce()) {

@@ -22,6 +22,7 @@ pub mod lag;
 pub mod log;
 #[cfg(feature = "mysql")]
 pub mod mysql;
+pub mod outage;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 pub mod raw;

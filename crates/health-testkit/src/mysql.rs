@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
 
-use crate::harness::WAIT_LIMIT;
+use crate::harness::{WAIT_LIMIT, run_command};
 use crate::server::PASSWORD;
 use crate::server::Server;
 

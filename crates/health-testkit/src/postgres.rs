@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio_postgres::{Client, NoTls};
 
 use crate::authority::Identity;
-use crate::harness::WAIT_LIMIT;
+use crate::harness::{WAIT_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 
 /// A server with the database `service`, and the user `app` without privileges.
@@ -32,11 +32,13 @@ async fn start_with(identity: Option<Identity>) -> Server {
             let password = directory.join("password");
             std::fs::write(&password, PASSWORD).unwrap();
             chown_to_server_user(&password);
-            run(program("initdb")
-                .args(["--username=postgres", "--auth=scram-sha-256", "--no-sync"])
-                .args(["--encoding=UTF8", "--locale=C"])
-                .arg(format!("--pwfile={}", password.display()))
-                .arg(format!("--pgdata={}", data.display())));
+            run_command(
+                program("initdb")
+                    .args(["--username=postgres", "--auth=scram-sha-256", "--no-sync"])
+                    .args(["--encoding=UTF8", "--locale=C"])
+                    .arg(format!("--pwfile={}", password.display()))
+                    .arg(format!("--pgdata={}", data.display())),
+            );
         }
         let mut command = serve(&data, port);
         if let Some(identity) = &identity {
@@ -71,12 +73,14 @@ pub fn start_standby(primary: &Server) -> Server {
         let data = directory.join("data");
         if !data.exists() {
             chown_to_server_user(directory);
-            run(program("pg_basebackup")
-                .args(["--host=127.0.0.1", "--username=postgres", "--no-sync"])
-                .args(["--write-recovery-conf", "--checkpoint=fast"])
-                .arg(format!("--port={primary}"))
-                .arg(format!("--pgdata={}", data.display()))
-                .env("PGPASSWORD", PASSWORD));
+            run_command(
+                program("pg_basebackup")
+                    .args(["--host=127.0.0.1", "--username=postgres", "--no-sync"])
+                    .args(["--write-recovery-conf", "--checkpoint=fast"])
+                    .arg(format!("--port={primary}"))
+                    .arg(format!("--pgdata={}", data.display()))
+                    .env("PGPASSWORD", PASSWORD),
+            );
         }
         serve(&data, port)
     })
@@ -130,11 +134,6 @@ fn serve(data: &Path, port: u16) -> Command {
         .args(["-p", &port.to_string(), "-h", "127.0.0.1", "-k", ""])
         .args(["-c", "fsync=off", "-c", "max_connections=10"]);
     command
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
 /// Debian does not have the programs of the server in `PATH`.

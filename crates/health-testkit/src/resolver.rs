@@ -6,9 +6,10 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use health_core::{Registration, integration::Cause};
 
-use crate::harness::{Monitored, WAIT_LIMIT, alone_with_mounts};
+use crate::harness::{Monitored, WAIT_LIMIT, alone_with_mounts, run_command};
 
 /// The host to connect to.
 const HOST: &str = "db.hangs";
@@ -21,14 +22,18 @@ pub fn hangs(test: &str, checks: impl FnOnce(&str) -> Vec<Registration>) {
         // The resolver reads this file first, and waits for a writer.
         let directory = tempfile::tempdir().unwrap();
         let pipe = directory.path().join("hosts");
-        run(Command::new("mkfifo").arg(&pipe));
-        run(Command::new("mount")
-            .arg("--bind")
-            .arg(&pipe)
-            .arg("/etc/hosts"));
+        run_command(Command::new("mkfifo").arg(&pipe));
+        run_command(
+            Command::new("mount")
+                .arg("--bind")
+                .arg(&pipe)
+                .arg("/etc/hosts"),
+        );
 
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         let ended = catch_unwind(AssertUnwindSafe(|| runtime.block_on(run_all(checks(HOST)))));
         if let Err(panic) = ended {
             // Dropping the runtime would wait for its lookups.
@@ -53,8 +58,7 @@ async fn run_all(checks: Vec<Registration>) {
         monitored.push(Monitored::start(check));
     }
     for _ in 0..RUNS {
-        for monitored in &monitored {
-            let state = monitored.run_now().await;
+        for state in join_all(monitored.iter().map(Monitored::run_now)).await {
             assert_eq!(state.cause, Cause::Timeout, "{state:?}");
         }
     }
@@ -82,9 +86,4 @@ fn threads() -> Vec<String> {
     tasks
         .filter_map(|task| std::fs::read_to_string(task.unwrap().path().join("comm")).ok())
         .collect()
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
 }

@@ -6,19 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
 
-use health_core::{CheckState, CheckStatus, Registration, integration::Cause};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::harness::{Monitored, WAIT_LIMIT, until};
+use crate::harness::until;
 
 /// The password of the servers.
 pub const PASSWORD: &str = "sw0rdfish";
-
-/// The timeout of runs while the server is killed. Some clients wait for it to return.
-const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes the command of a server from its directory and its port.
 type MakeCommand = dyn Fn(&Path, u16) -> Command + Send;
@@ -117,55 +112,6 @@ impl Server {
                 .iter()
                 .all(|pid| all_threads_in_state(*pid, "TtZX"))
         });
-    }
-
-    /// Suspends the server after a healthy run, until a run times out with `words` in its message.
-    /// On a busy machine the run may be dropped before it can report the reason. Then this starts
-    /// over.
-    pub async fn suspend_under(&self, monitored: &Monitored, words: &str) {
-        let begin = Instant::now();
-        loop {
-            monitored.run_until("an answer", CheckState::healthy).await;
-            self.suspend();
-            let state = monitored.run_now().await;
-            assert_eq!(state.cause, Cause::Timeout, "{state:?}");
-            if state.message.contains(words) {
-                return;
-            }
-            assert!(begin.elapsed() < WAIT_LIMIT, "no {words:?}: {state:?}");
-            self.resume();
-        }
-    }
-
-    /// Suspends the server while a check runs. The check must report `words`, and recover when the
-    /// server is resumed.
-    pub async fn hang_under(&self, registration: impl Into<Registration>, words: &str) {
-        let registration = registration.into().thresholds(1, 1);
-        let monitored = Monitored::start(registration);
-        self.suspend_under(&monitored, words).await;
-        self.resume();
-        monitored
-            .run_until("the server's return", CheckState::healthy)
-            .await;
-        monitored.stop().await;
-    }
-
-    /// Kills the server while a check runs. The check must fail in each run, and recover when the
-    /// server is back.
-    pub async fn kill_under(&mut self, registration: impl Into<Registration>) {
-        let registration = registration.into().thresholds(1, 1).timeout(SHORT_TIMEOUT);
-        let monitored = Monitored::start(registration);
-        monitored.run_until("an answer", CheckState::healthy).await;
-        self.kill();
-        for _ in 0..2 {
-            let state = monitored.run_now().await;
-            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-        }
-        self.restart();
-        monitored
-            .run_until("the server's return", CheckState::healthy)
-            .await;
-        monitored.stop().await;
     }
 
     /// Resumes the server and its children by SIGCONT.

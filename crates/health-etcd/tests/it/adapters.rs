@@ -6,7 +6,8 @@ use health_etcd::EtcdKeyValue;
 
 use crate::proxy::Proxy;
 use crate::{client, endpoint, start, wait_for_leader};
-use health_testkit::harness::{alone, leaks_nothing};
+use health_testkit::harness::{alone, block_on, leaks_nothing};
+use health_testkit::outage::recovers_from_kill;
 use health_testkit::server::Server;
 
 #[tokio::test]
@@ -82,7 +83,7 @@ async fn the_loopback_recovers_from_a_kill() {
         EtcdKeyValue::connect(&endpoint(&server)).unwrap(),
         EtcdKeyValue::new(client(&server).await),
     ] {
-        server.kill_under(KeyValueCheck::new(store)).await;
+        recovers_from_kill(&mut server, [KeyValueCheck::new(store)]).await;
     }
     let mut other = client(&server).await;
     let all = GetOptions::new().with_all_keys().with_count_only();
@@ -92,9 +93,7 @@ async fn the_loopback_recovers_from_a_kill() {
 #[test]
 fn many_values_leak_nothing() {
     alone("adapters::many_values_leak_nothing", || {
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_all().build().unwrap();
-        runtime.block_on(async {
+        block_on(async {
             let server = start(&[]);
             wait_for_leader(&server).await;
             let mut other = client(&server).await;

@@ -42,8 +42,8 @@ impl ServerCheck for Etcd {
 }
 
 #[test]
-fn the_check_conforms() {
-    conformance::run::<Etcd>("conformance::the_check_conforms");
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run::<Etcd>("conformance::the_check_conforms_and_leaks_nothing");
 }
 
 #[test]

@@ -40,8 +40,8 @@ impl ServerCheck for Mysql {
 }
 
 #[test]
-fn the_check_conforms() {
-    conformance::run::<Mysql>("conformance::the_check_conforms");
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run::<Mysql>("conformance::the_check_conforms_and_leaks_nothing");
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::check::{SHORT, pool, sqlx};
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::Monitored;
 use health_testkit::mysql::address;
+use health_testkit::outage::suspend_until_timeout;
 use health_testkit::server::Server;
 
 const EXHAUSTED: &str = "no free connection in the pool";
@@ -79,9 +80,7 @@ pub(super) async fn suspended(server: &Server) {
 
 /// Suspends the server during a query, and until the next run reports `words`.
 async fn unanswered(server: &Server, check: &Monitored, words: &str) {
-    server
-        .suspend_under(check, "did not answer the query in time")
-        .await;
+    suspend_until_timeout(server, check, "did not answer the query in time").await;
     let state = check
         .run_until(words, |state| failed_with(state, words))
         .await;

@@ -8,19 +8,12 @@ use health_checks::net::TcpCheck;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Opts};
 
-use health_testkit::harness::{Monitored, alone_with_network, until};
+use health_testkit::harness::{Monitored, alone_with_network, block_on, run_command, until};
 use health_testkit::mysql;
 
 /// MariaDB never locks out 127.0.0.1.
 const HOST: &str = "10.1.2.3";
 const PROBES: usize = 100;
-
-fn run(command: &mut Command) {
-    assert!(
-        command.status().is_ok_and(|status| status.success()),
-        "{command:?}"
-    );
-}
 
 async fn aborted_connects(admin: &mut Conn) -> u64 {
     let row: Option<(String, u64)> = admin
@@ -34,18 +27,18 @@ async fn aborted_connects(admin: &mut Conn) -> u64 {
 fn port_checks_do_not_lock_the_host_out() {
     alone_with_network("port_checks::port_checks_do_not_lock_the_host_out", || {
         let address = format!("{HOST}/32");
-        run(Command::new("ip").args(["address", "add", &address, "dev", "lo"]));
+        run_command(Command::new("ip").args(["address", "add", &address, "dev", "lo"]));
         // The server counts errors only of hosts whose name it knows.
         let directory = tempfile::tempdir().unwrap();
         let hosts = directory.path().join("hosts");
         std::fs::write(&hosts, format!("127.0.0.1 localhost\n{HOST} prober\n")).unwrap();
-        run(Command::new("mount")
-            .arg("--bind")
-            .arg(&hosts)
-            .arg("/etc/hosts"));
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_all().build().unwrap();
-        runtime.block_on(probe());
+        run_command(
+            Command::new("mount")
+                .arg("--bind")
+                .arg(&hosts)
+                .arg("/etc/hosts"),
+        );
+        block_on(probe());
     });
 }
 

@@ -5,6 +5,7 @@ use health_nats::NatsPubSub;
 
 use crate::{start, url};
 use health_testkit::harness::{alone, leaks_nothing};
+use health_testkit::outage::recovers_from_kill;
 
 #[tokio::test]
 async fn messages_arrive_on_each_kind_of_connection() {
@@ -35,7 +36,7 @@ async fn the_loopback_recovers_from_a_kill() {
         NatsPubSub::connect(&url(&server)).unwrap(),
         NatsPubSub::new(client),
     ] {
-        server.kill_under(PubSubCheck::new(broker)).await;
+        recovers_from_kill(&mut server, [PubSubCheck::new(broker)]).await;
     }
 }
 

@@ -40,8 +40,8 @@ impl ServerCheck for Nats {
 }
 
 #[test]
-fn the_check_conforms() {
-    conformance::run::<Nats>("conformance::the_check_conforms");
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run::<Nats>("conformance::the_check_conforms_and_leaks_nothing");
 }
 
 #[test]

@@ -41,8 +41,8 @@ impl ServerCheck for Postgres {
 }
 
 #[test]
-fn the_check_conforms() {
-    conformance::run::<Postgres>("conformance::the_check_conforms");
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run::<Postgres>("conformance::the_check_conforms_and_leaks_nothing");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use health_core::{CheckState, integration::Cause};
 use health_postgres::PostgresCheck;
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
+use health_testkit::outage::suspend_until_timeout;
 use health_testkit::postgres::{self, address};
 use health_testkit::raw;
 use health_testkit::server::Server;
@@ -34,9 +35,7 @@ async fn a_server_that_hangs_ends_and_returns() {
 
 async fn own_connection_to_a_server_that_hangs(server: &Server) {
     let check = watch(connect(server.port));
-    server
-        .suspend_under(&check, "did not answer the query in time")
-        .await;
+    suspend_until_timeout(server, &check, "did not answer the query in time").await;
     // The kept connection was closed. The server does not accept a new one.
     let words = "accepted no connection in time";
     check
@@ -53,7 +52,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     let pool = deadpool(&address, 1);
     let check = watch(PostgresCheck::new(pool.clone()));
     let words = "did not answer the query in time";
-    server.suspend_under(&check, words).await;
+    suspend_until_timeout(server, &check, words).await;
     assert_eq!(pool.status().size, 0);
     server.resume();
     let client = pool.get().await.unwrap();
@@ -65,7 +64,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
 
     let pool = sqlx(&address, 1);
     let check = watch(PostgresCheck::new(pool.clone()));
-    server.suspend_under(&check, words).await;
+    suspend_until_timeout(server, &check, words).await;
     assert_eq!(pool.size(), 0);
     server.resume();
     let query = ::sqlx::query_scalar::<_, i32>("SELECT 2");

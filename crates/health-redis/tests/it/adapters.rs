@@ -9,6 +9,7 @@ use redis::{Client, IntoConnectionInfo};
 
 use crate::{clients, connection, execute, start, url};
 use health_testkit::harness::{WAIT_LIMIT, alone, connections, eventually, leaks_nothing};
+use health_testkit::outage::recovers_from_kill;
 
 #[tokio::test]
 async fn values_have_an_expiry_and_can_be_deleted() {
@@ -82,9 +83,9 @@ async fn a_killed_server_fails_calls_and_ends_subscriptions() {
 async fn the_loopbacks_recover_from_a_kill() {
     let mut server = start(&[]);
     let broker = RedisPubSub::connect(&url(&server)).unwrap();
-    server.kill_under(PubSubCheck::new(broker)).await;
+    recovers_from_kill(&mut server, [PubSubCheck::new(broker)]).await;
     let store = RedisKeyValue::connect(&url(&server)).unwrap();
-    server.kill_under(KeyValueCheck::new(store)).await;
+    recovers_from_kill(&mut server, [KeyValueCheck::new(store)]).await;
 }
 
 #[test]

@@ -54,8 +54,8 @@ impl ServerCheck for Redis {
 }
 
 #[test]
-fn the_check_conforms() {
-    conformance::run::<Redis>("conformance::the_check_conforms");
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run::<Redis>("conformance::the_check_conforms_and_leaks_nothing");
 }
 
 #[test]

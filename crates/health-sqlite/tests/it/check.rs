@@ -3,8 +3,9 @@
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
 
-use health_core::{CheckState, Impact, Registration};
+use health_core::CheckState;
 use health_sqlite::SqliteCheck;
+use health_testkit::conformance;
 use health_testkit::harness::{Monitored, alone, leaks_nothing, result};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, raw_sql};
@@ -29,19 +30,18 @@ fn assert_state(state: &CheckState, is_healthy: bool, words: &str) {
 }
 
 #[test]
-fn it_is_registered_as_a_dependency_of_this_node_alone() {
-    let registration = Registration::from(SqliteCheck::new("shop.db"));
-    let spec = registration.spec();
-    assert_eq!(
-        (spec.name.as_str(), spec.impact),
-        ("sqlite", Impact::NonCritical)
+fn the_check_conforms_and_leaks_nothing() {
+    conformance::run_on_file(
+        "check::the_check_conforms_and_leaks_nothing",
+        "sqlite",
+        async |path| database(path).await.close().await.unwrap(),
+        |path| SqliteCheck::new(path).into(),
     );
-    assert!(!spec.shared_dependency);
 }
 
 #[test]
-fn it_leaks_nothing() {
-    alone("check::it_leaks_nothing", || {
+fn write_transactions_leak_nothing() {
+    alone("check::write_transactions_leak_nothing", || {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(async {
             let directory = TempDir::new().unwrap();

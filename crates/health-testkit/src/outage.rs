@@ -1,0 +1,141 @@
+//! Tests that checks report an outage, and recover from it.
+
+use std::fs::{File, rename};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use health_core::{CheckState, CheckStatus, Registration, integration::Cause};
+
+use crate::harness::{Monitored, WAIT_LIMIT, run_command};
+use crate::server::Server;
+
+/// The timeout of a run while the dependency hangs.
+const HANG_TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout of a run while the dependency is down. Only clients that wait for its return reach it.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server or a file that a test can make unavailable.
+pub trait Dependency {
+    /// Makes every access hang.
+    fn suspend(&self);
+    /// Undoes [`suspend`](Self::suspend).
+    fn resume(&self);
+    /// Makes every access fail.
+    fn kill(&mut self);
+    /// Undoes [`kill`](Self::kill).
+    fn restart(&mut self);
+}
+
+impl Dependency for Server {
+    fn suspend(&self) {
+        Server::suspend(self);
+    }
+
+    fn resume(&self) {
+        Server::resume(self);
+    }
+
+    fn kill(&mut self) {
+        Server::kill(self);
+    }
+
+    fn restart(&mut self) {
+        Server::restart(self);
+    }
+}
+
+/// A file that a check opens for reading in each run.
+pub(crate) struct CheckedFile {
+    path: PathBuf,
+    /// Where the file is during an outage.
+    backup: PathBuf,
+}
+
+impl CheckedFile {
+    pub(crate) fn new(path: &Path) -> Self {
+        Self {
+            path: path.to_owned(),
+            backup: path.with_extension("backup"),
+        }
+    }
+}
+
+impl Dependency for CheckedFile {
+    /// Replaces the file by a named pipe. Opening a pipe for reading blocks until it has a writer.
+    fn suspend(&self) {
+        rename(&self.path, &self.backup).unwrap();
+        run_command(Command::new("mkfifo").arg(&self.path));
+    }
+
+    fn resume(&self) {
+        let _writer = File::options()
+            .read(true)
+            .write(true)
+            .open(&self.path)
+            .unwrap();
+        rename(&self.backup, &self.path).unwrap();
+    }
+
+    fn kill(&mut self) {
+        rename(&self.path, &self.backup).unwrap();
+    }
+
+    fn restart(&mut self) {
+        rename(&self.backup, &self.path).unwrap();
+    }
+}
+
+/// Suspends the dependency after a healthy run, and expects a timeout with `words` in its message.
+///
+/// On a busy machine the run may be cancelled before it reports the reason. Then this starts over.
+pub async fn suspend_until_timeout(dependency: &impl Dependency, check: &Monitored, words: &str) {
+    let begin = Instant::now();
+    loop {
+        check.run_until("an answer", CheckState::healthy).await;
+        dependency.suspend();
+        let state = check.run_now().await;
+        assert_eq!(state.cause, Cause::Timeout, "{state:?}");
+        if state.message.contains(words) {
+            return;
+        }
+        assert!(begin.elapsed() < WAIT_LIMIT, "no {words:?}: {state:?}");
+        dependency.resume();
+    }
+}
+
+/// Asserts that a check times out while the dependency hangs, and recovers afterwards.
+pub(crate) async fn recovers_from_hang(dependency: &impl Dependency, check: Registration) {
+    let check = Monitored::start(check.thresholds(1, 1).timeout(HANG_TIMEOUT));
+    suspend_until_timeout(dependency, &check, "in time").await;
+    dependency.resume();
+    check.run_until("recovery", CheckState::healthy).await;
+    check.stop().await;
+}
+
+/// Asserts that all checks fail while the dependency is down, and recover afterwards.
+pub async fn recovers_from_kill(
+    dependency: &mut impl Dependency,
+    checks: impl IntoIterator<Item: Into<Registration>>,
+) {
+    let checks: Vec<_> = checks
+        .into_iter()
+        .map(|check| Monitored::start(check.into().thresholds(1, 1).timeout(KILL_TIMEOUT)))
+        .collect();
+    for check in &checks {
+        check.run_until("an answer", CheckState::healthy).await;
+    }
+    dependency.kill();
+    // The first run finds a broken connection, and the second tries to open a new one.
+    for _ in 0..2 {
+        for state in join_all(checks.iter().map(Monitored::run_now)).await {
+            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+        }
+    }
+    dependency.restart();
+    for check in checks {
+        check.run_until("recovery", CheckState::healthy).await;
+        check.stop().await;
+    }
+}
