@@ -323,6 +323,33 @@ mod tests {
         }
     }
 
+    #[cfg(feature = "lag")]
+    #[tokio::test]
+    async fn a_lag_source_does_not_poll_a_command_that_panicked_again() {
+        use std::sync::atomic::{AtomicBool, Ordering};
+
+        use health_lag::LagSource;
+
+        const INFO: &str = "role:master\nconnected_slaves:0\nmaster_repl_offset:1\n\
+            master_replid:0000000000000007";
+        let is_first = AtomicBool::new(true);
+        let connection = ConnectionSource(Source::Shared {
+            send: Box::new(move |_| {
+                let panics = is_first.swap(false, Ordering::Relaxed);
+                Box::pin(async move {
+                    assert!(!panics, "the client panics");
+                    Ok(Value::BulkString(INFO.into()))
+                })
+            }),
+            in_flight: InFlight::default(),
+        });
+        let source = Arc::new(crate::lag::RedisPrimary::new(connection));
+        let first = Arc::clone(&source);
+        let first = tokio::spawn(async move { first.poll().await });
+        assert!(first.await.unwrap_err().is_panic());
+        source.poll().await.unwrap();
+    }
+
     #[test]
     fn urls_that_cannot_be_used_are_not_repeated() {
         for url in [

@@ -33,8 +33,7 @@ pub trait ServerCheck {
     /// The check with a connection of its own.
     fn own(port: u16) -> Registration;
 
-    /// The checks that connect to `host` by its name: that of the server, and others that use the
-    /// same connection.
+    /// Every check, adapter and lag source that resolves `host` to connect.
     fn by_name(host: &str) -> Vec<Registration>;
 
     /// The check on each kind of client or pool that connects again after an outage.

@@ -1,7 +1,9 @@
 //! Polls a source of replication lag until it reports what a test expects.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use health_core::{Outcome, Registration, check_fn_with_state};
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 use tokio::time::{sleep, timeout};
 
@@ -15,6 +17,16 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub const HANGS: &str = "the poll hangs";
 /// The message for a follower that is missing in the readings.
 pub const MISSING: &str = "the follower is missing";
+
+/// A check that polls `source`, so that the conformance suite can test a lag source.
+pub fn as_check(source: impl LagSource) -> Registration {
+    check_fn_with_state("lag", Arc::new(source), |source| async move {
+        match source.poll().await {
+            Ok(_) => Outcome::healthy(),
+            Err(error) => Outcome::unhealthy(error.to_string()),
+        }
+    })
+}
 
 /// A source, and the follower that is tested.
 pub struct Polled {

@@ -1,8 +1,10 @@
 //! The tests that the check of every server must pass.
 
 use health_core::Registration;
-use health_mysql::MysqlCheck;
+use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
+use health_mysql::{ConnectionSource, MysqlCheck};
 use health_testkit::conformance::{self, ServerCheck};
+use health_testkit::lag::as_check;
 use health_testkit::mysql::{self, address};
 use health_testkit::server::Server;
 use mysql_async::{Opts, OptsBuilder};
@@ -29,8 +31,12 @@ impl ServerCheck for Mysql {
     }
 
     fn by_name(host: &str) -> Vec<Registration> {
-        let check = MysqlCheck::connect(&format!("mysql://app@{host}/app"));
-        vec![check.unwrap().into()]
+        let source = || ConnectionSource::connect(&format!("mysql://app@{host}/app")).unwrap();
+        vec![
+            MysqlCheck::new(source()).into(),
+            as_check(MysqlReplica::by_gtid("replica", source())),
+            as_check(MysqlHeartbeat::new("replica", source(), source(), "ops.heartbeat").unwrap()),
+        ]
     }
 
     async fn shared(port: u16) -> Vec<Registration> {

@@ -2,7 +2,9 @@
 
 use health_core::Registration;
 use health_postgres::PostgresCheck;
+use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::conformance::{self, ServerCheck};
+use health_testkit::lag::as_check;
 use health_testkit::postgres::{self, address};
 use health_testkit::server::Server;
 
@@ -26,8 +28,13 @@ impl ServerCheck for Postgres {
     }
 
     fn by_name(host: &str) -> Vec<Registration> {
-        let check = PostgresCheck::connect(&format!("postgres://app@{host}/app"));
-        vec![check.unwrap().into()]
+        let url = format!("postgres://app@{host}/app");
+        vec![
+            PostgresCheck::connect(&url).unwrap().into(),
+            as_check(PostgresPrimary::connect(&url).unwrap()),
+            as_check(PostgresStandby::connect("standby", &url).unwrap()),
+            as_check(PostgresSlots::connect(&url).unwrap()),
+        ]
     }
 
     async fn shared(port: u16) -> Vec<Registration> {

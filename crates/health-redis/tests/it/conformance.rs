@@ -2,8 +2,10 @@
 
 use health_checks::distributed::{KeyValueCheck, PubSubCheck};
 use health_core::Registration;
+use health_redis::lag::{RedisPrimary, RedisReplica};
 use health_redis::{RedisCheck, RedisKeyValue, RedisPubSub};
 use health_testkit::conformance::{self, ServerCheck};
+use health_testkit::lag::as_check;
 use health_testkit::server::Server;
 use redis::Client;
 
@@ -33,6 +35,8 @@ impl ServerCheck for Redis {
             RedisCheck::connect(&url).unwrap().into(),
             KeyValueCheck::new(RedisKeyValue::connect(&url).unwrap()).into(),
             PubSubCheck::new(RedisPubSub::connect(&url).unwrap()).into(),
+            as_check(RedisPrimary::connect(&url).unwrap()),
+            as_check(RedisReplica::connect("replica", &url).unwrap()),
         ]
     }
 

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use health_core::{CheckState, Registration, integration::Cause};
 use health_redis::RedisCheck;
+use health_redis::lag::RedisPrimary;
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};
 use health_testkit::harness::{Monitored, result};
+use health_testkit::lag::as_check;
 use health_testkit::server::{Server, free_port};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, InfoDict};
@@ -35,18 +37,28 @@ async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
     monitored.stop().await;
 }
 
-/// However many runs time out, one command is in flight on a shared connection.
 #[tokio::test]
-async fn a_suspended_server_is_sent_one_command() {
+async fn a_check_sends_one_command_to_a_suspended_server() {
+    one_command_is_in_flight("ping", |shared| RedisCheck::new(shared).into()).await;
+}
+
+#[tokio::test]
+async fn a_lag_source_sends_one_command_to_a_suspended_server() {
+    one_command_is_in_flight("info", |shared| as_check(RedisPrimary::new(shared))).await;
+}
+
+/// However many runs time out, one `command` is in flight on a shared connection.
+async fn one_command_is_in_flight(command: &str, check: fn(MultiplexedConnection) -> Registration) {
     let server = start(&[]);
     // Without a timeout of its own, which would end commands.
     let no_timeout = AsyncConnectionConfig::new().set_response_timeout(None);
     let client = Client::open(url(&server)).unwrap();
     let shared = client.get_multiplexed_async_connection_with_config(&no_timeout);
-    let monitored = Monitored::start(without_hysteresis(RedisCheck::new(shared.await.unwrap())));
+    let check = check(shared.await.unwrap()).thresholds(1, 1);
+    let monitored = Monitored::start(check.timeout(Duration::from_millis(200)));
     monitored.run_until("an answer", CheckState::healthy).await;
     let mut other = connection(&server).await;
-    let before = pings(&mut other).await;
+    let () = execute(&mut other, "CONFIG RESETSTAT").await;
     server.suspend();
     let mut runs = 0;
     for _ in 0..4 {
@@ -57,15 +69,15 @@ async fn a_suspended_server_is_sent_one_command() {
     server.resume();
     let state = monitored.run_until("recovery", CheckState::healthy).await;
     // One command during the hang, and one in each run since.
-    let (since, sent) = (state.runs - runs, pings(&mut other).await - before);
+    let (since, sent) = (state.runs - runs, calls(&mut other, command).await);
     assert!((1..=since + 1).contains(&sent), "{sent} in {since} runs");
     monitored.stop().await;
 }
 
-/// How many `PING` the server has answered.
-async fn pings(other: &mut MultiplexedConnection) -> u64 {
+/// How often the server has run `command`.
+async fn calls(other: &mut MultiplexedConnection, command: &str) -> u64 {
     let stats: InfoDict = execute(other, "INFO commandstats").await;
-    let stats: String = stats.get("cmdstat_ping").unwrap();
+    let stats: String = stats.get(&format!("cmdstat_{command}")).unwrap();
     let calls = stats.split([',', '=']).nth(1).unwrap();
     calls.parse().unwrap()
 }
