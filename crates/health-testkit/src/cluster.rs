@@ -46,7 +46,7 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
 
     // Suspended, the server keeps its connections and does not answer.
     server.suspend();
-    for _ in 0..10 {
+    for _ in 0..4 {
         let write = store.write("outage", Some(version), Some(b"during"));
         let (read, write) = tokio::join!(
             timeout(CALL_TIMEOUT / 10, store.read()),

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::{Outcome, Registration, check_fn_with_state};
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{FollowerReading, LagSource, Sample, SourceError};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::WAIT_LIMIT;
 
-/// How long a poll may take, also on a busy machine.
-const POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a poll may take while a test waits. A slow poll on a busy machine is repeated.
+const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The message for a poll that takes too long.
@@ -42,15 +42,9 @@ impl Polled {
         }
     }
 
-    async fn poll(&self) -> Result<Readings, SourceError> {
-        let hangs = |_| Err(SourceError::new(HANGS));
-        let poll = timeout(POLL_TIMEOUT, self.source.poll()).await;
-        poll.unwrap_or_else(hangs)
-    }
-
     /// What one poll reports about the follower.
     pub async fn reading(&self) -> Result<FollowerReading, SourceError> {
-        let readings = self.poll().await?;
+        let readings = self.source.poll().await?;
         let mut followers = readings.followers().iter();
         let reading = followers.find(|reading| reading.follower == self.follower);
         reading.cloned().ok_or(SourceError::new(MISSING))
@@ -63,7 +57,10 @@ impl Polled {
     ) -> Result<Sample, SourceError> {
         let begin = Instant::now();
         loop {
-            let sample = self.reading().await.and_then(|reading| reading.sample);
+            let reading = timeout(POLL_TIMEOUT, self.reading()).await;
+            let sample = reading
+                .unwrap_or_else(|_| Err(SourceError::new(HANGS)))
+                .and_then(|reading| reading.sample);
             if expected(&sample) {
                 return sample;
             }

@@ -28,3 +28,5 @@ pub mod postgres;
 pub mod raw;
 pub mod resolver;
 pub mod server;
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+mod template;

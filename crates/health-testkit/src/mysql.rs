@@ -11,13 +11,15 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
 
 use crate::harness::{WAIT_LIMIT, run_command};
-use crate::server::PASSWORD;
-use crate::server::Server;
+use crate::server::{PASSWORD, Server};
+use crate::template::DataTemplate;
+
+static TEMPLATE: DataTemplate = DataTemplate::new();
 
 /// A server with the database `service`, the user `app` without special privileges, and the user
 /// `watcher`, who may read the replication status.
 pub async fn start() -> Server {
-    let server = start_bare(1);
+    let server = start_with(1, &[]);
     let mut admin = admin(server.port).await;
     admin.query_drop("CREATE DATABASE service").await.unwrap();
     // A connection over the socket comes from `localhost`, for which `%` is not enough.
@@ -37,7 +39,7 @@ pub async fn start() -> Server {
 
 /// A replica of `primary` that has caught up.
 pub async fn start_replica(primary: &Server) -> Server {
-    let replica = start_bare(2);
+    let replica = start_with(2, &[]);
     let mut admin = admin(replica.port).await;
     let follow = format!(
         "CHANGE MASTER TO master_host='127.0.0.1', master_port={}, master_user='watcher', \
@@ -61,10 +63,6 @@ pub async fn start_replica(primary: &Server) -> Server {
     replica
 }
 
-fn start_bare(id: u32) -> Server {
-    start_with(id, &[])
-}
-
 /// A server with only the superuser, and with additional arguments.
 pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
     Server::start(move |directory, port| {
@@ -73,14 +71,13 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
             let temporary = directory.join("tmp");
             std::fs::create_dir(&temporary).unwrap();
             std::fs::set_permissions(&temporary, PermissionsExt::from_mode(0o777)).unwrap();
-            let mut install = Command::new("mariadb-install-db");
-            install
-                .args(["--no-defaults", "--auth-root-authentication-method=normal"])
-                .args(["--skip-test-db", "--skip-name-resolve"]);
-            let output = add_user_and_directories(&mut install, &data)
-                .output()
-                .unwrap();
-            assert!(output.status.success(), "{output:?}");
+            TEMPLATE.create(directory, || {
+                let mut install = Command::new("mariadb-install-db");
+                install
+                    .args(["--no-defaults", "--auth-root-authentication-method=normal"])
+                    .args(["--skip-test-db", "--skip-name-resolve"]);
+                run_command(add_common_options(&mut install, &data));
+            });
         }
         let mut serve = Command::new("mariadbd");
         serve
@@ -101,12 +98,12 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
             .arg(format!("--server-id={id}"))
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", data.join("socket").display()));
-        add_user_and_directories(&mut serve, &data).args(arguments);
+        add_common_options(&mut serve, &data).args(arguments);
         serve
     })
 }
 
-fn add_user_and_directories<'a>(command: &'a mut Command, data: &Path) -> &'a mut Command {
+fn add_common_options<'a>(command: &'a mut Command, data: &Path) -> &'a mut Command {
     if rustix::process::getuid().is_root() {
         // A test in a user namespace has no other user.
         let users = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
@@ -117,6 +114,8 @@ fn add_user_and_directories<'a>(command: &'a mut Command, data: &Path) -> &'a mu
             "--user=mysql"
         });
     }
+    // The default log of 96 MiB is slow to create and to copy.
+    command.arg("--innodb-log-file-size=4M");
     // Servers that share this directory remove each other's files.
     let temporary = data.with_file_name("tmp");
     command.arg(format!("--tmpdir={}", temporary.display()));
@@ -130,31 +129,14 @@ pub fn address(user: &str, port: u16) -> String {
 
 /// A connection of the superuser, as soon as the server accepts it.
 pub async fn admin(port: u16) -> Conn {
-    connected(&format!("mysql://root@127.0.0.1:{port}")).await
-}
-
-async fn connected(address: &str) -> Conn {
+    let address = format!("mysql://root@127.0.0.1:{port}");
     let begin = Instant::now();
     loop {
-        match Conn::new(Opts::from_url(address).unwrap()).await {
+        match Conn::new(Opts::from_url(&address).unwrap()).await {
             Ok(conn) => return conn,
             Err(error) => assert!(begin.elapsed() < WAIT_LIMIT, "cannot connect: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
-
-/// How many connections a user has.
-pub async fn connections(admin: &mut Conn, user: &str) -> u64 {
-    let sql = format!("SELECT count(*) FROM information_schema.processlist WHERE user = '{user}'");
-    admin.query_first(sql).await.unwrap().unwrap()
-}
-
-/// Waits until a user has no connection.
-pub async fn no_connection(admin: &mut Conn, user: &str) {
-    let begin = Instant::now();
-    while connections(admin, user).await > 0 {
-        assert!(begin.elapsed() < WAIT_LIMIT, "{user} is still connected");
     }
 }
 

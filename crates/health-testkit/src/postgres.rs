@@ -13,6 +13,9 @@ use tokio_postgres::{Client, NoTls};
 use crate::authority::Identity;
 use crate::harness::{WAIT_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
+use crate::template::DataTemplate;
+
+static TEMPLATE: DataTemplate = DataTemplate::new();
 
 /// A server with the database `service`, and the user `app` without privileges.
 pub async fn start() -> Server {
@@ -29,16 +32,18 @@ async fn start_with(identity: Option<Identity>) -> Server {
         let data = directory.join("data");
         if !data.exists() {
             chown_to_server_user(directory);
-            let password = directory.join("password");
-            std::fs::write(&password, PASSWORD).unwrap();
-            chown_to_server_user(&password);
-            run_command(
-                program("initdb")
-                    .args(["--username=postgres", "--auth=scram-sha-256", "--no-sync"])
-                    .args(["--encoding=UTF8", "--locale=C"])
-                    .arg(format!("--pwfile={}", password.display()))
-                    .arg(format!("--pgdata={}", data.display())),
-            );
+            TEMPLATE.create(directory, || {
+                let password = directory.join("password");
+                std::fs::write(&password, PASSWORD).unwrap();
+                chown_to_server_user(&password);
+                run_command(
+                    program("initdb")
+                        .args(["--username=postgres", "--auth=scram-sha-256", "--no-sync"])
+                        .args(["--encoding=UTF8", "--locale=C"])
+                        .arg(format!("--pwfile={}", password.display()))
+                        .arg(format!("--pgdata={}", data.display())),
+                );
+            });
         }
         let mut command = serve(&data, port);
         if let Some(identity) = &identity {

@@ -56,6 +56,7 @@ fn member(directory: &Path, port: u16, name: &str, peers: &[(&str, u16)]) -> Com
         ("--initial-cluster", cluster.join(",")),
         ("--heartbeat-interval", "20".to_owned()),
         ("--election-timeout", "200".to_owned()),
+        ("--bcrypt-cost", "4".to_owned()),
     ] {
         command.arg(option).arg(value);
     }

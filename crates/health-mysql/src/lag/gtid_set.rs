@@ -196,8 +196,6 @@ mod tests {
             // UUIDs and tags are compared without case.
             assert_eq!(GtidSet::parse(&expand(text).to_lowercase()), set, "{text}");
         }
-        let (upper, lower) = (set("A:1"), expand("A:1").to_lowercase());
-        assert_eq!(Some(upper), GtidSet::parse(&lower));
     }
 
     #[test]
@@ -240,8 +238,8 @@ mod tests {
 
     #[test]
     fn a_set_of_many_ranges() {
-        let runs: Vec<_> = (0..200_000).map(|n| format!("{}", 2 * n + 1)).collect();
-        let many = GtidSet::parse(&format!("{B}:{}", runs.join(":"))).unwrap();
+        let ranges: Vec<_> = (0..200_000).map(|n| format!("{}", 2 * n + 1)).collect();
+        let many = GtidSet::parse(&format!("{B}:{}", ranges.join(":"))).unwrap();
         assert_eq!(many.count(), 200_000);
         assert_eq!(many.count_in(&set("B:1-400000")), 200_000);
         assert_eq!(set("B:1-400000").count_in(&many), 200_000);

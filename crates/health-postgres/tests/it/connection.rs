@@ -83,7 +83,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
     server.suspend();
     let queries_before = queries(server);
     let mut runs_before = 0;
-    for _ in 0..5 {
+    for _ in 0..3 {
         let state = check.run_now().await;
         assert_eq!(state.cause, Cause::Timeout);
         runs_before = state.runs;

@@ -78,7 +78,7 @@ async fn memory_against_maxmemory() {
 
 #[tokio::test]
 async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
-    // Loading takes 1 ms a key, 4 s in all. The server answers its clients meanwhile.
+    // Loading takes 1 ms a key, until the test removes the delay. The server answers its clients meanwhile.
     let mut server = start(&[
         "--key-load-delay",
         "1000",
@@ -88,7 +88,7 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
         "yes",
     ]);
     let mut other = connection(&server).await;
-    let () = execute(&mut other, "DEBUG POPULATE 4000").await;
+    let () = execute(&mut other, "DEBUG POPULATE 20000").await;
     let () = execute(&mut other, "SAVE").await;
     let check = connect(&server).thresholds(1, 1);
     let monitored = Monitored::start(check.timeout(Duration::from_secs(9)));
@@ -98,6 +98,11 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
         .run_until("the loading", |state| state.message.contains("loading"))
         .await;
     assert_unhealthy(&state, "redis is loading its data; wait");
+    let () = execute(
+        &mut connection(&server).await,
+        "CONFIG SET key-load-delay 0",
+    )
+    .await;
     monitored.run_until("the data", CheckState::healthy).await;
     monitored.stop().await;
 }
