@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use health_checks::server::{self, ErrorKind, InFlight, ServerError, Stage, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{ConnectOptions, Connection, Error, query_scalar};
+use sqlx::{ConnectOptions, Connection, Error, Executor, query_scalar};
 
 use crate::NAME;
 use crate::error::sqlite_error;
@@ -63,7 +63,7 @@ impl SqliteCheck {
         }
     }
 
-    /// Unhealthy unless a write transaction can begin within 5 s. It changes nothing.
+    /// Unhealthy unless a transaction can write within 5 s. The transaction is rolled back.
     pub fn expect_writable(mut self) -> Self {
         self.file.expect_writable = true;
         self
@@ -130,7 +130,9 @@ impl DatabaseFile {
         let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_schema");
         tables.fetch_one(&mut connection).await?;
         if self.expect_writable {
-            let transaction = connection.begin_with("BEGIN IMMEDIATE").await?;
+            let mut transaction = connection.begin_with("BEGIN IMMEDIATE").await?;
+            // On a read-only file `BEGIN IMMEDIATE` succeeds, and only a write fails.
+            transaction.execute("PRAGMA user_version = 0").await?;
             transaction.rollback().await?;
         }
         let mut damage = None;

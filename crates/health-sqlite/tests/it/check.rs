@@ -2,11 +2,14 @@
 
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
+use std::process::Command;
 
 use health_core::CheckState;
 use health_sqlite::SqliteCheck;
 use health_testkit::conformance;
-use health_testkit::harness::{Monitored, alone, leaks_nothing, result};
+use health_testkit::harness::{
+    Monitored, alone, alone_with_mounts, block_on, leaks_nothing, result, run_command,
+};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, raw_sql};
 use tempfile::TempDir;
@@ -16,7 +19,8 @@ async fn database(path: &Path) -> SqliteConnection {
         .filename(path)
         .create_if_missing(true);
     let mut connection = options.connect().await.unwrap();
-    let rows = "CREATE TABLE orders (id INTEGER PRIMARY KEY, text TEXT); \
+    let rows = "PRAGMA user_version = 7; \
+        CREATE TABLE orders (id INTEGER PRIMARY KEY, text TEXT); \
         WITH RECURSIVE ids (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids LIMIT 10000) \
         INSERT INTO orders SELECT id, 'an order' FROM ids";
     raw_sql(rows).execute(&mut connection).await.unwrap();
@@ -49,6 +53,36 @@ fn write_transactions_leak_nothing() {
             let service = database(&path).await;
             leaks_nothing(SqliteCheck::new(&path).expect_writable()).await;
             drop(service);
+        });
+    });
+}
+
+/// The file is on a read-only mount, because permissions do not stop root.
+#[test]
+fn a_read_only_file_is_not_writable() {
+    alone_with_mounts("check::a_read_only_file_is_not_writable", || {
+        block_on(async {
+            let directory = TempDir::new().unwrap();
+            let path = directory.path().join("shop.db");
+            database(&path).await.close().await.unwrap();
+            let writable = || SqliteCheck::new(&path).expect_writable();
+            let content = std::fs::read(&path).unwrap();
+            assert_state(&*result(writable()).await, true, "takes writes");
+            assert!(
+                std::fs::read(&path).unwrap() == content,
+                "the check changed the file"
+            );
+
+            run_command(
+                Command::new("mount")
+                    .args(["--bind", "-r"])
+                    .args([&path, &path]),
+            );
+            let read = result(SqliteCheck::new(&path)).await;
+            let write = result(writable()).await;
+            run_command(Command::new("umount").arg("--lazy").arg(&path));
+            assert_state(&read, true, "reads the file");
+            assert_state(&write, false, "cannot write the file");
         });
     });
 }
