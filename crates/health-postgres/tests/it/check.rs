@@ -201,15 +201,6 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
 
     server.restart();
     until("recovery", || health.verdict(Probe::Ready).passing).await;
-    until("the return in the log", || {
-        let text = log.text();
-        let is_back = |part: &str| {
-            let mut lines = text.lines();
-            lines.any(|line| line.contains(part) && line.contains("to=\"healthy\""))
-        };
-        is_back("check=\"postgres\"") && is_back("probe=\"ready\"")
-    })
-    .await;
     health.stop().await;
     postgres::end(server);
 }

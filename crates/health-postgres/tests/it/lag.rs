@@ -118,6 +118,14 @@ pub(super) async fn write(client: &Client, rows: u32) {
     run(client, &sql).await;
 }
 
+/// Starts a standby, and writes to its primary. A standby learns the position of its primary with the
+/// first record, which an idle primary writes only after 15 s.
+async fn start_streaming_standby(primary: &Server) -> Server {
+    let standby = start_standby(primary);
+    write(&admin(primary.port).await, 1).await;
+    standby
+}
+
 fn primary_source(server: &Server) -> PostgresPrimary {
     PostgresPrimary::connect(&admin_address(server.port)).unwrap()
 }
@@ -129,7 +137,7 @@ fn standby_source(server: &Server) -> PostgresStandby {
 #[tokio::test]
 async fn primary_and_standby_report_the_same_lag() {
     let primary = start().await;
-    let standby = start_standby(&primary);
+    let standby = start_streaming_standby(&primary).await;
     let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
     let mut both = [
         WatchedSource::start(primary_source(&primary)),
@@ -193,7 +201,7 @@ async fn wait_until_true(client: &Client, sql: &str) {
 #[tokio::test]
 async fn connections_and_privileges() {
     let primary = start().await;
-    let standby = start_standby(&primary);
+    let standby = start_streaming_standby(&primary).await;
     let on_primary = admin(primary.port).await;
     run(
         &on_primary,
@@ -250,7 +258,7 @@ async fn poll_once(source: impl LagSource) -> Result<Sample, SourceError> {
 #[tokio::test]
 async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     let primary = start().await;
-    let mut standby = start_standby(&primary);
+    let mut standby = start_streaming_standby(&primary).await;
     let on_primary = admin(primary.port).await;
     let mut from_primary = WatchedSource::start(primary_source(&primary).silence(SHORT));
     let mut from_standby = WatchedSource::start(standby_source(&standby));
@@ -295,7 +303,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
 #[tokio::test]
 async fn a_failover_begins_another_epoch() {
     let mut primary = start().await;
-    let standby = start_standby(&primary);
+    let standby = start_streaming_standby(&primary).await;
     let mut old = WatchedSource::start(primary_source(&primary));
     let mut follower = WatchedSource::start(standby_source(&standby).silence(SHORT));
     let mut new = WatchedSource::start(primary_source(&standby).named_by(NamedBy::Slot));
@@ -329,7 +337,7 @@ async fn a_failover_begins_another_epoch() {
     assert!(state.leader.unwrap().position >= before.leader);
 
     // A standby of the new primary, by the name of its slot.
-    let second = start_standby(&standby);
+    let second = start_streaming_standby(&standby).await;
     let on_second = admin(second.port).await;
     run(
         &on_standby,
@@ -351,7 +359,7 @@ async fn a_failover_begins_another_epoch() {
 async fn receivers_that_apply_nothing_are_left_out() {
     let primary = start().await;
     let on_primary = admin(primary.port).await;
-    let standby = start_standby(&primary);
+    let standby = start_streaming_standby(&primary).await;
     let directory = tempfile::tempdir().unwrap();
     let mut receiver = Command::new("pg_receivewal")
         .args(["--host=127.0.0.1", "--username=postgres", "--no-loop"])
