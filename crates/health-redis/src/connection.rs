@@ -326,8 +326,10 @@ mod tests {
     #[cfg(feature = "lag")]
     #[tokio::test]
     async fn a_lag_source_does_not_poll_a_command_that_panicked_again() {
+        use std::panic::AssertUnwindSafe;
         use std::sync::atomic::{AtomicBool, Ordering};
 
+        use futures_util::FutureExt;
         use health_lag::LagSource;
 
         const INFO: &str = "role:master\nconnected_slaves:0\nmaster_repl_offset:1\n\
@@ -343,10 +345,13 @@ mod tests {
             }),
             in_flight: InFlight::default(),
         });
-        let source = Arc::new(crate::lag::RedisPrimary::new(connection));
-        let first = Arc::clone(&source);
-        let first = tokio::spawn(async move { first.poll().await });
-        assert!(first.await.unwrap_err().is_panic());
+        let source = crate::lag::RedisPrimary::new(connection);
+        assert!(
+            AssertUnwindSafe(source.poll())
+                .catch_unwind()
+                .await
+                .is_err()
+        );
         source.poll().await.unwrap();
     }
 
