@@ -94,32 +94,24 @@
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 
-mod access;
 #[cfg(feature = "axum")]
 pub mod axum;
 mod body;
 mod clock;
 mod events;
 mod formats;
-mod health_server;
 #[cfg(feature = "prometheus")]
 mod metrics;
 #[cfg(feature = "ui")]
 mod page;
-mod render_cache;
 mod request;
 mod response;
 pub mod server;
 mod service;
-mod service_builder;
-mod stall_log;
-mod token;
 
 pub use body::Body;
 pub use formats::Format;
-pub use health_server::{HealthServer, HealthServerBuilder};
 #[cfg(feature = "prometheus")]
 pub use metrics::HealthCollector;
-pub use service::HealthService;
-pub use service_builder::HealthServiceBuilder;
-pub use token::{MAX_TOKEN, Token, TokenError};
+pub use server::health_server::{HealthServer, HealthServerBuilder};
+pub use service::{HealthService, HealthServiceBuilder, MAX_TOKEN, Token, TokenError};

@@ -4,9 +4,11 @@ mod accept_loop;
 mod address;
 mod connection;
 mod handle;
+pub(crate) mod health_server;
 mod limits;
 mod listener;
 mod stall;
+mod stall_log;
 mod tcp_socket;
 #[cfg(unix)]
 mod unix_socket;

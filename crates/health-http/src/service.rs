@@ -1,5 +1,10 @@
 //! The health service: a request in, a response out, from results that are known already.
 
+mod access;
+mod builder;
+mod render_cache;
+mod token;
+
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -9,7 +14,6 @@ use std::time::Duration;
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use hyper::{Method, Request, Response, StatusCode};
 
-use crate::access::{Access, AccessPolicy};
 use crate::body::Body;
 use crate::events;
 use crate::formats::{Format, Scope, Subject, native};
@@ -17,17 +21,18 @@ use crate::formats::{Format, Scope, Subject, native};
 use crate::metrics::Metrics;
 #[cfg(feature = "ui")]
 use crate::page::{self, Timeline};
-use crate::render_cache::{Key, RenderCache};
 use crate::request::{
     ActuatorPath, HostError, QueryError, Representation, Route, check_host, route,
 };
 use crate::response;
 #[cfg(feature = "prometheus")]
 use crate::server::CountsReader;
-use crate::server::Stall;
-use crate::server::StallDetector;
-use crate::service_builder::HealthServiceBuilder;
-use crate::token;
+use crate::server::{Stall, StallDetector};
+use access::{Access, AccessPolicy};
+use render_cache::{Key, RenderCache};
+
+pub use builder::HealthServiceBuilder;
+pub use token::{MAX_TOKEN, Token, TokenError};
 
 /// Answers health requests: a [`hyper::service::Service`], and a
 /// [`tower_service::Service`] for routers such as axum's.
@@ -50,21 +55,21 @@ pub struct HealthService {
 }
 
 #[derive(Debug)]
-pub(crate) struct Inner {
-    pub(crate) health: Health,
-    pub(crate) access: AccessPolicy,
-    pub(crate) default_format: Format,
-    pub(crate) live_fails_while_stopping: bool,
-    pub(crate) stall: Option<Arc<StallDetector>>,
+struct Inner {
+    health: Health,
+    access: AccessPolicy,
+    default_format: Format,
+    live_fails_while_stopping: bool,
+    stall: Option<Arc<StallDetector>>,
     /// Whether a [`HealthServer`](crate::HealthServer) serves the requests.
-    pub(crate) has_own_server: bool,
-    pub(crate) cache: RenderCache,
+    has_own_server: bool,
+    cache: RenderCache,
     #[cfg(feature = "ui")]
-    pub(crate) timeline: Option<Timeline>,
+    timeline: Option<Timeline>,
     #[cfg(feature = "prometheus")]
-    pub(crate) metrics: Option<Metrics>,
+    metrics: Option<Metrics>,
     #[cfg(feature = "prometheus")]
-    pub(crate) requests: Option<prometheus::IntCounterVec>,
+    requests: Option<prometheus::IntCounterVec>,
 }
 
 const NO_PATH: &str = "there is nothing at this path";
@@ -107,12 +112,6 @@ impl HealthService {
     /// Sets up a service.
     pub fn builder(health: &Health) -> HealthServiceBuilder {
         HealthServiceBuilder::new(health)
-    }
-
-    pub(crate) fn from_inner(inner: Inner) -> Self {
-        Self {
-            inner: Arc::new(inner),
-        }
     }
 
     /// The response to `request`, whose body is not read.

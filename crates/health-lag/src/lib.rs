@@ -78,14 +78,14 @@ mod alerts;
 mod breach;
 mod check;
 mod clock;
-#[cfg(feature = "prometheus")]
-mod collector;
 mod convert;
 mod events;
 mod explain;
 mod follower;
 mod forecast;
 mod level;
+#[cfg(feature = "prometheus")]
+mod metrics;
 mod monitor;
 #[cfg(feature = "openraft")]
 pub mod openraft;
@@ -102,12 +102,12 @@ mod timeline;
 mod tracker;
 
 pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind, AlertPage, Alerts};
-#[cfg(feature = "prometheus")]
-pub use collector::LagCollector;
 pub use events::{LagEvent, LagSubscription, Transition};
 pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
 pub use forecast::{Crossing, Forecast};
 pub use level::{Condition, Conditions, FollowerState, Level};
+#[cfg(feature = "prometheus")]
+pub use metrics::LagCollector;
 pub use monitor::{LagMonitor, NoRuntime};
 pub use policy::{LagMonitorBuilder, LagPolicy, PolicyError};
 pub use polling::{PollError, PollState, PollWatch, Poller, Polling};

@@ -13,10 +13,10 @@
 mod alerts;
 mod check;
 mod cluster;
-#[cfg(feature = "prometheus")]
-mod collector;
 mod leaks;
 mod memory;
+#[cfg(feature = "prometheus")]
+mod metrics;
 #[cfg(feature = "openraft")]
 mod monitored;
 #[cfg(feature = "openraft")]

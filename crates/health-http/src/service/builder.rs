@@ -6,16 +6,16 @@ use health_core::Health;
 #[cfg(feature = "prometheus")]
 use prometheus::{IntCounterVec, Registry};
 
-use crate::access::AccessPolicy;
+use super::access::AccessPolicy;
+use super::render_cache::RenderCache;
+use super::token::Token;
+use super::{HealthService, Inner};
 use crate::formats::Format;
 #[cfg(feature = "prometheus")]
 use crate::metrics::{Metrics, request_counter};
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
-use crate::render_cache::RenderCache;
 use crate::server::StallDetector;
-use crate::service::{HealthService, Inner};
-use crate::token::Token;
 
 /// The options of a health service; made by [`HealthService::builder`].
 #[derive(Clone, Debug)]
@@ -171,7 +171,7 @@ impl HealthServiceBuilder {
                     .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
                     .ok()
             });
-        HealthService::from_inner(Inner {
+        let inner = Inner {
             #[cfg(feature = "ui")]
             timeline: (self.has_page && has_details).then(|| Timeline::of(&self.health)),
             #[cfg(feature = "prometheus")]
@@ -185,6 +185,9 @@ impl HealthServiceBuilder {
             stall: self.stall,
             has_own_server: self.has_own_server,
             cache: RenderCache::default(),
-        })
+        };
+        HealthService {
+            inner: Arc::new(inner),
+        }
     }
 }

@@ -5,9 +5,9 @@ use std::thread::{Builder, JoinHandle};
 use health_core::integration::Lifecycle;
 use health_core::{Health, NodeStatus, Probe};
 
+use super::Stall;
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
-use crate::server::Stall;
 
 /// What was reported last.
 #[derive(Debug)]

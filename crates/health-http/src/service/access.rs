@@ -1,7 +1,7 @@
 //! Which client may see what: by the route, and by whether the request has a valid token.
 
+use super::token::Token;
 use crate::request::{ActuatorPath, Route};
-use crate::token::Token;
 
 /// The rules of one service. By default every client may see everything.
 #[derive(Clone, Debug, Default)]

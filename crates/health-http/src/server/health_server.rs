@@ -5,13 +5,12 @@ use std::sync::Arc;
 use health_core::{Health, integration::Lifecycle};
 use tokio::runtime;
 
-use crate::server::{
+use super::stall_log::StallLog;
+use super::{
     Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle,
     StallDetector, StallLimits,
 };
-use crate::service::HealthService;
-use crate::service_builder::HealthServiceBuilder;
-use crate::stall_log::StallLog;
+use crate::service::{HealthService, HealthServiceBuilder};
 
 /// The options of a health server.
 #[derive(Clone, Debug)]
