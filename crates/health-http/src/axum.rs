@@ -82,7 +82,7 @@ pub fn router(health: &Health) -> HealthService {
     HealthService::builder(health).status_only().build()
 }
 
-/// The same for [`Router::nest`]: the report is at the prefix, the probes are below it.
+/// Like [`router`], but for [`Router::nest`]: the report is at the prefix, the probes are below it.
 ///
 /// ```
 /// # use axum::Router;
@@ -125,7 +125,7 @@ pub(crate) fn is_routed_exactly<B>(request: &Request<B>) -> bool {
 ///
 /// Clients that keep connections alive then open new ones, which the load balancer sends elsewhere.
 /// Without it a client may send a request on a connection that the server is closing, and lose it.
-/// Responses on HTTP/2 stay as they are: it has its own message for this.
+/// Responses on HTTP/2 stay as they are: that protocol uses `GOAWAY` instead.
 ///
 /// ```
 /// # use axum::{Router, routing::get};

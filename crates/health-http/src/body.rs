@@ -51,7 +51,7 @@ impl Body {
         }
     }
 
-    /// Ends a stream of events when the future completes. Other bodies have an end of their own.
+    /// Ends a stream of events when the future completes. Has no effect on other bodies.
     pub(crate) fn end_when<F>(&mut self, end: impl FnOnce() -> F)
     where
         F: Future<Output = ()> + Send + Sync + 'static,

@@ -7,7 +7,7 @@
 
 use tokio::time::Instant;
 
-/// The monotonic time; that of tokio, which tests can pause.
+/// tokio's monotonic clock, which tests can pause.
 pub(crate) fn now() -> Instant {
     Instant::now()
 }

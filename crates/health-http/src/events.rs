@@ -20,13 +20,13 @@ use crate::clock;
 use crate::formats::time::Timestamp;
 
 /// The longest time without an event; then a `beat` is sent.
-const BEAT: Duration = Duration::from_secs(5);
+const BEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tells nginx not to buffer the stream.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// `has_own_server`: a [`HealthServer`](crate::HealthServer) ends the stream. Otherwise
-/// [`Health::close_streams`] does.
+/// Responds with the event stream. With `has_own_server` the stream ends when the
+/// [`HealthServer`](crate::HealthServer) closes, otherwise at [`Health::close_streams`].
 pub(crate) fn response(health: &Health, method: &Method, has_own_server: bool) -> Response<Body> {
     let mut stream = EventStream::new(health.clone());
     if !has_own_server {
@@ -56,10 +56,11 @@ pub(crate) fn response(health: &Health, method: &Method, has_own_server: bool) -
     response
 }
 
-/// The body of the response. A client that reads too slowly loses events, and gets their number.
+/// The body of the response. A client that reads too slowly loses events, and receives a `missed`
+/// event with their number.
 pub(crate) struct EventStream {
     first: Option<Bytes>,
-    next: Pin<Box<dyn Future<Output = (Source, Option<Bytes>)> + Send + Sync>>,
+    next: Pin<Box<dyn Future<Output = (EventEncoder, Option<Bytes>)> + Send + Sync>>,
     end: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
 }
 
@@ -67,13 +68,13 @@ impl EventStream {
     fn new(health: Health) -> Self {
         // A browser reconnects after two seconds.
         let first = [b"retry: 2000\n", &*beat(&health)].concat();
-        let source = Source {
+        let encoder = EventEncoder {
             events: health.subscribe(),
             health,
         };
         Self {
             first: Some(first.into()),
-            next: Box::pin(source.next()),
+            next: Box::pin(encoder.next()),
             end: None,
         }
     }
@@ -92,8 +93,8 @@ impl EventStream {
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(first));
         }
-        self.next.as_mut().poll(cx).map(|(source, bytes)| {
-            self.next = Box::pin(source.next());
+        self.next.as_mut().poll(cx).map(|(encoder, bytes)| {
+            self.next = Box::pin(encoder.next());
             bytes
         })
     }
@@ -105,13 +106,13 @@ impl fmt::Debug for EventStream {
     }
 }
 
-struct Source {
+struct EventEncoder {
     events: Subscription,
     /// The subscription does not keep the node alive.
     health: Health,
 }
 
-impl Source {
+impl EventEncoder {
     /// The next event to send, or a `beat`; `None` at the end of the events.
     async fn next(mut self) -> (Self, Option<Bytes>) {
         let text = async {
@@ -122,7 +123,7 @@ impl Source {
                 }
             }
         };
-        let text = timeout(BEAT, text).await;
+        let text = timeout(BEAT_INTERVAL, text).await;
         let text = text.unwrap_or_else(|_| Some(beat(&self.health)));
         (self, text)
     }

@@ -89,7 +89,7 @@
 //!
 //! | feature | adds | dependencies |
 //! |---|---|---|
-//! | (none) | everything else | beside `health-core`: `hyper` 1 (http1, server), `hyper-util`, `percent-encoding`, `socket2`, `subtle`, `tower-service` |
+//! | (none) | everything else | `health-core`, `hyper` 1 (http1, server), `hyper-util`, `percent-encoding`, `socket2`, `subtle`, `tower-service` |
 //! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |

@@ -257,7 +257,7 @@ pub(crate) fn request_counter() -> Result<IntCounterVec, Error> {
 pub(crate) struct Metrics {
     /// Set once a server of this crate serves the requests.
     server: OnceLock<CountsReader>,
-    /// This crate's own, then those that the application added.
+    /// The registry of this crate, then those that the application added.
     registries: Vec<Registry>,
 }
 
@@ -297,7 +297,7 @@ impl Metrics {
         let mut families: Vec<MetricFamily> = Vec::new();
         for family in server.chain(registries) {
             // Prometheus rejects a scrape that has a family twice. The first one is kept.
-            if families.iter().all(|held| held.name() != family.name()) {
+            if families.iter().all(|kept| kept.name() != family.name()) {
                 families.push(family);
             }
         }
@@ -315,7 +315,7 @@ impl Metrics {
     }
 }
 
-/// What a server of this crate counts.
+/// The metrics of the connections of a server.
 fn server_metrics(server: &CountsReader) -> Vec<MetricFamily> {
     let counts = server.counts();
     let open = u32::try_from(server.connections()).unwrap_or(u32::MAX);

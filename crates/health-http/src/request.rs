@@ -1,4 +1,4 @@
-//! What a request asks for: a route by its path, and a representation by its query and `Accept`.
+//! Parses a request: the path selects the route; the query and `Accept` select the representation.
 
 mod accept;
 mod host;
@@ -15,26 +15,26 @@ pub(crate) use host::{HostError, check_host};
 pub(crate) use path::{ActuatorPath, Route, route};
 pub(crate) use query::QueryError;
 
-/// How the answer is to be written.
+/// How the response is rendered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Representation {
     pub(crate) format: Format,
-    /// Of the Kubernetes format: list the checks also if all is well.
+    /// Lists the checks even if all pass. Only the Kubernetes format uses this.
     pub(crate) verbose: bool,
-    /// Of the Kubernetes format: the names of checks that count as healthy.
+    /// The checks that count as healthy. Only the Kubernetes format uses this.
     pub(crate) excluded: BTreeSet<String>,
 }
 
 impl Representation {
-    /// The representation that a request for `route` asks for.
+    /// Selects the representation for a request to `route`.
     ///
     /// `format` comes first, then the parameters of Kubernetes on the path of a probe, then `Accept`.
-    pub(crate) fn of<B>(
+    pub(crate) fn negotiate<B>(
         request: &Request<B>,
         route: Route<'_>,
         default: Format,
     ) -> Result<Self, QueryError> {
-        let query = query::Query::parse(request.uri().query().unwrap_or_default())?;
+        let query = query::QueryParameters::parse(request.uri().query().unwrap_or_default())?;
         let is_probe = matches!(route, Route::Probe(_));
         let format = match query.format {
             _ if matches!(route, Route::Actuator(_)) => Format::Actuator,
@@ -136,7 +136,7 @@ mod tests {
                 verbose,
                 excluded: excludes.then(|| "db".to_owned()).into_iter().collect(),
             };
-            let found = Representation::of(&request, route, Native);
+            let found = Representation::negotiate(&request, route, Native);
             assert_eq!(found, Ok(expected), "{uri} {accept}");
         }
     }

@@ -28,7 +28,7 @@ static JSON_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
 
 const JSON: &str = "application/json";
 
-/// `body` in a format; one without bytes has no type.
+/// Creates a response with the content type of `format`. An empty body has no content type.
 pub(crate) fn new(code: StatusCode, format: Format, body: impl Into<Body>) -> Response<Body> {
     let mut response = Response::new(body.into());
     *response.status_mut() = code;
@@ -43,8 +43,8 @@ pub(crate) fn new(code: StatusCode, format: Format, body: impl Into<Body>) -> Re
     response
 }
 
-/// 200 if what has the status passes, else 503.
-pub(crate) fn of_status(
+/// Responds with 200 if `passing`, otherwise with 503.
+pub(crate) fn from_status(
     passing: bool,
     status: NodeStatus,
     format: Format,

@@ -30,7 +30,7 @@ use accept_loop::AcceptLoop;
 use connection::Shared;
 
 pub use address::{Address, LocalAddr};
-pub use handle::{Counts, CountsReader, ServerHandle};
+pub use handle::{CountsReader, ServerCounts, ServerHandle};
 pub use limits::Limits;
 pub use listener::{BindError, Listener};
 pub use stall::StallLimits;
@@ -56,7 +56,7 @@ pub enum ServeError {
 
 /// A bound server for any hyper service, not serving yet.
 #[derive(Debug)]
-#[must_use = "it does not serve until `serve` is called"]
+#[must_use = "a server does nothing until `serve` is called"]
 pub struct Server<S> {
     listener: Listener,
     service: S,
@@ -72,7 +72,7 @@ where
         + 'static,
     S::Future: Send,
 {
-    /// Joins a listener with the service that answers. The service is cloned for each connection.
+    /// Creates a server. The service is cloned for each connection.
     pub fn new(listener: Listener, service: S, limits: Limits) -> Self {
         Self {
             listener,
@@ -99,15 +99,15 @@ where
 
     /// Serves on a thread and runtime of its own, where a stalled application cannot stop it.
     pub fn serve_on_own_thread(self) -> Result<ServerHandle, ServeError> {
-        self.serve_beside(pending())
+        self.serve_on_own_thread_with(pending())
     }
 
-    /// The same, and runs `other` on that thread for as long.
-    pub(crate) fn serve_beside(
+    /// Serves on a thread of its own, which also runs `task` until the server closes.
+    pub(crate) fn serve_on_own_thread_with(
         self,
-        other: impl Future<Output = ()> + Send + 'static,
+        task: impl Future<Output = ()> + Send + 'static,
     ) -> Result<ServerHandle, ServeError> {
-        let (report, started) = mpsc::sync_channel(1);
+        let (sender, started) = mpsc::sync_channel(1);
         let run = move || {
             let mut runtime = runtime::Builder::new_current_thread();
             let runtime = runtime.enable_io().enable_time().build();
@@ -118,10 +118,10 @@ where
                 Ok((runtime, server, handle))
             });
             match started {
-                Err(error) => drop(report.send(Err(error))),
+                Err(error) => drop(sender.send(Err(error))),
                 Ok((runtime, server, handle)) => {
-                    drop(report.send(Ok(handle)));
-                    drop(runtime.spawn(other));
+                    drop(sender.send(Ok(handle)));
+                    drop(runtime.spawn(task));
                     runtime.block_on(server);
                 }
             }

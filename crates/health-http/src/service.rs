@@ -1,4 +1,4 @@
-//! The health service: a request in, a response out, from results that are known already.
+//! The health service: responds to requests from the latest results, without running a check.
 
 mod access;
 mod builder;
@@ -29,7 +29,7 @@ use crate::response;
 use crate::server::CountsReader;
 use crate::server::{Stall, StallDetector};
 use access::{Access, AccessPolicy};
-use render_cache::{Key, RenderCache};
+use render_cache::{CacheKey, RenderCache};
 
 pub use builder::HealthServiceBuilder;
 pub use token::{MAX_TOKEN, Token, TokenError};
@@ -77,7 +77,7 @@ const NO_CHECK: &str = "no check of this name is registered";
 const NO_GROUP: &str = "there is no group of this name";
 
 /// Why a request is refused.
-enum Refusal {
+enum Rejection {
     Host(HostError),
     Query(QueryError),
     Method,
@@ -85,20 +85,20 @@ enum Refusal {
     NotFound(Format, &'static str),
 }
 
-impl From<Refusal> for Response<Body> {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Host(error) => response::error(StatusCode::BAD_REQUEST, &error.to_string()),
-            Refusal::Query(error) => {
+impl From<Rejection> for Response<Body> {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Host(error) => response::error(StatusCode::BAD_REQUEST, &error.to_string()),
+            Rejection::Query(error) => {
                 let code = match error {
                     QueryError::TooLong => StatusCode::URI_TOO_LONG,
                     QueryError::TooManyExcluded => StatusCode::BAD_REQUEST,
                 };
                 response::error(code, &error.to_string())
             }
-            Refusal::Method => response::method_not_allowed(),
-            Refusal::Unauthorized => response::unauthorized(),
-            Refusal::NotFound(format, message) => response::not_found(format, message),
+            Rejection::Method => response::method_not_allowed(),
+            Rejection::Unauthorized => response::unauthorized(),
+            Rejection::NotFound(format, message) => response::not_found(format, message),
         }
     }
 }
@@ -109,7 +109,7 @@ impl HealthService {
         Self::builder(health).build()
     }
 
-    /// Sets up a service.
+    /// Returns a builder for a service with other options.
     pub fn builder(health: &Health) -> HealthServiceBuilder {
         HealthServiceBuilder::new(health)
     }
@@ -145,7 +145,7 @@ impl HealthService {
     #[cfg(feature = "axum")]
     pub(crate) fn serves(&self, path: &str) -> bool {
         let access = &self.inner.access;
-        let is_built = |route| match route {
+        let is_enabled = |route| match route {
             #[cfg(feature = "ui")]
             Route::Page | Route::PageState => self.inner.timeline.is_some(),
             #[cfg(not(feature = "ui"))]
@@ -157,21 +157,24 @@ impl HealthService {
             _ => true,
         };
         route(path).is_some_and(|route| {
-            is_built(route) && access.access(route, access.has_tokens(), false) != Access::Hidden
+            is_enabled(route) && access.access(route, access.has_tokens(), false) != Access::Hidden
         })
     }
 }
 
 /// The path of the request within the service.
 ///
-/// `route_service("/api/live", service)` of axum keeps the whole path. The longest end of it that is a
-/// route counts: `/live`. Without such an end, as in `/api/status`, the path stands for the report.
+/// `route_service("/api/live", service)` of axum keeps the whole path. The longest suffix that is a
+/// route is used: `/live`. Without such a suffix, as in `/api/status`, the path stands for the
+/// report.
 fn path<B>(request: &Request<B>) -> &str {
     let path = request.uri().path();
     #[cfg(feature = "axum")]
     if route(path).is_none() && crate::axum::is_routed_exactly(request) {
-        let mut ends = path.match_indices('/').filter_map(|(at, _)| path.get(at..));
-        return ends.find(|end| route(end).is_some()).unwrap_or("/");
+        let mut suffixes = path.match_indices('/').filter_map(|(at, _)| path.get(at..));
+        return suffixes
+            .find(|suffix| route(suffix).is_some())
+            .unwrap_or("/");
     }
     path
 }
@@ -181,17 +184,17 @@ impl Inner {
         &self,
         request: &Request<B>,
         route: Option<Route<'_>>,
-    ) -> Result<Response<Body>, Refusal> {
+    ) -> Result<Response<Body>, Rejection> {
         // Other servers have rules of their own for `Host`, and HTTP/2 does not have it.
         if self.has_own_server {
-            check_host(request.version(), request.headers()).map_err(Refusal::Host)?;
+            check_host(request.version(), request.headers()).map_err(Rejection::Host)?;
         }
-        let route = route.ok_or(Refusal::NotFound(Format::Native, NO_PATH))?;
+        let route = route.ok_or(Rejection::NotFound(Format::Native, NO_PATH))?;
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            return Err(Refusal::Method);
+            return Err(Rejection::Method);
         }
-        let mut representation =
-            Representation::of(request, route, self.default_format).map_err(Refusal::Query)?;
+        let mut representation = Representation::negotiate(request, route, self.default_format)
+            .map_err(Rejection::Query)?;
         let format = representation.format;
         let is_component = matches!(
             route,
@@ -200,7 +203,7 @@ impl Inner {
         let route = match route {
             Route::Actuator(path) => self
                 .resolve(path)
-                .ok_or(Refusal::NotFound(format, NO_PATH))?,
+                .ok_or(Rejection::NotFound(format, NO_PATH))?,
             other => other,
         };
         let authorized =
@@ -212,10 +215,12 @@ impl Inner {
                 representation.excluded.clear();
                 true
             }
-            // As if it did not exist, so that the names of checks stay private.
-            Access::Unauthorized if is_component => return Err(Refusal::NotFound(format, NO_PATH)),
-            Access::Unauthorized => return Err(Refusal::Unauthorized),
-            Access::Hidden => return Err(Refusal::NotFound(format, NO_PATH)),
+            // 404 instead of 401, so that the names of checks stay private.
+            Access::Unauthorized if is_component => {
+                return Err(Rejection::NotFound(format, NO_PATH));
+            }
+            Access::Unauthorized => return Err(Rejection::Unauthorized),
+            Access::Hidden => return Err(Rejection::NotFound(format, NO_PATH)),
         };
         let response = match route {
             Route::Report | Route::Probe(Probe::Health) => {
@@ -226,10 +231,10 @@ impl Inner {
             Route::Check(name) => self.check(name, format),
             Route::Checks => {
                 let report = self.health.report();
-                let state = (report.stamp, self.stall());
+                let revision = (report.stamp, self.stall());
                 let body = self
                     .cache
-                    .get(state, Key::Checks, || native::checks(&report));
+                    .get(revision, CacheKey::Checks, || native::checks(&report));
                 Some(response::json(body))
             }
             Route::Summary => {
@@ -237,7 +242,9 @@ impl Inner {
                 let stall = self.stall();
                 let (status, _) = stall.apply(report.status, &report.message);
                 let render = || native::summary(&report, status);
-                let body = self.cache.get((report.stamp, stall), Key::Summary, render);
+                let body = self
+                    .cache
+                    .get((report.stamp, stall), CacheKey::Summary, render);
                 Some(response::json(body))
             }
             Route::History(name) => self.history(name),
@@ -259,9 +266,9 @@ impl Inner {
             _ => None,
         };
         response.ok_or(match route {
-            Route::Check(_) | Route::History(_) => Refusal::NotFound(format, NO_CHECK),
-            Route::Group(_) => Refusal::NotFound(format, NO_GROUP),
-            _ => Refusal::NotFound(format, NO_PATH),
+            Route::Check(_) | Route::History(_) => Rejection::NotFound(format, NO_CHECK),
+            Route::Group(_) => Rejection::NotFound(format, NO_GROUP),
+            _ => Rejection::NotFound(format, NO_PATH),
         })
     }
 
@@ -295,7 +302,7 @@ impl Inner {
         }
     }
 
-    /// The node or a group; `None` if there is no such group.
+    /// Responds with the report of the node or a group; `None` if there is no such group.
     fn report(
         &self,
         group: Option<&str>,
@@ -339,7 +346,7 @@ impl Inner {
             })
         };
         let body = if excluded.is_empty() {
-            let key = Key::Report {
+            let key = CacheKey::Report {
                 group: group.map(str::to_owned),
                 format,
                 verbose,
@@ -349,11 +356,11 @@ impl Inner {
         } else {
             render().into()
         };
-        Some(response::of_status(passing, status, format, body))
+        Some(response::from_status(passing, status, format, body))
     }
 
-    /// Readiness, liveness or startup. Its cost does not depend on the number of checks, unless the
-    /// client asks for the Kubernetes format, which lists them.
+    /// Responds to a readiness, liveness or startup probe. The cost does not depend on the number
+    /// of checks, unless the client asks for the Kubernetes format, which lists them.
     fn probe(
         &self,
         probe: Probe,
@@ -403,7 +410,7 @@ impl Inner {
             verbose,
             excluded,
         });
-        response::of_status(passing, status, format, body.into())
+        response::from_status(passing, status, format, body.into())
     }
 
     fn section(&self, name: &str) -> Option<Response<Body>> {
@@ -422,7 +429,7 @@ impl Inner {
         };
         let passing = status != NodeStatus::Unhealthy;
         let body = format.render_check(&check);
-        Some(response::of_status(passing, status, format, body.into()))
+        Some(response::from_status(passing, status, format, body.into()))
     }
 
     fn history(&self, name: &str) -> Option<Response<Body>> {

@@ -12,12 +12,12 @@ use crate::formats::time::unix_millis;
 use crate::server::Stall;
 
 /// How many transitions are kept.
-const MOST: usize = 200;
+const MAX_TRANSITIONS: usize = 200;
 
 /// A change of a status.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Transition {
-    /// Identifies it on the page.
+    /// Identifies the transition on the page.
     seq: u64,
     /// Milliseconds since 1970.
     at: u64,
@@ -40,17 +40,17 @@ struct Entries {
 impl Entries {
     /// Inserts by time: a stalled application delivers its events late.
     fn insert(&mut self, mut transition: Transition) {
-        self.follow_clock(transition.at);
+        self.clamp_to_now(transition.at);
         self.last_seq += 1;
         transition.seq = self.last_seq;
         let newer = |other: &Arc<Transition>| other.at > transition.at;
-        let place = self.transitions.iter().take_while(|it| newer(it)).count();
-        self.transitions.insert(place, Arc::new(transition));
-        self.transitions.truncate(MOST);
+        let index = self.transitions.iter().take_while(|it| newer(it)).count();
+        self.transitions.insert(index, Arc::new(transition));
+        self.transitions.truncate(MAX_TRANSITIONS);
     }
 
     /// Corrects times that are in the future, because the clock was set back: they become `at` or now.
-    fn follow_clock(&mut self, at: u64) {
+    fn clamp_to_now(&mut self, at: u64) {
         let now = clock::wall();
         self.since = self.since.map(|since| since.min(now));
         let now = unix_millis(now);
@@ -67,13 +67,13 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    /// The timeline of `health`, from now on.
-    pub(crate) fn of(health: &Health) -> Self {
+    /// Records the transitions of `health` from now on.
+    pub(crate) fn start(health: &Health) -> Self {
         let timeline = Self::default();
-        let (mut events, followed) = (health.subscribe(), timeline.clone());
+        let (mut events, writer) = (health.subscribe(), timeline.clone());
         health.spawn(async move {
             while let Some(event) = events.next().await {
-                followed.add(&event);
+                writer.add(&event);
             }
         });
         timeline
@@ -82,7 +82,7 @@ impl Timeline {
     /// The transitions, the newest first, and when the status of the node changed last.
     pub(crate) fn read(&self) -> (Vec<Arc<Transition>>, Option<SystemTime>) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        entries.follow_clock(u64::MAX);
+        entries.clamp_to_now(u64::MAX);
         (entries.transitions.iter().cloned().collect(), entries.since)
     }
 
@@ -107,7 +107,7 @@ impl Timeline {
         entries.insert(transition);
     }
 
-    /// Adds that a stall of the application fails `probe`, or that it no longer does.
+    /// Records that a stall of the application fails `probe`, or that it no longer does.
     pub(crate) fn add_stall(&self, probe: Probe, to: NodeStatus, stall: Stall) {
         let at = clock::wall();
         let fails = match probe {
@@ -190,7 +190,7 @@ mod tests {
     use health_core::{Outcome, ReporterSpec};
 
     #[tokio::test]
-    async fn the_newest_are_kept() {
+    async fn the_newest_transitions_are_kept() {
         let health = Health::new();
         let mut events = health.subscribe();
         let timeline = Timeline::default();
@@ -199,7 +199,7 @@ mod tests {
             let line = |it: &Arc<Transition>| format!("{} {}>{}", it.subject, it.from, it.to);
             timeline.read().0.iter().map(line).collect()
         };
-        for round in 0..MOST {
+        for round in 0..MAX_TRANSITIONS {
             queue.set_degraded(format!("round {round}"));
             queue.set_healthy();
             for _ in 0..2 {
@@ -213,7 +213,7 @@ mod tests {
             }
         }
         let lines = read(&timeline);
-        assert_eq!(lines.len(), MOST);
+        assert_eq!(lines.len(), MAX_TRANSITIONS);
         assert_eq!(lines[0], "queue degraded>healthy");
         assert_eq!(lines[1], "queue healthy>degraded");
     }
@@ -269,8 +269,9 @@ mod tests {
         }
         let lines = |subject: &str| -> Vec<String> {
             let (transitions, _) = timeline.read();
-            let of = transitions.iter().rev().filter(|it| it.subject == subject);
-            of.map(|it| format!("{}>{} {}", it.from, it.to, it.message))
+            let matching = transitions.iter().rev().filter(|it| it.subject == subject);
+            matching
+                .map(|it| format!("{}>{} {}", it.from, it.to, it.message))
                 .collect()
         };
         let failing = "healthy>unhealthy 1 of 1 check not healthy: worker";

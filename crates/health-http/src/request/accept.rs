@@ -6,7 +6,7 @@ use hyper::header::{ACCEPT, HeaderMap, HeaderValue};
 
 use crate::formats::Format;
 
-/// The most bytes of `Accept` that are read; longer ones are ignored.
+/// The maximum length of all `Accept` headers, in bytes. Longer headers are ignored.
 const MAX_ACCEPT: usize = 1024;
 
 /// The preferred format; the default one if no format is acceptable.
@@ -22,10 +22,10 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     if values().map(HeaderValue::len).sum::<usize>() > MAX_ACCEPT {
         return default;
     }
-    let ranges: Vec<Range<'_>> = values()
+    let ranges: Vec<MediaRange<'_>> = values()
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
-        .filter_map(Range::parse)
+        .filter_map(MediaRange::parse)
         .collect();
     // A client of any JSON format may ask for `application/json`.
     let default_type = match default.content_type() {
@@ -56,13 +56,13 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
 }
 
 /// One range of an `Accept`, such as `text/*;q=0.5`.
-struct Range<'a> {
+struct MediaRange<'a> {
     kind: &'a str,
     subtype: &'a str,
     quality: f64,
 }
 
-impl<'a> Range<'a> {
+impl<'a> MediaRange<'a> {
     fn parse(range: &'a str) -> Option<Self> {
         let mut parts = range.split(';');
         let (kind, subtype) = parts.next()?.trim().split_once('/')?;
@@ -105,7 +105,7 @@ fn parse_quality(text: &str) -> Option<f64> {
 mod tests {
     use super::*;
 
-    fn asked(values: &[&[u8]]) -> Format {
+    fn negotiate(values: &[&[u8]]) -> Format {
         let mut headers = HeaderMap::new();
         for value in values {
             headers.append(ACCEPT, HeaderValue::from_bytes(value).unwrap());
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn the_preferred_format_is_selected() {
         use Format::{Actuator, Ietf, Kubernetes, Native};
         for (accept, expected) in [
             // What probers and people send.
@@ -227,19 +227,19 @@ mod tests {
                 Kubernetes,
             ),
         ] {
-            assert_eq!(asked(&[accept.as_bytes()]), expected, "{accept}");
+            assert_eq!(negotiate(&[accept.as_bytes()]), expected, "{accept}");
         }
-        assert_eq!(asked(&[]), Native);
-        assert_eq!(asked(&[b"text/html", b"text/plain"]), Kubernetes);
-        assert_eq!(asked(&[b"", b"", b"text/plain"]), Kubernetes);
-        assert_eq!(asked(&[b"text/plain", b"text/plain;q=0"]), Kubernetes);
-        assert_eq!(asked(&[b"text/plain;q=0", b"text/plain"]), Native);
-        assert_eq!(asked(&[b"\xff", b"text/plain"]), Kubernetes);
-        assert_eq!(asked(&[b"text/pl\xe4in"]), Native);
+        assert_eq!(negotiate(&[]), Native);
+        assert_eq!(negotiate(&[b"text/html", b"text/plain"]), Kubernetes);
+        assert_eq!(negotiate(&[b"", b"", b"text/plain"]), Kubernetes);
+        assert_eq!(negotiate(&[b"text/plain", b"text/plain;q=0"]), Kubernetes);
+        assert_eq!(negotiate(&[b"text/plain;q=0", b"text/plain"]), Native);
+        assert_eq!(negotiate(&[b"\xff", b"text/plain"]), Kubernetes);
+        assert_eq!(negotiate(&[b"text/pl\xe4in"]), Native);
     }
 
     #[test]
-    fn without_a_match_it_is_the_default() {
+    fn without_a_match_the_default_format_is_selected() {
         use Format::{Actuator, Components, Ietf, Kubernetes, Native};
         for (default, accept, expected) in [
             (Actuator, "", Actuator),
@@ -267,9 +267,18 @@ mod tests {
     #[test]
     fn a_header_that_is_too_long_is_ignored() {
         let long = |length: usize| format!("text/plain{}", " ".repeat(length - 10));
-        assert_eq!(asked(&[long(MAX_ACCEPT).as_bytes()]), Format::Kubernetes);
-        assert_eq!(asked(&[long(MAX_ACCEPT + 1).as_bytes()]), Format::Native);
+        assert_eq!(
+            negotiate(&[long(MAX_ACCEPT).as_bytes()]),
+            Format::Kubernetes
+        );
+        assert_eq!(
+            negotiate(&[long(MAX_ACCEPT + 1).as_bytes()]),
+            Format::Native
+        );
         let half = long(MAX_ACCEPT / 2 + 1);
-        assert_eq!(asked(&[half.as_bytes(), half.as_bytes()]), Format::Native);
+        assert_eq!(
+            negotiate(&[half.as_bytes(), half.as_bytes()]),
+            Format::Native
+        );
     }
 }

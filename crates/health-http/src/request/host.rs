@@ -37,7 +37,7 @@ mod tests {
     use hyper::header::HeaderValue;
 
     #[test]
-    fn table() {
+    fn a_request_needs_one_valid_host() {
         let cases: &[(Version, &[&str], Result<(), HostError>)] = &[
             (Version::HTTP_11, &["localhost"], Ok(())),
             (Version::HTTP_11, &["127.0.0.1:8080"], Ok(())),

@@ -1,6 +1,6 @@
 //! The route of a path.
 //!
-//! Each path is there with and without `/health` before it, because a router that mounts the service
+//! Each path exists with and without `/health` before it, because a router that mounts the service
 //! at a prefix strips the prefix. Paths are compared as they are sent: `//health`, `/health/` and
 //! `%2e` are other paths, which do not exist.
 
@@ -43,7 +43,7 @@ pub(crate) enum ActuatorPath<'a> {
 }
 
 impl Route<'_> {
-    /// Whether it is answered in all formats, not only in native JSON.
+    /// Whether the route is available in all formats, not only in native JSON.
     pub(crate) fn has_formats(self) -> bool {
         matches!(
             self,

@@ -8,11 +8,11 @@ use crate::formats::Format;
 
 /// The longest query that is read, in bytes.
 const MAX_QUERY: usize = 4096;
-/// The most `exclude` parameters.
+/// The maximum number of `exclude` parameters.
 const MAX_EXCLUDED: usize = 64;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Query {
+pub(crate) struct QueryParameters {
     /// The format of the first `format`; the native one if its value is unknown.
     pub(crate) format: Option<Format>,
     pub(crate) verbose: bool,
@@ -28,7 +28,7 @@ pub(crate) enum QueryError {
     TooManyExcluded,
 }
 
-impl Query {
+impl QueryParameters {
     pub(crate) fn parse(query: &str) -> Result<Self, QueryError> {
         let mut parsed = Self::default();
         if query.is_empty() {
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table() {
+    fn queries_are_parsed() {
         use Format::{Ietf, Kubernetes, Native};
         let none: [&str; 0] = [];
         for (query, format, verbose, excluded) in [
@@ -100,24 +100,27 @@ mod tests {
             ("exclude=a=b", None, false, &["a=b"]),
             ("&&=&=x&x", None, false, &none),
         ] {
-            let expected = Query {
+            let expected = QueryParameters {
                 format,
                 verbose,
                 excluded: excluded.iter().map(|&name| name.to_owned()).collect(),
             };
-            assert_eq!(Query::parse(query), Ok(expected), "{query}");
+            assert_eq!(QueryParameters::parse(query), Ok(expected), "{query}");
         }
     }
 
     #[test]
-    fn its_size_is_limited() {
+    fn the_size_of_a_query_is_limited() {
         let long = |length| format!("x={}", "y".repeat(length - 2));
-        assert!(Query::parse(&long(MAX_QUERY)).is_ok());
-        assert_eq!(Query::parse(&long(MAX_QUERY + 1)), Err(QueryError::TooLong));
-        let many = |count| "exclude=a&".repeat(count);
-        assert!(Query::parse(&many(MAX_EXCLUDED)).is_ok());
+        assert!(QueryParameters::parse(&long(MAX_QUERY)).is_ok());
         assert_eq!(
-            Query::parse(&many(MAX_EXCLUDED + 1)),
+            QueryParameters::parse(&long(MAX_QUERY + 1)),
+            Err(QueryError::TooLong)
+        );
+        let many = |count| "exclude=a&".repeat(count);
+        assert!(QueryParameters::parse(&many(MAX_EXCLUDED)).is_ok());
+        assert_eq!(
+            QueryParameters::parse(&many(MAX_EXCLUDED + 1)),
             Err(QueryError::TooManyExcluded)
         );
     }

@@ -1,4 +1,4 @@
-//! Accepts connections, closes those that exceed a limit, and closes the server in order.
+//! Accepts connections, closes those that exceed a limit, and closes the server gracefully.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -21,12 +21,12 @@ use crate::body::Body;
 use crate::clock;
 
 /// How long accepting pauses after a failure, unless a connection can be closed.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How often such failures are logged.
 const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
-/// How often other tasks run at closing before a connection is evicted for a queued one.
+/// How often a closing server yields to other tasks before it evicts a connection for a queued one.
 const CLOSING_TURNS: usize = 100;
 
 pub(crate) struct AcceptLoop<S> {
@@ -41,7 +41,7 @@ pub(crate) struct AcceptLoop<S> {
 struct OpenConnection {
     state: Arc<Connection>,
     task: JoinHandle<()>,
-    /// Whether the last sweep found that it exceeds a limit.
+    /// Whether the last sweep found that the connection exceeds a limit.
     is_overdue: bool,
 }
 
@@ -70,7 +70,8 @@ where
         }
     }
 
-    /// Serves until the sender of `closed` is dropped, then closes. If the sender sends, it serves on.
+    /// Serves until the sender of `closed` is dropped, then closes. A message on `closed` detaches
+    /// the server: it then serves forever.
     pub(crate) async fn run(mut self, mut acceptor: Acceptor, closed: oneshot::Receiver<()>) {
         let mut closed = pin!(async {
             if closed.await.is_ok() {
@@ -90,7 +91,7 @@ where
                         self.make_room(1).await;
                         self.serve(socket);
                     }
-                    Err(error) if is_of_client(&error) => {}
+                    Err(error) if is_connection_error(&error) => {}
                     Err(error) => {
                         self.shared.count(|counts| counts.accept_failures += 1);
                         let now = clock::now();
@@ -98,10 +99,10 @@ where
                             warned = Some(now);
                             tracing::warn!(%error, "cannot accept connections; trying again");
                         }
-                        // Most often file descriptors are lacking, and this frees one.
+                        // The usual cause is a lack of file descriptors. An eviction frees one.
                         match self.evict() {
-                            Some(evicted) => drop(timeout(PAUSE, evicted).await),
-                            None => sleep(PAUSE).await,
+                            Some(evicted) => drop(timeout(ACCEPT_BACKOFF, evicted).await),
+                            None => sleep(ACCEPT_BACKOFF).await,
                         }
                     }
                 },
@@ -123,8 +124,8 @@ where
         });
     }
 
-    /// Evicts a connection if there are as many as allowed, after other tasks ran `turns` times: a
-    /// request that has arrived is read before its connection can be evicted.
+    /// Evicts a connection if the server is at its limit. Yields up to `turns` times first, so that
+    /// a request that has arrived is read before its connection can be evicted.
     async fn make_room(&mut self, turns: usize) {
         for _ in 0..turns {
             self.reap();
@@ -185,7 +186,7 @@ where
     async fn close(mut self, acceptor: Acceptor) {
         let began = clock::now();
         self.shared.begin_closing();
-        if let Err(error) = self.serve_queue(acceptor).await {
+        if let Err(error) = self.serve_backlog(acceptor).await {
             tracing::warn!(%error, "connections that were queued when closing began may be lost");
         }
         self.closing = Some(clock::now());
@@ -210,15 +211,15 @@ where
     async fn all_ended(&mut self) {
         self.reap();
         for connection in &mut self.open {
-            // An error means the same: the task has ended.
+            // An error also means that the task has ended.
             let _ = (&mut connection.task).await;
         }
     }
 
     /// Accepts what is queued, and closes the listener.
-    async fn serve_queue(&mut self, acceptor: Acceptor) -> io::Result<()> {
-        let queue = acceptor.into_queue()?;
-        // New clients could keep this up for ever; the queue itself is not longer than this.
+    async fn serve_backlog(&mut self, acceptor: Acceptor) -> io::Result<()> {
+        let queue = acceptor.into_backlog()?;
+        // Bounded by the size of the backlog, because new clients could keep the loop running.
         for _ in 0..2 * (usize::from(self.shared.limits.backlog) + 1) {
             match queue.accept() {
                 Ok(Some(socket)) => {
@@ -226,7 +227,7 @@ where
                     self.serve(socket);
                 }
                 Ok(None) => return Ok(()),
-                Err(error) if is_of_client(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -235,7 +236,7 @@ where
 }
 
 /// Whether only this one connection failed.
-fn is_of_client(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted

@@ -19,10 +19,10 @@ use super::listener::BindError;
 /// # Ok::<(), health_http::server::BindError>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address(Target);
+pub struct Address(AddressKind);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Target {
+pub(crate) enum AddressKind {
     Tcp(SocketAddr),
     /// A host name and port, looked up when it is bound.
     Named(String),
@@ -32,17 +32,17 @@ pub(crate) enum Target {
 impl Address {
     /// A Unix socket at a path.
     pub fn unix(path: impl Into<PathBuf>) -> Self {
-        Self(Target::Unix(path.into()))
+        Self(AddressKind::Unix(path.into()))
     }
 
-    pub(crate) fn target(&self) -> &Target {
+    pub(crate) fn kind(&self) -> &AddressKind {
         &self.0
     }
 }
 
 impl From<SocketAddr> for Address {
     fn from(address: SocketAddr) -> Self {
-        Self(Target::Tcp(address))
+        Self(AddressKind::Tcp(address))
     }
 }
 
@@ -61,13 +61,13 @@ impl FromStr for Address {
             };
         }
         if let Ok(address) = text.parse() {
-            return Ok(Self(Target::Tcp(address)));
+            return Ok(Self(AddressKind::Tcp(address)));
         }
         match text.rsplit_once(':') {
             Some((host, port))
                 if !host.is_empty() && !host.contains(':') && port.parse::<u16>().is_ok() =>
             {
-                Ok(Self(Target::Named(text.to_owned())))
+                Ok(Self(AddressKind::Named(text.to_owned())))
             }
             _ => Err(invalid()),
         }
@@ -101,9 +101,9 @@ impl TryFrom<&String> for Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Target::Tcp(address) => address.fmt(f),
-            Target::Named(name) => name.fmt(f),
-            Target::Unix(path) => write!(f, "unix:{}", path.display()),
+            AddressKind::Tcp(address) => address.fmt(f),
+            AddressKind::Named(name) => name.fmt(f),
+            AddressKind::Unix(path) => write!(f, "unix:{}", path.display()),
         }
     }
 }
@@ -186,18 +186,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table() {
+    fn addresses_are_parsed_and_displayed() {
         let good = [
-            ("127.0.0.1:8080", Target::Tcp(([127, 0, 0, 1], 8080).into())),
-            ("0.0.0.0:0", Target::Tcp(([0, 0, 0, 0], 0).into())),
-            ("[::1]:80", Target::Tcp("[::1]:80".parse().unwrap())),
-            ("localhost:80", Target::Named("localhost:80".to_owned())),
-            ("unix:/run/x", Target::Unix("/run/x".into())),
-            ("unix:x", Target::Unix("x".into())),
+            (
+                "127.0.0.1:8080",
+                AddressKind::Tcp(([127, 0, 0, 1], 8080).into()),
+            ),
+            ("0.0.0.0:0", AddressKind::Tcp(([0, 0, 0, 0], 0).into())),
+            ("[::1]:80", AddressKind::Tcp("[::1]:80".parse().unwrap())),
+            (
+                "localhost:80",
+                AddressKind::Named("localhost:80".to_owned()),
+            ),
+            ("unix:/run/x", AddressKind::Unix("/run/x".into())),
+            ("unix:x", AddressKind::Unix("x".into())),
         ];
-        for (text, place) in good {
+        for (text, kind) in good {
             let address: Address = text.parse().unwrap();
-            assert_eq!(address.target(), &place, "{text}");
+            assert_eq!(address.kind(), &kind, "{text}");
             assert_eq!(address.to_string(), text);
         }
         for text in [

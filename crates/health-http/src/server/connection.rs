@@ -1,4 +1,4 @@
-//! One connection: serves its requests, and knows what it is waiting for.
+//! One connection: serves its requests, and tracks its phase for the timeouts.
 
 use std::convert::Infallible;
 use std::io;
@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::handle::Counts;
+use super::handle::ServerCounts;
 use super::limits::Limits;
 use crate::body::Body;
 use crate::clock;
@@ -31,7 +31,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
-    counts: Mutex<Counts>,
+    counts: Mutex<ServerCounts>,
     open: AtomicUsize,
     is_closing: watch::Sender<bool>,
 }
@@ -46,11 +46,11 @@ impl Shared {
         })
     }
 
-    pub(crate) fn count(&self, count: impl FnOnce(&mut Counts)) {
+    pub(crate) fn count(&self, count: impl FnOnce(&mut ServerCounts)) {
         count(&mut self.counts.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    pub(crate) fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> ServerCounts {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -66,7 +66,7 @@ impl Shared {
 
 /// What a connection is waiting for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum ConnectionPhase {
     /// The first byte of the first request.
     New,
     /// The first byte of a further request.
@@ -97,8 +97,8 @@ pub(crate) enum Timeout {
 pub(crate) struct Connection {
     shared: Arc<Shared>,
     opened: Instant,
-    /// With the time at which the phase began.
-    phase: Mutex<(Phase, Instant)>,
+    /// The current phase, and when it began.
+    phase: Mutex<(ConnectionPhase, Instant)>,
 }
 
 impl Connection {
@@ -107,22 +107,22 @@ impl Connection {
         Arc::new(Self {
             shared: shared.clone(),
             opened: now,
-            phase: Mutex::new((Phase::New, now)),
+            phase: Mutex::new((ConnectionPhase::New, now)),
         })
     }
 
-    fn phase(&self) -> MutexGuard<'_, (Phase, Instant)> {
+    fn phase(&self) -> MutexGuard<'_, (ConnectionPhase, Instant)> {
         self.phase.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Enters a phase now; returns the time.
-    fn enter(&self, phase: Phase) -> Instant {
+    fn enter(&self, phase: ConnectionPhase) -> Instant {
         let now = clock::now();
         *self.phase() = (phase, now);
         now
     }
 
-    /// When the client was last active: connected, began a request, or took part of a response.
+    /// When the client was last active: connected, began a request, or read part of a response.
     pub(crate) fn last_active(&self) -> Instant {
         self.phase().1
     }
@@ -150,13 +150,13 @@ impl Connection {
     {
         let _open = OpenGuard::new(&self.shared.open);
         let connection = &*self;
-        let answer = |request| {
-            connection.enter(Phase::Service);
+        let respond = |request| {
+            connection.enter(ConnectionPhase::Service);
             connection.shared.count(|counts| counts.requests += 1);
             let response = service.call(request);
             async move {
                 let Ok(mut response) = response.await;
-                let now = connection.enter(Phase::Response);
+                let now = connection.enter(ConnectionPhase::Response);
                 if connection.is_ending(now) {
                     let close = HeaderValue::from_static("close");
                     response.headers_mut().insert(CONNECTION, close);
@@ -165,34 +165,33 @@ impl Connection {
                 Ok::<_, Infallible>(response)
             }
         };
-        let io = TokioIo::new(Monitored { socket, connection });
-        if let Err(error) = http.serve_connection(io, service_fn(answer)).await {
+        let io = TokioIo::new(TrackedSocket { socket, connection });
+        if let Err(error) = http.serve_connection(io, service_fn(respond)).await {
             tracing::trace!(%error, "connection ended");
         }
     }
 
-    /// Completes when a response without an end has to end.
+    /// Completes when a streaming response must end: at closing, or at the maximum age.
     fn end(&self) -> impl Future<Output = ()> + Send + Sync + use<> {
         let mut is_closing = self.shared.is_closing.subscribe();
-        // `None`: never.
-        let too_old = self.opened.checked_add(self.shared.limits.max_age);
+        let expiry = self.opened.checked_add(self.shared.limits.max_age);
         async move {
             tokio::select! {
                 _ = is_closing.wait_for(|is_closing| *is_closing) => {}
-                () = at(too_old) => {}
+                () = sleep_until_or_forever(expiry) => {}
             }
         }
     }
 }
 
-async fn at(time: Option<Instant>) {
+async fn sleep_until_or_forever(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
         None => std::future::pending().await,
     }
 }
 
-/// Counts a connection as open until its task ends, also by a panic.
+/// Counts a connection as open until its task ends, even by a panic.
 struct OpenGuard<'a>(&'a AtomicUsize);
 
 impl<'a> OpenGuard<'a> {
@@ -210,7 +209,7 @@ impl Drop for OpenGuard<'_> {
 
 fn timeout(
     limits: &Limits,
-    phase: Phase,
+    phase: ConnectionPhase,
     since: Instant,
     opened: Instant,
     closing: Option<Instant>,
@@ -218,11 +217,13 @@ fn timeout(
 ) -> Option<Timeout> {
     let lasted = |since| now.saturating_duration_since(since);
     let age = lasted(opened);
-    let is_silent = matches!(phase, Phase::New | Phase::Idle);
+    let is_silent = matches!(phase, ConnectionPhase::New | ConnectionPhase::Idle);
     match phase {
-        Phase::New | Phase::Head if lasted(since) >= limits.header_timeout => Some(Timeout::Header),
-        Phase::Idle if lasted(since) >= limits.idle_timeout => Some(Timeout::Idle),
-        Phase::Blocked if lasted(since) >= limits.write_timeout => Some(Timeout::Write),
+        ConnectionPhase::New | ConnectionPhase::Head if lasted(since) >= limits.header_timeout => {
+            Some(Timeout::Header)
+        }
+        ConnectionPhase::Idle if lasted(since) >= limits.idle_timeout => Some(Timeout::Idle),
+        ConnectionPhase::Blocked if lasted(since) >= limits.write_timeout => Some(Timeout::Write),
         _ if is_silent && age >= limits.max_age => Some(Timeout::Age),
         // The last response gets some time.
         _ if age >= limits.max_age.saturating_add(limits.write_timeout) => Some(Timeout::Age),
@@ -234,39 +235,43 @@ fn timeout(
 }
 
 /// A socket whose traffic sets the phase of its connection.
-struct Monitored<'a> {
+struct TrackedSocket<'a> {
     socket: Box<dyn Socket>,
     connection: &'a Connection,
 }
 
-impl Monitored<'_> {
+impl TrackedSocket<'_> {
     /// hyper reads when it wants the next head, or the body of the current request.
     ///
-    /// Only the first bytes of a head are activity: a client that sends the rest byte by byte does
-    /// not keep its connection by that.
-    fn note_read(&self, has_arrived: bool) {
+    /// Only the first bytes of a head are activity, so a client cannot keep its connection by
+    /// sending the rest byte by byte.
+    fn record_read(&self, has_arrived: bool) {
         let (phase, _) = *self.connection.phase();
         let next = match (phase, has_arrived) {
-            (Phase::New | Phase::Idle | Phase::Response, true) => Phase::Head,
-            (Phase::Response, false) => Phase::Idle,
+            (ConnectionPhase::New | ConnectionPhase::Idle | ConnectionPhase::Response, true) => {
+                ConnectionPhase::Head
+            }
+            (ConnectionPhase::Response, false) => ConnectionPhase::Idle,
             _ => return,
         };
         self.connection.enter(next);
     }
 
-    fn note_write(&self, is_blocked: bool) {
+    fn record_write(&self, is_blocked: bool) {
         let (phase, _) = *self.connection.phase();
         let next = match (phase, is_blocked) {
-            (Phase::Response, true) => Phase::Blocked,
-            // Each part that the client takes is activity.
-            (Phase::Response | Phase::Blocked, false) => Phase::Response,
+            (ConnectionPhase::Response, true) => ConnectionPhase::Blocked,
+            // Each part that the client reads is activity.
+            (ConnectionPhase::Response | ConnectionPhase::Blocked, false) => {
+                ConnectionPhase::Response
+            }
             _ => return,
         };
         self.connection.enter(next);
     }
 }
 
-impl AsyncRead for Monitored<'_> {
+impl AsyncRead for TrackedSocket<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -274,19 +279,19 @@ impl AsyncRead for Monitored<'_> {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = Pin::new(&mut self.socket).poll_read(cx, buf);
-        self.note_read(buf.filled().len() > before);
+        self.record_read(buf.filled().len() > before);
         read
     }
 }
 
-impl AsyncWrite for Monitored<'_> {
+impl AsyncWrite for TrackedSocket<'_> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, bytes);
-        self.note_write(written.is_pending());
+        self.record_write(written.is_pending());
         written
     }
 
@@ -296,7 +301,7 @@ impl AsyncWrite for Monitored<'_> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, slices);
-        self.note_write(written.is_pending());
+        self.record_write(written.is_pending());
         written
     }
 
@@ -320,7 +325,7 @@ mod tests {
 
     #[test]
     fn each_phase_has_its_limit() {
-        use Phase::{Blocked, Head, Idle, New, Response, Service};
+        use ConnectionPhase::{Blocked, Head, Idle, New, Response, Service};
         let ms = Duration::from_millis;
         let limits = Limits::default()
             .header_timeout(ms(100))

@@ -10,7 +10,7 @@ use super::connection::Shared;
 /// What a server has counted since it started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Counts {
+pub struct ServerCounts {
     /// Connections accepted.
     pub accepted: u64,
     /// Requests that reached the service.
@@ -27,7 +27,7 @@ pub struct Counts {
     pub timed_out_age: u64,
     /// Failures to accept a connection, such as a lack of file descriptors.
     pub accept_failures: u64,
-    /// Connections that were still open when closing had to end.
+    /// Connections that were still open at the close deadline.
     pub cut_at_close: u64,
 }
 
@@ -36,7 +36,7 @@ pub struct Counts {
 #[derive(Debug)]
 #[must_use = "dropping the handle closes the server; keep it, or call `detach`"]
 pub struct ServerHandle {
-    /// The server closes when this is dropped, and never if it is used.
+    /// Dropping this closes the server. Sending on it detaches the server.
     keep_open: oneshot::Sender<()>,
     ended: oneshot::Receiver<()>,
     counts: CountsReader,
@@ -76,8 +76,8 @@ impl ServerHandle {
         &self.local
     }
 
-    /// What the server has counted so far, without that of the admin address.
-    pub fn counts(&self) -> Counts {
+    /// What the server has counted so far. The admin address has its own counts.
+    pub fn counts(&self) -> ServerCounts {
         self.counts.counts()
     }
 
@@ -94,8 +94,8 @@ impl ServerHandle {
     /// Closes the server. Clients in the queue are served, requests in flight finish, and each response
     /// has `connection: close`. The address is free when this returns.
     ///
-    /// It takes [`Limits::close_deadline`](super::Limits::close_deadline) at most. If it is dropped, the
-    /// server still closes.
+    /// It takes [`Limits::close_deadline`](super::Limits::close_deadline) at most. If the future is
+    /// dropped, the server still closes.
     pub async fn close(self) {
         drop(self.keep_open);
         if let Some(admin) = self.admin {
@@ -103,13 +103,13 @@ impl ServerHandle {
             drop(admin.keep_open);
             let _ = admin.ended.await;
         }
-        // An error means the same: the server has ended.
+        // An error also means that the server has ended.
         let _ = self.ended.await;
     }
 
     /// Lets the server run for as long as its runtime, or its thread.
     pub fn detach(self) {
-        // It has ended already if nothing receives this.
+        // Fails only if the server has already ended.
         let _ = self.keep_open.send(());
         if let Some(admin) = self.admin {
             admin.detach();
@@ -125,7 +125,7 @@ pub struct CountsReader {
 
 impl CountsReader {
     /// What the server has counted so far.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> ServerCounts {
         self.shared.counts()
     }
 

@@ -22,7 +22,7 @@ pub struct HealthServerBuilder {
     service: HealthServiceBuilder,
 }
 
-/// A bound health server. The system queues clients until it serves.
+/// A bound health server. The system queues clients until [`serve`](Self::serve) is called.
 ///
 /// Bind and serve it before a slow initialization: it answers `starting` meanwhile.
 ///
@@ -40,7 +40,7 @@ pub struct HealthServerBuilder {
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
-#[must_use = "it does not serve until `serve` is called"]
+#[must_use = "a server does nothing until `serve` is called"]
 pub struct HealthServer {
     server: Server<HealthService>,
     admin: Option<Server<HealthService>>,
@@ -63,7 +63,7 @@ impl HealthServer {
         Self::builder(health).bind(address)
     }
 
-    /// Sets up a server.
+    /// Returns a builder for a server with other options.
     pub fn builder(health: &Health) -> HealthServerBuilder {
         let mut service = HealthService::builder(health);
         service.has_own_server = true;
@@ -101,8 +101,11 @@ impl HealthServer {
                 #[cfg(feature = "ui")]
                 log.timeline.clone_from(&self.details.timeline());
                 let report = move |stall| log.report(stall);
-                self.server
-                    .serve_beside(detector.run(application, is_running, report))?
+                self.server.serve_on_own_thread_with(detector.run(
+                    application,
+                    is_running,
+                    report,
+                ))?
             }
         };
         #[cfg(feature = "prometheus")]
@@ -141,7 +144,7 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Sets the options of the service that answers.
+    /// Sets the options of the [`HealthService`].
     ///
     /// ```
     /// # use health_core::Health;
@@ -151,9 +154,9 @@ impl HealthServerBuilder {
     /// ```
     pub fn service(
         mut self,
-        set_up: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder,
+        configure: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder,
     ) -> Self {
-        self.service = set_up(self.service);
+        self.service = configure(self.service);
         self
     }
 
@@ -212,19 +215,20 @@ impl HealthServerBuilder {
         }
     }
 
-    /// The same on two sockets: one for the probes only, and one for everything.
+    /// Serves on two sockets that are bound already: one for the probes only, and one for
+    /// everything.
     pub fn on_with_admin(mut self, probes: Listener, admin: Listener) -> HealthServer {
         #[cfg(feature = "prometheus")]
         {
             self.service.requests = crate::metrics::request_counter().ok();
         }
-        let mut everything = self.service.clone();
-        everything.access.status_only = false;
+        let mut admin_service = self.service.clone();
+        admin_service.access.status_only = false;
         self.service = self.service.probes_only();
         let limits = self.limits.clone();
         let mut server = self.on(probes);
-        everything.stall.clone_from(&server.detector);
-        server.details = everything.build();
+        admin_service.stall.clone_from(&server.detector);
+        server.details = admin_service.build();
         server.admin = Some(Server::new(admin, server.details.clone(), limits));
         server
     }

@@ -52,18 +52,19 @@ impl Limits {
         self
     }
 
-    /// The size of the head of a request in bytes: 16 KiB, at least 8 KiB. A larger one gets 431.
+    /// The maximum size of the head of a request in bytes: 16 KiB, at least 8 KiB. A larger one
+    /// gets 431.
     pub fn header_size(mut self, limit: usize) -> Self {
         self.header_size = limit.max(MIN_HEADER_SIZE);
         self
     }
 
-    /// The number of open connections: 512, at least 1.
+    /// The maximum number of open connections: 512, at least 1.
     ///
-    /// At this number, a new connection replaces the one that has been inactive for longest: since it
-    /// connected, began a request, or took part of a response. More bytes of the same request do not
-    /// count. A client that sends its request within 200 ms is replaced only if more than `limit`
-    /// connections or requests arrive in these 200 ms.
+    /// At this number, a new connection replaces the one that has been inactive for longest: since
+    /// it connected, began a request, or read part of a response. More bytes of the same request do
+    /// not count. A client that sends its request within 200 ms is replaced only if more than
+    /// `limit` connections or requests arrive in these 200 ms.
     ///
     /// The default leaves half of the usual 1024 file descriptors to the application, and limits the
     /// memory for partial requests to 13 MiB.
@@ -72,8 +73,9 @@ impl Limits {
         self
     }
 
-    /// The age of a connection: 5 min. Its next response has `connection: close`. If it is still open a
-    /// [`write_timeout`](Self::write_timeout) later, it is closed.
+    /// The maximum age of a connection: 5 min. After that its next response has
+    /// `connection: close`. If it is still open a [`write_timeout`](Self::write_timeout) later, it
+    /// is closed.
     pub fn max_age(mut self, limit: Duration) -> Self {
         self.max_age = limit;
         self
@@ -132,7 +134,7 @@ impl Limits {
         (shortest / 5).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
 
-    /// The same while the server closes.
+    /// The sweep interval while the server closes.
     pub(crate) fn closing_sweep_interval(&self) -> Duration {
         self.sweep_interval()
             .min(self.close_timeout / 5)

@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use socket2::SockRef;
 
-use super::address::{Address, LocalAddr, Target, resolve};
+use super::address::{Address, AddressKind, LocalAddr, resolve};
 use super::connection::Socket;
 use super::limits::Limits;
 use super::tcp_socket;
@@ -100,12 +100,12 @@ impl BindError {
 /// Bind it before a slow initialization: the system queues clients that connect meanwhile.
 #[derive(Debug)]
 pub struct Listener {
-    socket: Bound,
+    socket: BoundSocket,
     local: LocalAddr,
 }
 
 #[derive(Debug)]
-enum Bound {
+enum BoundSocket {
     /// One for each address of a host name.
     Tcp(Vec<std::net::TcpListener>),
     #[cfg(unix)]
@@ -126,19 +126,19 @@ impl Listener {
         BindError: From<A::Error>,
     {
         let address = address.try_into()?;
-        match address.target() {
-            Target::Tcp(socket) => Self::bind_tcp(&[*socket], limits),
-            Target::Named(name) => Self::bind_tcp(&resolve(name)?, limits),
+        match address.kind() {
+            AddressKind::Tcp(socket) => Self::bind_tcp(&[*socket], limits),
+            AddressKind::Named(name) => Self::bind_tcp(&resolve(name)?, limits),
             #[cfg(unix)]
-            Target::Unix(path) => {
+            AddressKind::Unix(path) => {
                 let (socket, file) = super::unix_socket::bind(path, limits)?;
                 Ok(Self {
-                    socket: Bound::Unix(socket, Some(file)),
+                    socket: BoundSocket::Unix(socket, Some(file)),
                     local: LocalAddr::Unix(Some(path.clone())),
                 })
             }
             #[cfg(not(unix))]
-            Target::Unix(_) => Err(BindError::Unsupported {
+            AddressKind::Unix(_) => Err(BindError::Unsupported {
                 address: address.to_string(),
             }),
         }
@@ -156,7 +156,7 @@ impl Listener {
             socket.set_nonblocking(true)?;
         }
         Ok(Self {
-            socket: Bound::Tcp(sockets),
+            socket: BoundSocket::Tcp(sockets),
             local,
         })
     }
@@ -183,7 +183,7 @@ impl Listener {
             socket.set_nonblocking(true)?;
             let path = socket.local_addr()?.as_pathname().map(Into::into);
             Ok(Self {
-                socket: Bound::Unix(socket, None),
+                socket: BoundSocket::Unix(socket, None),
                 local: LocalAddr::Unix(path),
             })
         };
@@ -198,21 +198,22 @@ impl Listener {
     /// Hands the socket to the runtime of the caller.
     pub(crate) fn activate(self) -> io::Result<Acceptor> {
         Ok(match self.socket {
-            Bound::Tcp(sockets) => Acceptor::Tcp(
+            BoundSocket::Tcp(sockets) => Acceptor::Tcp(
                 sockets
                     .into_iter()
                     .map(tokio::net::TcpListener::from_std)
                     .collect::<io::Result<_>>()?,
             ),
             #[cfg(unix)]
-            Bound::Unix(socket, file) => {
+            BoundSocket::Unix(socket, file) => {
                 Acceptor::Unix(tokio::net::UnixListener::from_std(socket)?, file)
             }
         })
     }
 }
 
-/// Sets what accepted sockets inherit from the listener, which saves a system call for each.
+/// Sets the options that accepted sockets inherit from the listener, which saves a system call for
+/// each.
 pub(crate) fn prepare(socket: &SockRef<'_>, limits: &Limits) -> io::Result<()> {
     if limits.send_buffer > 0 {
         socket.set_send_buffer_size(limits.send_buffer)?;
@@ -229,13 +230,13 @@ pub(crate) enum Acceptor {
 }
 
 impl Acceptor {
-    /// Cancel safe.
+    /// Accepts the next connection. Cancel safe.
     pub(crate) async fn accept(&mut self) -> io::Result<Box<dyn Socket>> {
         match self {
             Self::Tcp(listeners) => {
                 let accepted = poll_fn(|cx| {
                     for _ in 0..listeners.len() {
-                        // Each is the first in turn, so that a flood of one does not starve the others.
+                        // Round robin, so that a flood on one listener does not starve the others.
                         listeners.rotate_left(1);
                         if let Some(listener) = listeners.first()
                             && let Poll::Ready(accepted) = listener.poll_accept(cx)
@@ -256,10 +257,11 @@ impl Acceptor {
         }
     }
 
-    /// Leaves the runtime, whose readiness may lag behind the queue of the system.
-    pub(crate) fn into_queue(self) -> io::Result<Queue> {
+    /// Deregisters the listener from the runtime, whose readiness events may lag behind the
+    /// backlog.
+    pub(crate) fn into_backlog(self) -> io::Result<Backlog> {
         Ok(match self {
-            Self::Tcp(listeners) => Queue::Tcp(
+            Self::Tcp(listeners) => Backlog::Tcp(
                 listeners
                     .into_iter()
                     .map(tokio::net::TcpListener::into_std)
@@ -269,7 +271,7 @@ impl Acceptor {
             Self::Unix(listener, file) => {
                 // New clients do not find the socket any more; those in the queue are served.
                 drop(file);
-                Queue::Unix(listener.into_std()?)
+                Backlog::Unix(listener.into_std()?)
             }
         })
     }
@@ -277,13 +279,13 @@ impl Acceptor {
 
 /// A listener whose queue is served before it is closed.
 #[derive(Debug)]
-pub(crate) enum Queue {
+pub(crate) enum Backlog {
     Tcp(Vec<std::net::TcpListener>),
     #[cfg(unix)]
     Unix(std::os::unix::net::UnixListener),
 }
 
-impl Queue {
+impl Backlog {
     /// Accepts a queued connection; `None` if there is none.
     pub(crate) fn accept(&self) -> io::Result<Option<Box<dyn Socket>>> {
         match self {

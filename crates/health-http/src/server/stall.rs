@@ -49,7 +49,7 @@ impl StallLimits {
 pub(crate) struct Stall {
     pub(crate) readiness: bool,
     pub(crate) liveness: bool,
-    /// How long it has been stalled; 0 if no probe fails.
+    /// How long the application has been stalled; 0 if no probe fails.
     seconds: u64,
 }
 
@@ -182,7 +182,7 @@ mod tests {
                 let stall = detector.stall();
                 (stall.readiness, stall.liveness)
             };
-            assert_eq!(after(20).await, (false, false), "it is starting");
+            assert_eq!(after(20).await, (false, false), "the node is starting");
             is_running.store(true, Ordering::Relaxed);
             assert_eq!(after(3).await, (true, false));
             assert_eq!(after(8).await, (true, true));
@@ -191,7 +191,7 @@ mod tests {
             () = detect => {}
             () = steps => {}
         }
-        // In a context where blocking is allowed.
+        // Dropping a runtime blocks, which is not allowed in async code.
         application.shutdown_background();
     }
 }

@@ -9,7 +9,7 @@ use super::Stall;
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
 
-/// What was reported last.
+/// Reports the beginning and the end of each stall once.
 #[derive(Debug)]
 pub(crate) struct StallLog {
     health: Health,

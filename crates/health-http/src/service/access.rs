@@ -1,4 +1,4 @@
-//! Which client may see what: by the route, and by whether the request has a valid token.
+//! Access control: decides from the route and the token what a client may see.
 
 use super::token::Token;
 use crate::request::{ActuatorPath, Route};
@@ -20,7 +20,7 @@ pub(crate) enum Access {
     Full,
     /// The status without names, messages, details and figures.
     StatusOnly,
-    /// Nothing without a token.
+    /// The route requires a token.
     Unauthorized,
     /// The route does not exist.
     Hidden,
@@ -37,8 +37,8 @@ impl AccessPolicy {
         !self.probes_only && (!self.status_only || self.has_tokens())
     }
 
-    /// `authorized`: the request has a valid token. `excludes`: it asks for a verdict without some
-    /// checks, from which the status of each check could be learned.
+    /// `authorized`: the request has a valid token. `excludes`: the request excludes checks from
+    /// the verdict, which can reveal the status of each check.
     pub(crate) fn access(&self, route: Route<'_>, authorized: bool, excludes: bool) -> Access {
         let is_probe = matches!(route, Route::Probe(_));
         if self.probes_only && !is_probe {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn access_depends_on_policy_route_and_token() {
         use Access::{Hidden, Unauthorized};
         let probe = Route::Probe(Probe::Ready);
         let group = Route::Group("storage");
@@ -99,7 +99,7 @@ mod tests {
             Route::Events,
             Route::PageState,
         ];
-        for (rule, presented, of_probe, of_report, of_details) in [
+        for (rule, authorized, probe_access, report_access, details_access) in [
             (policy(false, false, false), false, FULL, FULL, FULL),
             (policy(true, false, false), false, STATUS, STATUS, Hidden),
             (
@@ -122,19 +122,27 @@ mod tests {
             (policy(true, true, false), false, STATUS, Hidden, Hidden),
             (policy(false, true, true), true, FULL, Hidden, Hidden),
         ] {
-            let shown = format!("{rule:?} {presented}");
-            assert_eq!(rule.access(probe, presented, false), of_probe, "{shown}");
+            let case = format!("{rule:?} {authorized}");
             assert_eq!(
-                rule.access(Route::Report, presented, false),
-                of_report,
-                "{shown}"
+                rule.access(probe, authorized, false),
+                probe_access,
+                "{case}"
             );
-            assert_eq!(rule.access(group, presented, false), of_report, "{shown}");
+            assert_eq!(
+                rule.access(Route::Report, authorized, false),
+                report_access,
+                "{case}"
+            );
+            assert_eq!(
+                rule.access(group, authorized, false),
+                report_access,
+                "{case}"
+            );
             for route in details {
                 assert_eq!(
-                    rule.access(route, presented, false),
-                    of_details,
-                    "{shown} {route:?}"
+                    rule.access(route, authorized, false),
+                    details_access,
+                    "{case} {route:?}"
                 );
             }
         }
@@ -157,16 +165,16 @@ mod tests {
     #[test]
     fn an_exclusion_needs_access_to_details() {
         let probe = Route::Probe(Probe::Ready);
-        for (rule, presented, access) in [
+        for (rule, authorized, access) in [
             (policy(false, false, false), false, FULL),
             (policy(true, false, false), false, STATUS),
             (policy(true, false, true), false, Access::Unauthorized),
             (policy(false, false, true), false, Access::Unauthorized),
             (policy(false, false, true), true, FULL),
         ] {
-            assert_eq!(rule.access(probe, presented, true), access, "{rule:?}");
+            assert_eq!(rule.access(probe, authorized, true), access, "{rule:?}");
             assert_eq!(
-                rule.access(Route::Report, presented, true),
+                rule.access(Route::Report, authorized, true),
                 access,
                 "{rule:?}"
             );

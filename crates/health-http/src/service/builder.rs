@@ -29,10 +29,10 @@ pub struct HealthServiceBuilder {
     pub(crate) has_own_server: bool,
     #[cfg(feature = "ui")]
     has_page: bool,
-    /// Those that are served beside the metrics of this crate; `None` without metrics.
+    /// The registries of the application; `None` if `/metrics` is turned off.
     #[cfg(feature = "prometheus")]
     registries: Option<Vec<Registry>>,
-    /// Shared by the services of an address for probes and one for details.
+    /// The request counter, which the probe address and the admin address share.
     #[cfg(feature = "prometheus")]
     pub(crate) requests: Option<IntCounterVec>,
 }
@@ -62,8 +62,8 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// The format of responses to requests that ask for none, [`Format::Native`] by default: for
-    /// clients that expect another one and cannot be changed.
+    /// Sets the format for requests that select none; [`Format::Native`] by default. Use it for
+    /// clients that expect another format and cannot be changed.
     ///
     /// `?format=` and `Accept` still choose another format, but `application/json` means this one if
     /// it is JSON.
@@ -127,7 +127,8 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Serves the probes only, and 404 elsewhere: for a public address beside an internal one (see
+    /// Serves the probes only, and 404 elsewhere. Use it for a public address if an internal
+    /// address serves the details (see
     /// [`bind_with_admin`](crate::HealthServerBuilder::bind_with_admin)).
     pub fn probes_only(mut self) -> Self {
         self.access.probes_only = true;
@@ -173,7 +174,7 @@ impl HealthServiceBuilder {
             });
         let inner = Inner {
             #[cfg(feature = "ui")]
-            timeline: (self.has_page && has_details).then(|| Timeline::of(&self.health)),
+            timeline: (self.has_page && has_details).then(|| Timeline::start(&self.health)),
             #[cfg(feature = "prometheus")]
             metrics,
             #[cfg(feature = "prometheus")]

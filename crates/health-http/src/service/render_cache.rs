@@ -8,14 +8,14 @@ use bytes::Bytes;
 use crate::formats::Format;
 use crate::server::Stall;
 
-/// The most bodies that are kept.
-const MOST: usize = 64;
+/// The maximum number of cached bodies.
+const MAX_BODIES: usize = 64;
 
 /// What bodies depend on: the stamp of the report, and whether the application is stalled.
-pub(crate) type State = (u64, Stall);
+pub(crate) type Revision = (u64, Stall);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Key {
+pub(crate) enum CacheKey {
     Report {
         /// The name of a group; `None` for the node.
         group: Option<String>,
@@ -27,26 +27,31 @@ pub(crate) enum Key {
     Summary,
 }
 
-/// Bodies of the current state.
+/// The bodies of the current revision.
 #[derive(Debug, Default)]
 pub(crate) struct RenderCache {
-    current: Mutex<(State, HashMap<Key, Bytes>)>,
+    current: Mutex<(Revision, HashMap<CacheKey, Bytes>)>,
 }
 
 impl RenderCache {
-    pub(crate) fn get(&self, state: State, key: Key, render: impl FnOnce() -> Vec<u8>) -> Bytes {
-        // Held while rendering: clients that ask at the same time get the same body.
+    pub(crate) fn get(
+        &self,
+        revision: Revision,
+        key: CacheKey,
+        render: impl FnOnce() -> Vec<u8>,
+    ) -> Bytes {
+        // Held while rendering: concurrent requests share one body.
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let (known, bodies) = &mut *current;
-        if *known != state {
-            *known = state;
+        let (cached, bodies) = &mut *current;
+        if *cached != revision {
+            *cached = revision;
             bodies.clear();
         }
         if let Some(body) = bodies.get(&key) {
             return body.clone();
         }
         let body = Bytes::from(render());
-        if bodies.len() < MOST {
+        if bodies.len() < MAX_BODIES {
             bodies.insert(key, body.clone());
         }
         body
@@ -68,7 +73,7 @@ mod tests {
             })
         };
         for stamp in [1, 2, 1] {
-            for key in [Key::Checks, Key::Summary, Key::Checks] {
+            for key in [CacheKey::Checks, CacheKey::Summary, CacheKey::Checks] {
                 assert_eq!(get(stamp, key), stamp.to_string());
             }
         }

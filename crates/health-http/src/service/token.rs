@@ -11,8 +11,8 @@ pub const MAX_TOKEN: usize = 256;
 
 /// A secret with which a client may see everything.
 ///
-/// It is in no `Debug` output, error or log line. To replace a token, set the old and the new one: each is
-/// valid.
+/// The secret appears in no `Debug` output, error or log line. To replace a token, set the old and
+/// the new one: each is valid.
 ///
 /// ```
 /// use health_http::Token;
@@ -30,13 +30,13 @@ pub struct Token {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// It is empty.
+    /// The token is empty.
     #[error("the token is empty; set a secret")]
     Empty,
-    /// It has more than [`MAX_TOKEN`] bytes.
+    /// The token has more than [`MAX_TOKEN`] bytes.
     #[error("the token has {0} bytes; at most {MAX_TOKEN} are allowed")]
     TooLong(usize),
-    /// It has a character that is not allowed in an `Authorization` header.
+    /// The token has a character that is not allowed in an `Authorization` header.
     #[error("the token has a character other than a-z A-Z 0-9 - . _ ~ + / =; remove it")]
     Character,
 }
@@ -70,7 +70,8 @@ fn is_allowed(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte)
 }
 
-/// `None` if it is too long. A token has no zeros, so different tokens stay different.
+/// Pads `secret` with zeros; `None` if it is too long. A token has no zeros, so different tokens
+/// stay different.
 fn padded(secret: &[u8]) -> Option<Box<[u8; MAX_TOKEN]>> {
     let mut padded = Box::new([0; MAX_TOKEN]);
     padded.get_mut(..secret.len())?.copy_from_slice(secret);
@@ -88,10 +89,10 @@ pub(crate) fn is_presented(tokens: &[Token], headers: &HeaderMap) -> bool {
     let Some(presented) = bearer(value).and_then(padded) else {
         return false;
     };
-    let fits = tokens.iter().fold(Choice::from(0), |found, token| {
+    let matches = tokens.iter().fold(Choice::from(0), |found, token| {
         found | token.padded.ct_eq(&*presented)
     });
-    fits.into()
+    matches.into()
 }
 
 /// The token of `Bearer TOKEN`; the scheme in any case (RFC 9110, section 11.1).
