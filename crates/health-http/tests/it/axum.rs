@@ -38,7 +38,7 @@ async fn send(app: &Router, request: Request<Body>) -> (u16, String) {
 }
 
 /// Sends a request without a `Host`, as tests with `oneshot` do.
-async fn ask(app: &Router, path: &str) -> (u16, String) {
+async fn fetch(app: &Router, path: &str) -> (u16, String) {
     send(app, Request::get(path).body(Body::empty()).unwrap()).await
 }
 
@@ -50,7 +50,7 @@ const LIVE: &str = r#"{"live":true"#;
 const CHECK: &str = r#"{"name":"db""#;
 const PAGE: &str = "<!doctype html>";
 const METRICS: &str = "# HELP health_";
-/// Of the service.
+/// An error of the health service.
 const ERROR: &str = r#"{"error":"#;
 /// The fallback of the application.
 const ABSENT: &str = "nothing here";
@@ -75,7 +75,7 @@ const MERGED_ROUTER: Paths = &[
     ("/health/checks/db", ABSENT),
     ("/health/ui", ABSENT),
     ("/health/", ABSENT),
-    ("/health/nobody", ABSENT),
+    ("/health/missing", ABSENT),
     ("/actuator/health", r#"{"status":"UP"}"#),
 ];
 const NESTED_AT_THE_PREFIX: Paths = &[
@@ -98,7 +98,7 @@ const MERGED_SERVICE: Paths = &[
     ("/actuator/health", r#"{"status":"UP""#),
     ("/actuator/health/db", r#"{"status":"UP""#),
     ("/", ABSENT),
-    ("/health/nobody", ABSENT),
+    ("/health/missing", ABSENT),
 ];
 const NESTED_SERVICE: Paths = &[
     ("/any/prefix", REPORT),
@@ -110,7 +110,7 @@ const NESTED_SERVICE: Paths = &[
     ("/any/prefix/ui/state", "{"),
     ("/any/prefix/metrics", METRICS),
     ("/any/prefix/health/ready", READY),
-    ("/any/prefix/nobody", ERROR),
+    ("/any/prefix/missing", ERROR),
     ("/any", ABSENT),
 ];
 const NESTED_STATUS: Paths = &[
@@ -159,10 +159,10 @@ async fn each_way_of_mounting_serves_the_paths_that_it_promises() {
     for (app, paths) in mountings {
         let app = app.fallback(async || (StatusCode::NOT_FOUND, ABSENT));
         for (path, expected) in paths {
-            let (status, body) = ask(&app, path).await;
-            let is_there = *expected != ABSENT && *expected != ERROR;
+            let (status, body) = fetch(&app, path).await;
+            let exists = *expected != ABSENT && *expected != ERROR;
             assert!(body.starts_with(expected), "{path}: {status} {body}");
-            assert_eq!(status, if is_there { 200 } else { 404 }, "{path}");
+            assert_eq!(status, if exists { 200 } else { 404 }, "{path}");
         }
     }
 }
@@ -176,7 +176,7 @@ async fn the_page_finds_its_data_under_any_prefix() {
         .nest("/a", service.clone().into())
         .merge(service);
     for folder in ["/health", "/any/prefix", "/any/prefix/health", "/a/health"] {
-        let (_, page) = ask(&app, &format!("{folder}/ui")).await;
+        let (_, page) = fetch(&app, &format!("{folder}/ui")).await;
         for (link, path) in [
             (r#"STATE = "ui/state""#, "ui/state"),
             (r#"EVENTS = "events""#, "events"),
@@ -218,7 +218,7 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
             ("/health/nowhere", "own fallback"),
             ("/x/nowhere", "own fallback"),
         ] {
-            assert_eq!(ask(&app, path).await.1, expected, "{path}");
+            assert_eq!(fetch(&app, path).await.1, expected, "{path}");
         }
         let request = Request::post("/health").body(Body::empty()).unwrap();
         assert_eq!(send(&app, request).await.1, "own post");

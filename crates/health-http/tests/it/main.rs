@@ -2,6 +2,7 @@
 
 #[cfg(all(feature = "axum", feature = "prometheus", feature = "ui"))]
 mod axum;
+mod client;
 mod service;
 mod stack;
 mod transport;

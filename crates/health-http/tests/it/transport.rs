@@ -13,7 +13,7 @@ mod binding;
 mod closing;
 mod endless;
 mod eviction;
-mod harness;
+pub(crate) mod harness;
 mod hostile;
 mod limits;
 mod own_thread;

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use ::axum::Router;
 use ::axum::body::Body;
@@ -12,15 +11,13 @@ use ::axum::routing::get;
 use health_core::{Health, ReporterSpec};
 use health_http::axum::ConnectionCloseLayer;
 use health_http::{HealthServer, HealthService};
+use health_testkit::harness::WAIT_LIMIT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tower::ServiceExt;
-
-/// A test that takes longer fails.
-const HANG: Duration = Duration::from_mins(1);
 
 /// A client with one connection.
 struct Client {
@@ -54,18 +51,18 @@ impl Client {
                 assert_ne!(count, 0, "the connection ended before {end:?}: {text}");
             }
         };
-        timeout(HANG, read).await.unwrap()
+        timeout(WAIT_LIMIT, read).await.unwrap()
     }
 
     /// What the server sends until it closes the connection.
     async fn read_to_end(mut self) -> String {
         let read = self.socket.read_to_end(&mut self.read);
-        timeout(HANG, read).await.unwrap().unwrap();
+        timeout(WAIT_LIMIT, read).await.unwrap().unwrap();
         String::from_utf8(self.read).unwrap()
     }
 }
 
-/// Serves until it is told to shut down.
+/// Serves until a message arrives from the returned sender.
 async fn serve(app: Router) -> (SocketAddr, oneshot::Sender<()>, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -90,10 +87,10 @@ async fn an_open_event_stream_does_not_hold_up_a_graceful_shutdown() {
     shut_down.send(()).unwrap();
     health.close_streams();
     assert!(client.read_to_end().await.ends_with("0\r\n\r\n"));
-    timeout(HANG, server).await.unwrap().unwrap();
-    // Which tells an `EventSource` not to connect again.
+    timeout(WAIT_LIMIT, server).await.unwrap().unwrap();
+    // 204 tells an `EventSource` not to connect again.
     assert_eq!(
-        super::ask(&app, "/health/events").await,
+        super::fetch(&app, "/health/events").await,
         (204, String::new())
     );
 }
@@ -168,8 +165,8 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
     }
     health.begin_shutdown();
     for client in clients {
-        assert_eq!(timeout(HANG, client).await.unwrap().unwrap(), "");
+        assert_eq!(timeout(WAIT_LIMIT, client).await.unwrap().unwrap(), "");
     }
     shut_down.send(()).unwrap();
-    timeout(HANG, server).await.unwrap().unwrap();
+    timeout(WAIT_LIMIT, server).await.unwrap().unwrap();
 }

@@ -1,13 +1,11 @@
 //! Probes on one address, details on another.
 
-use std::sync::Arc;
-
 use health_core::{Health, ReporterSpec};
 use health_http::server::{BindError, ServerHandle, StallLimits};
 use health_http::{HealthServer, HealthServiceBuilder, Token};
 
-use super::connection::{Connection, get};
 use super::node::runtime;
+use crate::client::{Client, get};
 
 fn health() -> Health {
     let health = Health::new();
@@ -37,7 +35,7 @@ fn only_the_admin_address_has_details() {
         "/health/history/db",
     ];
     let runtime = runtime(1);
-    let _within = runtime.enter();
+    let _context = runtime.enter();
     for own_thread in [false, true] {
         let health = health();
         health.start().unwrap();
@@ -71,9 +69,9 @@ fn only_the_admin_address_has_details() {
 }
 
 #[test]
-fn tokens_hold_on_both_addresses() {
+fn tokens_apply_to_both_addresses() {
     let runtime = runtime(1);
-    let _within = runtime.enter();
+    let _context = runtime.enter();
     let token = Token::new("secret").unwrap();
     let handle = HealthServer::builder(&health())
         .service(|service| service.tokens([token]))
@@ -91,7 +89,7 @@ fn tokens_hold_on_both_addresses() {
 fn an_admin_address_that_is_taken_is_an_error_at_bind() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let health = Arc::new(health());
+    let health = health();
     let error = HealthServer::builder(&health)
         .bind_with_admin("127.0.0.1:0", address.as_str())
         .unwrap_err();
@@ -102,7 +100,7 @@ fn an_admin_address_that_is_taken_is_an_error_at_bind() {
 #[test]
 fn a_health_server_refuses_a_request_without_one_valid_host() {
     let runtime = runtime(1);
-    let _within = runtime.enter();
+    let _context = runtime.enter();
     let server = HealthServer::bind("127.0.0.1:0", &health()).unwrap();
     let server = server.serve().unwrap();
     for (hosts, status) in [
@@ -111,9 +109,9 @@ fn a_health_server_refuses_a_request_without_one_valid_host() {
         ("host: a/b\r\n", 400),
         ("host: a\r\n", 200),
     ] {
-        let mut client = Connection::open(server.local_addr().tcp().unwrap());
-        client.offer(format!("GET /live HTTP/1.1\r\n{hosts}\r\n").as_bytes());
-        assert_eq!(client.answer().status, status, "{hosts}");
+        let mut client = Client::connect(server.local_addr().tcp().unwrap());
+        client.try_send(format!("GET /live HTTP/1.1\r\n{hosts}\r\n").as_bytes());
+        assert_eq!(client.reply().status, status, "{hosts}");
     }
     runtime.block_on(server.close());
 }

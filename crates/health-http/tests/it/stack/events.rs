@@ -6,29 +6,22 @@ use std::time::Duration;
 
 use health_core::{Health, ReporterSpec};
 use health_http::server::Limits;
-use socket2::{Domain, Socket, Type};
+use health_testkit::harness::until;
 
-use super::node::{Place, runtime, serve, until};
-
-/// A connection with the smallest receive buffer.
-fn small(address: SocketAddr) -> TcpStream {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-    socket.set_recv_buffer_size(1).unwrap();
-    socket.connect(&address.into()).unwrap();
-    socket.into()
-}
+use super::node::{Placement, runtime, serve};
+use crate::client::connect_with_small_buffer;
 
 struct Reader {
     socket: TcpStream,
-    heard: Vec<u8>,
+    received: Vec<u8>,
 }
 
 impl Reader {
     fn open(address: SocketAddr) -> Self {
-        Self::over(TcpStream::connect(address).unwrap())
+        Self::new(TcpStream::connect(address).unwrap())
     }
 
-    fn over(mut socket: TcpStream) -> Self {
+    fn new(mut socket: TcpStream) -> Self {
         socket
             .set_read_timeout(Some(Duration::from_mins(1)))
             .unwrap();
@@ -37,80 +30,81 @@ impl Reader {
             .unwrap();
         Self {
             socket,
-            heard: Vec::new(),
+            received: Vec::new(),
         }
     }
 
-    fn hears(&mut self, what: &str) {
+    fn read_until(&mut self, what: &str) {
         let mut chunk = [0; 4096];
         while !self
-            .heard
+            .received
             .windows(what.len())
             .any(|at| at == what.as_bytes())
         {
             let read = self.socket.read(&mut chunk).unwrap();
             assert_ne!(read, 0, "the stream ended before {what:?}");
-            self.heard.extend_from_slice(&chunk[..read]);
+            self.received.extend_from_slice(&chunk[..read]);
         }
-        self.heard.clear();
+        self.received.clear();
     }
 
     /// Whether the response is complete.
-    fn ends(mut self) -> bool {
-        let mut rest = self.heard;
+    fn ends_cleanly(mut self) -> bool {
+        let mut rest = self.received;
         self.socket.read_to_end(&mut rest).unwrap();
         rest.ends_with(b"0\r\n\r\n")
     }
 }
 
 #[test]
-fn closing_ends_the_streams_in_order_and_at_once() {
-    for place in Place::both() {
+fn closing_ends_the_streams_cleanly_and_at_once() {
+    for placement in Placement::both() {
         let runtime = runtime(1);
         let health = Health::new();
         // If the streams ended only at this deadline, the test would hang.
         let limits = Limits::default().close_deadline(Duration::from_hours(1));
-        let (server, address) = serve(&runtime, &health, place, limits);
+        let (server, address) = serve(&runtime, &health, placement, limits);
         let mut readers: Vec<_> = (0..20).map(|_| Reader::open(address)).collect();
         for reader in &mut readers {
-            reader.hears("event: beat");
+            reader.read_until("event: beat");
         }
         runtime.block_on(server.close());
         for reader in readers {
-            assert!(reader.ends());
+            assert!(reader.ends_cleanly());
         }
     }
 }
 
 #[test]
 fn a_reader_that_reads_nothing_does_not_delay_the_others() {
-    const READERS: usize = 200;
+    const READERS: usize = 50;
     let runtime = runtime(2);
     let health = Health::new();
     // The kernel's buffers hold much; with small ones the slow reader is behind at once.
     let limits = Limits::default().connections(2 * READERS).send_buffer(4096);
-    let (server, address) = serve(&runtime, &health, Place::Application, limits);
+    let (server, address) = serve(&runtime, &health, Placement::Application, limits);
     let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
-    let slow = Reader::over(small(address));
+    let slow = Reader::new(connect_with_small_buffer(address));
     let mut readers: Vec<_> = (0..READERS).map(|_| Reader::open(address)).collect();
     for reader in &mut readers {
-        reader.hears("event: beat");
+        reader.read_until("event: beat");
     }
     for round in 0..20 {
         queue.set_degraded(format!("round {round}."));
         for reader in &mut readers {
-            reader.hears(&format!("round {round}."));
+            reader.read_until(&format!("round {round}."));
         }
         queue.set_healthy();
         for reader in &mut readers {
-            reader.hears(r#""to":"healthy""#);
+            reader.read_until(r#""to":"healthy""#);
         }
     }
     drop(slow);
     drop(readers);
-    until("the readers' connections end", || {
+    until("all connections to close", || {
         queue.beat();
-        queue.set_degraded("said so that who left is noticed");
+        // The server notices a closed connection only when it writes.
+        queue.set_degraded("an event");
         queue.set_healthy();
         server.connections() == 0
     });

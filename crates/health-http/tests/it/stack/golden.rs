@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use health_core::{Health, Outcome, ReporterSpec, check_fn};
 use health_http::server::Limits;
+use health_testkit::harness::until;
 
-use super::connection::get;
-use super::node::{Place, runtime, serve, until};
+use super::node::{Placement, runtime, serve};
+use crate::client::get;
 
 /// No check is due again within the test.
 const LONG: Duration = Duration::from_hours(1);
@@ -49,7 +50,7 @@ fn native_responses_match_the_golden_files() {
     drop(health.reporter(ReporterSpec::new("worker")).unwrap());
 
     let runtime = runtime(1);
-    let (handle, address) = serve(&runtime, &health, Place::Application, Limits::default());
+    let (handle, address) = serve(&runtime, &health, Placement::Application, Limits::default());
     until("every first result", || {
         ["database", "cache", "mail", "queue", "ledger"]
             .iter()
@@ -59,11 +60,11 @@ fn native_responses_match_the_golden_files() {
         ("/health", "native_report.json"),
         ("/health/checks", "native_checks.json"),
     ] {
-        let answer = get(address, path);
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let reply = get(address, path);
+        assert_eq!(reply.status, 200, "{reply:?}");
         // Panics unless the body is valid JSON.
-        answer.json();
-        compare(file, &laid_out(&timeless(&answer.body)));
+        reply.json();
+        compare(file, &laid_out(&timeless(&reply.body)));
     }
     runtime.block_on(async {
         handle.close().await;

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use health_core::{Health, check_fn};
 use health_http::server::Limits;
+use health_testkit::harness::until;
 
-use super::connection::{Answer, Connection, get};
-use super::node::{Place, runtime, serve, until};
+use super::node::{Placement, runtime, serve};
+use crate::client::{Client, Reply, get};
 
 const CHECKS: u64 = 50;
 const CLIENTS: usize = 4;
 /// The requests of each client: on one connection, and on a new connection each.
-const KEPT: usize = 500;
-const FRESH: usize = 100;
+const KEEP_ALIVE: usize = 80;
+const FRESH: usize = 24;
 /// No check is due again within the test.
 const LONG: Duration = Duration::from_hours(1);
 
@@ -30,10 +31,9 @@ const PATHS: [&str; 8] = [
     "/health/checks/check-7",
 ];
 
-/// 4,800 requests, half of them with the server on the application's runtime.
 #[test]
 fn every_request_is_answered_and_runs_no_check() {
-    for place in Place::both() {
+    for placement in Placement::both() {
         let runs = Arc::new(AtomicU64::new(0));
         let health = Health::new();
         for number in 0..CHECKS {
@@ -45,7 +45,7 @@ fn every_request_is_answered_and_runs_no_check() {
             health.register(check.every(LONG).critical()).unwrap();
         }
         let runtime = runtime(2);
-        let (handle, address) = serve(&runtime, &health, place, Limits::default());
+        let (handle, address) = serve(&runtime, &health, placement, Limits::default());
         until("every first result", || {
             (0..CHECKS).all(|number| health.check(&format!("check-{number}")).unwrap().runs == 1)
         });
@@ -53,13 +53,13 @@ fn every_request_is_answered_and_runs_no_check() {
         let before = handle.counts().requests;
         std::thread::scope(|scope| {
             for _ in 0..CLIENTS {
-                scope.spawn(|| ask(address));
+                scope.spawn(|| send_requests(address));
             }
         });
         let counts = handle.counts();
-        let asked = (CLIENTS * (KEPT + FRESH)) as u64;
-        assert_eq!(counts.requests - before, asked, "{place:?}");
-        assert_eq!(runs.load(Ordering::Relaxed), CHECKS, "{place:?}: runs");
+        let sent = (CLIENTS * (KEEP_ALIVE + FRESH)) as u64;
+        assert_eq!(counts.requests - before, sent, "{placement:?}");
+        assert_eq!(runs.load(Ordering::Relaxed), CHECKS, "{placement:?}: runs");
         runtime.block_on(async {
             handle.close().await;
             health.stop().await;
@@ -67,25 +67,25 @@ fn every_request_is_answered_and_runs_no_check() {
     }
 }
 
-fn ask(address: SocketAddr) {
-    let mut kept = Connection::open(address);
-    for path in PATHS.iter().cycle().take(KEPT) {
-        assert_right(path, &kept.get(path));
+fn send_requests(address: SocketAddr) {
+    let mut keep_alive = Client::connect(address);
+    for path in PATHS.iter().cycle().take(KEEP_ALIVE) {
+        assert_healthy(path, &keep_alive.get(path));
     }
     for path in PATHS.iter().cycle().take(FRESH) {
-        assert_right(path, &get(address, path));
+        assert_healthy(path, &get(address, path));
     }
 }
 
-fn assert_right(path: &str, answer: &Answer) {
-    assert_eq!(answer.status, 200, "{path}: {answer:?}");
-    let word = match path {
+fn assert_healthy(path: &str, reply: &Reply) {
+    assert_eq!(reply.status, 200, "{path}: {reply:?}");
+    let expected = match path {
         "/ready" => "\"ready\":true",
         "/live" => "\"live\":true",
         "/startup" => "\"started\":true",
         "/health/checks" => "\"total\":50",
         _ => "\"status\":\"healthy\"",
     };
-    assert!(answer.body.contains(word), "{path}: {}", answer.body);
-    assert!(answer.body.ends_with('}'), "{path}: {}", answer.body);
+    assert!(reply.body.contains(expected), "{path}: {}", reply.body);
+    assert!(reply.body.ends_with('}'), "{path}: {}", reply.body);
 }

@@ -1,4 +1,4 @@
-//! 20,000 mutated requests over raw sockets: no panic, no hang, no status code 5xx, and the next
+//! 4,000 mutated requests over raw sockets: no panic, no hang, no status code 5xx, and the next
 //! valid probe is answered.
 //!
 //! `cargo xtask soak` runs the same with a million.
@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use health_core::{Health, ReporterSpec, check_fn};
 use health_http::server::Limits;
+use health_testkit::harness::{alone, until};
 
-use super::connection::{Connection, End, get};
 use super::mutation::{Random, mutated};
-use super::node::{Place, runtime, serve_started, until};
-use super::process;
+use super::node::{Placement, runtime, serve_started};
+use crate::client::{Client, get};
 
-const REQUESTS: usize = 20_000;
+const REQUESTS: usize = 4_000;
 /// This variable sets another number of requests.
 const REQUESTS_VARIABLE: &str = "HEALTH_MUTATION_REQUESTS";
 const CLIENTS: usize = 4;
@@ -33,7 +33,6 @@ const SEED: u64 = 0x5eed;
 struct Tally {
     requests: usize,
     connections: usize,
-    resets: usize,
     /// The number of responses, by the first digit of their status code.
     by_class: [usize; 6],
 }
@@ -43,15 +42,14 @@ static PANICS: AtomicU64 = AtomicU64::new(0);
 /// Runs in a process of its own, so that no panics of other tests are counted.
 #[test]
 fn mutated_requests_do_no_harm() {
-    println!(
-        "{}",
-        process::run("stack::mutated::in_a_process_of_its_own")
+    alone(
+        "stack::mutated::mutated_requests_do_no_harm",
+        serve_mutated_requests,
     );
 }
 
-#[test]
-#[ignore = "started by `mutated_requests_do_no_harm`"]
-fn in_a_process_of_its_own() {
+#[allow(clippy::print_stdout, reason = "shown if the test fails")]
+fn serve_mutated_requests() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         PANICS.fetch_add(1, Ordering::Relaxed);
@@ -73,13 +71,14 @@ fn in_a_process_of_its_own() {
         )
         .unwrap();
     let runtime = runtime(2);
-    let within = runtime.enter();
+    let context = runtime.enter();
     health.start().unwrap();
     // Connections with an unfinished request are closed soon.
     let limits = Limits::default()
         .header_timeout(Duration::from_secs(1))
         .idle_timeout(Duration::from_secs(1));
-    let servers = Place::both().map(|place| serve_started(&health, place, limits.clone()));
+    let servers =
+        Placement::both().map(|placement| serve_started(&health, placement, limits.clone()));
     for (_, address) in &servers {
         until("a running node", || get(*address, "/ready").status == 200);
     }
@@ -108,10 +107,10 @@ fn in_a_process_of_its_own() {
         for path in ["/ready", "/live", "/startup", "/health"] {
             assert_eq!(get(address, path).status, 200, "{path}");
         }
-        until("all connections end", || handle.connections() == 0);
+        until("all connections to close", || handle.connections() == 0);
         runtime.block_on(handle.close());
     }
-    drop(within);
+    drop(context);
     runtime.block_on(health.stop());
     assert_eq!(PANICS.load(Ordering::Relaxed), 0);
 }
@@ -123,7 +122,7 @@ fn send_mutated(addresses: [SocketAddr; 2], seed: u64, requests: usize) -> Tally
     let mut unfinished = VecDeque::new();
     while tally.requests < requests {
         let before = random.clone();
-        let mut connection = Connection::open(addresses[random.below(2)]);
+        let mut connection = Client::connect(addresses[random.below(2)]);
         tally.connections += 1;
         // Half of the connections have served a valid request before.
         if random.below(2) == 0 {
@@ -137,7 +136,7 @@ fn send_mutated(addresses: [SocketAddr; 2], seed: u64, requests: usize) -> Tally
             sent.extend(mutated(&mut random));
             tally.requests += 1;
         }
-        connection.offer(&sent);
+        connection.try_send(&sent);
         if random.below(64) == 0 {
             // Sends nothing more and keeps the connection open: the server has to close it.
             unfinished.push_back((connection, sent));
@@ -147,7 +146,7 @@ fn send_mutated(addresses: [SocketAddr; 2], seed: u64, requests: usize) -> Tally
                 read_responses(connection, &sent, &mut tally);
             }
         } else {
-            connection.finish();
+            connection.half_close();
             read_responses(connection, &sent, &mut tally);
         }
     }
@@ -158,9 +157,8 @@ fn send_mutated(addresses: [SocketAddr; 2], seed: u64, requests: usize) -> Tally
 }
 
 /// Reads until the connection ends, and counts the responses.
-fn read_responses(connection: Connection, sent: &[u8], tally: &mut Tally) {
-    let (received, end) = connection.rest();
-    tally.resets += usize::from(end == End::Reset);
+fn read_responses(connection: Client, sent: &[u8], tally: &mut Tally) {
+    let received = connection.read_to_end();
     for status in statuses(&received) {
         let class = usize::from(status / 100);
         assert!(

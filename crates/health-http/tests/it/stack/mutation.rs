@@ -1,6 +1,6 @@
-//! Requests that are nearly right: valid ones with a few seeded mutations. Pure.
+//! Generates requests: valid ones with a few seeded mutations.
 
-/// A small generator (`SplitMix64`), so that a seed is all that replays a failure.
+/// A small generator (`SplitMix64`), so that the seed alone reproduces a failure.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
@@ -17,13 +17,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Below `bound`, which is not 0.
+    /// A number below `bound`, which must not be 0.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.next() % bound as u64).unwrap()
     }
 
-    pub(crate) fn pick<'a>(&mut self, of: &[&'a str]) -> &'a str {
-        of[self.below(of.len())]
+    pub(crate) fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
+        choices[self.below(choices.len())]
     }
 }
 
@@ -32,8 +32,8 @@ const METHODS: [&str; 12] = [
     "G\u{0}T",
 ];
 
-/// The first of them are valid.
-const GOOD_TARGETS: usize = 14;
+/// This many targets at the start of `TARGETS` are valid.
+const VALID_TARGETS: usize = 14;
 const TARGETS: [&str; 43] = [
     "/health",
     "/ready",
@@ -49,8 +49,8 @@ const TARGETS: [&str; 43] = [
     "/livez?format=microprofile",
     "/health?format=components&verbose",
     "/actuator/health/db",
-    "/health/groups/nobody",
-    "/actuator/health/nobody/%00",
+    "/health/groups/missing",
+    "/actuator/health/missing/%00",
     "/readyz?exclude=%ff%fe%00%0a&exclude=;&exclude=%zz",
     "/readyz?verbose&exclude=\u{2603}",
     "/health?format=kubernetes&format=ietf&&&==&%",
@@ -185,7 +185,7 @@ fn composed(random: &mut Random) -> String {
     let target = if odd(random) {
         random.pick(&TARGETS)
     } else {
-        random.pick(&TARGETS[..GOOD_TARGETS])
+        random.pick(&TARGETS[..VALID_TARGETS])
     };
     let version = if odd(random) {
         random.pick(&VERSIONS)

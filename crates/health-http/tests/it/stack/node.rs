@@ -1,29 +1,26 @@
-//! A node under test: an application's runtime, a `Health` on it, and a server in front.
-//!
-//! It registers no check.
+//! Starts a runtime and a health server for a test.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use health_core::Health;
 use health_http::HealthServer;
 use health_http::server::{Limits, ServerHandle, StallLimits};
 use tokio::runtime::Runtime;
 
-/// How long to wait for a condition; reached only by a test that fails.
-const WAIT_LIMIT: Duration = Duration::from_mins(1);
-
 /// Where the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Placement {
     Application,
     OwnThread(StallLimits),
 }
 
-impl Place {
-    /// Both, with the default limits.
+impl Placement {
+    pub(crate) fn own_thread() -> Self {
+        Self::OwnThread(StallLimits::default())
+    }
+
     pub(crate) fn both() -> [Self; 2] {
-        [Self::Application, Self::OwnThread(StallLimits::default())]
+        [Self::Application, Self::own_thread()]
     }
 }
 
@@ -40,34 +37,25 @@ pub(crate) fn runtime(workers: usize) -> Runtime {
 pub(crate) fn serve(
     runtime: &Runtime,
     health: &Health,
-    place: Place,
+    placement: Placement,
     limits: Limits,
 ) -> (ServerHandle, SocketAddr) {
-    let _within = runtime.enter();
+    let _context = runtime.enter();
     health.start().unwrap();
-    serve_started(health, place, limits)
+    serve_started(health, placement, limits)
 }
 
 /// Serves within a runtime; `health` may be started already.
 pub(crate) fn serve_started(
     health: &Health,
-    place: Place,
+    placement: Placement,
     limits: Limits,
 ) -> (ServerHandle, SocketAddr) {
     let mut server = HealthServer::builder(health).limits(limits);
-    if let Place::OwnThread(stall) = place {
+    if let Placement::OwnThread(stall) = placement {
         server = server.own_thread(stall);
     }
     let handle = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
     let address = handle.local_addr().tcp().unwrap();
     (handle, address)
-}
-
-/// Waits until a condition holds.
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < WAIT_LIMIT, "{what} never came true");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }

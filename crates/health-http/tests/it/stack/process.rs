@@ -1,6 +1,4 @@
-//! Runs a test in a process of its own, so that it and other tests do not disturb each other.
-//!
-//! Such a test is ignored, and started by another one through its name.
+//! Starts an ignored test as a child process, which another test controls.
 
 use std::process::{Command, Stdio};
 
@@ -11,16 +9,4 @@ pub(crate) fn command(name: &str) -> Command {
         .args(["--ignored", "--exact", "--nocapture", name])
         .stdin(Stdio::null());
     command
-}
-
-/// Runs the ignored test `name`, which must pass; returns its output.
-pub(crate) fn run(name: &str) -> String {
-    let output = command(name).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        output.status.success() && text.contains("1 passed"),
-        "{text}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    text
 }

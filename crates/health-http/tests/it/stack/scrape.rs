@@ -3,40 +3,28 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 
 use health_core::{Health, ReporterSpec};
 use health_http::server::{Limits, ServerHandle};
-use socket2::{Domain, Socket, Type};
+use health_testkit::harness::until;
 use tokio::runtime::Runtime;
 
-use super::connection::Connection;
-use super::node::{Place, runtime, serve, until};
+use super::node::{Placement, runtime, serve};
 use super::process;
+use crate::client::{Client, connect_with_small_buffer};
+use crate::transport::harness::{SHORT, no_timeouts};
 
-/// Long enough for a good client on a busy machine.
-const SHORT: Duration = Duration::from_millis(300);
-const LONG: Duration = Duration::from_hours(1);
-
-fn patient() -> Limits {
-    Limits::default()
-        .header_timeout(LONG)
-        .idle_timeout(LONG)
-        .write_timeout(LONG)
-        .max_age(LONG)
-}
-
-struct Node {
+struct ScrapedNode {
     runtime: Runtime,
     health: Health,
     server: ServerHandle,
     address: SocketAddr,
 }
 
-impl Node {
+impl ScrapedNode {
     fn start(health: Health, limits: Limits) -> Self {
         let runtime = runtime(1);
-        let (server, address) = serve(&runtime, &health, Place::both()[1], limits);
+        let (server, address) = serve(&runtime, &health, Placement::own_thread(), limits);
         Self {
             runtime,
             health,
@@ -45,16 +33,16 @@ impl Node {
         }
     }
 
-    fn connect(&self) -> Connection {
+    fn connect(&self) -> Client {
         let accepted = self.server.counts().accepted;
-        let connection = Connection::open(self.address);
+        let connection = Client::connect(self.address);
         until("the connection", || {
             self.server.counts().accepted > accepted
         });
         connection
     }
 
-    fn end(self) {
+    fn stop(self) {
         self.runtime.block_on(async {
             self.server.close().await;
             self.health.stop().await;
@@ -65,7 +53,7 @@ impl Node {
 type Series = BTreeMap<String, f64>;
 
 /// All series about the server, by their names without the common prefix.
-fn scrape(connection: &mut Connection) -> Series {
+fn scrape(connection: &mut Client) -> Series {
     let reply = connection.get("/metrics");
     assert_eq!(reply.status, 200);
     let lines = reply.body.lines();
@@ -86,7 +74,7 @@ fn assert_values(series: &Series, expected: &[(&str, f64)]) {
 
 #[test]
 fn evictions_are_counted() {
-    let node = Node::start(Health::new(), patient().connections(2));
+    let node = ScrapedNode::start(Health::new(), no_timeouts().connections(2));
     let _silent = node.connect();
     let mut idle = node.connect();
     assert_eq!(idle.get("/live").status, 200);
@@ -104,7 +92,7 @@ fn evictions_are_counted() {
             ("accept_failures_total", 0.0),
         ],
     );
-    node.end();
+    node.stop();
 }
 
 #[test]
@@ -112,10 +100,10 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
     let bounds = ["header", "idle", "write", "age"];
     for bound in bounds {
         let limits = match bound {
-            "header" => patient().header_timeout(SHORT),
-            "idle" => patient().idle_timeout(SHORT),
-            "write" => patient().write_timeout(SHORT),
-            _ => patient().max_age(SHORT),
+            "header" => no_timeouts().header_timeout(SHORT),
+            "idle" => no_timeouts().idle_timeout(SHORT),
+            "write" => no_timeouts().write_timeout(SHORT),
+            _ => no_timeouts().max_age(SHORT),
         };
         let health = Health::new();
         let _parts: Vec<_> = (0..400)
@@ -124,8 +112,8 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
                 health.reporter(spec).unwrap()
             })
             .collect();
-        let node = Node::start(health, limits);
-        let mut slow = small(node.address);
+        let node = ScrapedNode::start(health, limits);
+        let mut slow = connect_with_small_buffer(node.address);
         let request = match bound {
             "header" => "",
             // More than the sockets of both ends buffer, and the client does not read it.
@@ -135,13 +123,13 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
         slow.write_all(request.as_bytes()).unwrap();
         until(bound, || {
             let counts = node.server.counts();
-            let outstayed = [
+            let timeouts = [
                 counts.timed_out_header,
                 counts.timed_out_idle,
                 counts.timed_out_write,
                 counts.timed_out_age,
             ];
-            outstayed.iter().sum::<u64>() > 0
+            timeouts.iter().sum::<u64>() > 0
         });
         let series = scrape(&mut node.connect());
         for other in bounds {
@@ -149,16 +137,8 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
             let expected = if other == bound { 1.0 } else { 0.0 };
             assert_values(&series, &[(&name, expected)]);
         }
-        node.end();
+        node.stop();
     }
-}
-
-/// A connection with the smallest receive buffer.
-fn small(address: SocketAddr) -> TcpStream {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-    socket.set_recv_buffer_size(1).unwrap();
-    socket.connect(&address.into()).unwrap();
-    socket.into()
 }
 
 #[cfg(unix)]
@@ -178,7 +158,7 @@ fn failures_to_accept_are_counted() {
 #[test]
 #[ignore = "started by `failures_to_accept_are_counted`"]
 fn with_few_descriptors() {
-    let node = Node::start(Health::new(), patient());
+    let node = ScrapedNode::start(Health::new(), no_timeouts());
     let mut held = Vec::new();
     let mut take_all = || {
         while let Ok(socket) = TcpStream::connect(node.address) {
@@ -198,7 +178,7 @@ fn with_few_descriptors() {
     let failures = node.server.counts().accept_failures;
     let series = scrape(&mut last);
     assert_values(&series, &[("accept_failures_total", as_float(failures))]);
-    node.end();
+    node.stop();
 }
 
 fn as_float(count: u64) -> f64 {

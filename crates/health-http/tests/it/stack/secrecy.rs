@@ -13,11 +13,11 @@ use base64::engine::general_purpose::STANDARD;
 use health_core::{Health, ReporterSpec};
 use health_http::server::{Limits, ServerHandle};
 use health_http::{HealthServer, HealthService, Token};
+use health_testkit::harness::{alone, until};
 use tokio::runtime::Runtime;
 
-use super::connection::Connection;
-use super::node::{Place, runtime, until};
-use super::process;
+use super::node::{Placement, runtime};
+use crate::client::Client;
 
 /// The last two are not valid.
 const TOKENS: [&str; 4] = [
@@ -29,14 +29,15 @@ const TOKENS: [&str; 4] = [
 
 #[test]
 fn tokens_are_not_disclosed() {
-    process::run("stack::secrecy::in_a_process_of_its_own");
+    alone(
+        "stack::secrecy::tokens_are_not_disclosed",
+        search_all_output,
+    );
 }
 
-/// A process has one global subscriber.
-#[test]
-#[ignore = "started by `tokens_are_not_disclosed`"]
-fn in_a_process_of_its_own() {
-    let log = Log::default();
+/// Installs the global subscriber, so it needs a process of its own.
+fn search_all_output() {
+    let log = ProcessLog::default();
     let writer = log.clone();
     tracing_subscriber::fmt()
         .with_ansi(false)
@@ -44,65 +45,68 @@ fn in_a_process_of_its_own() {
         .with_writer(move || writer.clone())
         .init();
     for token in TOKENS {
-        tracing::trace!(target: "hyper::proto", "{:?}", spellings(token));
+        tracing::trace!(target: "hyper::proto", "{:?}", encodings(token));
     }
-    assert_eq!(log.take().secrets(), 4 * TOKENS.len(), "the log is read");
+    assert_eq!(
+        count_secrets(&log.take()),
+        4 * TOKENS.len(),
+        "the log is read"
+    );
 
     let runtime = runtime(2);
-    for place in Place::both() {
-        let (server, mut shown) = serve(&runtime, place);
+    for placement in Placement::both() {
+        let (server, mut output) = serve(&runtime, placement);
         let address = server.local_addr().tcp().unwrap();
-        let sent = ask(address, &mut shown);
+        let sent = send_requests(address, &mut output);
         until("every request", || server.counts().requests >= sent);
-        write!(shown, "{server:?} {:?}", server.counts_reader()).unwrap();
+        write!(output, "{server:?} {:?}", server.counts_reader()).unwrap();
         runtime.block_on(server.close());
-        assert_eq!(Text(shown).secrets(), 0, "{place:?}");
+        assert_eq!(count_secrets(&output), 0, "{placement:?}");
     }
     drop(runtime);
     let log = log.take();
     assert!(
-        log.0.contains("health_http"),
-        "it logs something: {}",
-        log.0
+        log.contains("health_http"),
+        "the server logged nothing: {log}"
     );
-    assert_eq!(log.secrets(), 0, "{}", log.0);
+    assert_eq!(count_secrets(&log), 0, "{log}");
 }
 
 /// Starts a server with tokens. Also returns the `Debug` output and the errors of everything that
 /// gets a token.
-fn serve(runtime: &Runtime, place: Place) -> (ServerHandle, String) {
-    let _within = runtime.enter();
+fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
+    let _context = runtime.enter();
     let tokens = || TOKENS[..2].iter().map(|token| Token::new(token).unwrap());
     let health = Health::new();
     let _gone = health.reporter(ReporterSpec::new("db")).unwrap();
     health.start().unwrap();
-    let mut shown = String::new();
+    let mut output = String::new();
     for token in TOKENS {
         let refused = Token::new(&format!("{token} {token}")).unwrap_err();
-        write!(shown, "{:?} {refused} {refused:?}", Token::new(token)).unwrap();
+        write!(output, "{:?} {refused} {refused:?}", Token::new(token)).unwrap();
         let refused = Token::new(&token.repeat(20)).unwrap_err();
-        write!(shown, "{refused} {refused:?}").unwrap();
+        write!(output, "{refused} {refused:?}").unwrap();
     }
     let service = HealthService::builder(&health).tokens(tokens());
-    write!(shown, "{service:?} {service:#?}").unwrap();
-    write!(shown, "{:?}", service.build()).unwrap();
+    write!(output, "{service:?} {service:#?}").unwrap();
+    write!(output, "{:?}", service.build()).unwrap();
     let mut server = HealthServer::builder(&health)
         .limits(Limits::default().connections(8))
         .service(|service| service.tokens(tokens()));
-    if let Place::OwnThread(stall) = place {
+    if let Placement::OwnThread(stall) = placement {
         server = server.own_thread(stall);
     }
-    write!(shown, "{server:?}").unwrap();
+    write!(output, "{server:?}").unwrap();
     let bound = server.clone().bind("127.0.0.1:0").unwrap();
     let taken = server.bind(bound.local_addr().to_string()).unwrap_err();
-    write!(shown, "{bound:?} {taken} {taken:?}").unwrap();
-    (bound.serve().unwrap(), shown)
+    write!(output, "{bound:?} {taken} {taken:?}").unwrap();
+    (bound.serve().unwrap(), output)
 }
 
-/// Sends every token in every way, and appends the responses to `shown`. Returns the number of
+/// Sends every token in every way, and appends the responses to `output`. Returns the number of
 /// complete requests.
-fn ask(address: SocketAddr, shown: &mut String) -> u64 {
-    let mut whole = 0;
+fn send_requests(address: SocketAddr, output: &mut String) -> u64 {
+    let mut complete = 0;
     for token in TOKENS {
         for path in [
             "/health",
@@ -113,11 +117,11 @@ fn ask(address: SocketAddr, shown: &mut String) -> u64 {
             "/actuator/health/db",
             "/nowhere",
         ] {
-            for fields in presented(token) {
+            for fields in header_fields(token) {
                 for method in ["GET", "HEAD", "POST"] {
                     let head = format!("{method} {path} HTTP/1.1\r\nhost: n\r\n{fields}\r\n");
-                    shown.push_str(&exchange(address, head.as_bytes()));
-                    whole += u64::from(!fields.contains('\u{1}'));
+                    output.push_str(&exchange(address, head.as_bytes()));
+                    complete += u64::from(!fields.contains('\u{1}'));
                 }
             }
         }
@@ -134,14 +138,14 @@ fn ask(address: SocketAddr, shown: &mut String) -> u64 {
                 token.repeat(2000)
             ),
         ] {
-            shown.push_str(&exchange(address, head.as_bytes()));
+            output.push_str(&exchange(address, head.as_bytes()));
         }
     }
-    whole
+    complete
 }
 
 /// Valid and invalid header fields with a token.
-fn presented(token: &str) -> [String; 8] {
+fn header_fields(token: &str) -> [String; 8] {
     let basic = STANDARD.encode(format!("user:{token}"));
     [
         format!("authorization: Bearer {token}\r\n"),
@@ -157,16 +161,16 @@ fn presented(token: &str) -> [String; 8] {
 
 /// Sends bytes on a new connection, and returns everything that comes back.
 fn exchange(address: SocketAddr, bytes: &[u8]) -> String {
-    let mut connection = Connection::open(address);
-    connection.offer(bytes);
-    connection.finish();
-    let (answer, _) = connection.rest();
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut connection = Client::connect(address);
+    connection.try_send(bytes);
+    connection.half_close();
+    let reply = connection.read_to_end();
+    String::from_utf8_lossy(&reply).into_owned()
 }
 
 /// The forms in which a token could appear: plain, in base64, in hexadecimal digits, as a list of
 /// bytes.
-fn spellings(token: &str) -> [String; 4] {
+fn encodings(token: &str) -> [String; 4] {
     let hex = token.bytes().fold(String::new(), |mut hex, byte| {
         write!(hex, "{byte:02x}").unwrap();
         hex
@@ -180,31 +184,27 @@ fn spellings(token: &str) -> [String; 4] {
     ]
 }
 
-struct Text(String);
-
-impl Text {
-    /// How many forms of tokens the text contains. The first half of a token is enough.
-    fn secrets(&self) -> usize {
-        let lower = self.0.to_lowercase();
-        let spelled = TOKENS.iter().flat_map(|token| spellings(token));
-        spelled
-            .filter(|spelling| lower.contains(&spelling[..spelling.len() / 2].to_lowercase()))
-            .count()
-    }
+/// How many forms of tokens the text contains. The first half of a token is enough.
+fn count_secrets(text: &str) -> usize {
+    let lower = text.to_lowercase();
+    let encoded = TOKENS.iter().flat_map(|token| encodings(token));
+    encoded
+        .filter(|encoding| lower.contains(&encoding[..encoding.len() / 2].to_lowercase()))
+        .count()
 }
 
 #[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
+struct ProcessLog(Arc<Mutex<Vec<u8>>>);
 
-impl Log {
+impl ProcessLog {
     /// The log since the last call.
-    fn take(&self) -> Text {
+    fn take(&self) -> String {
         let bytes = std::mem::take(&mut *self.0.lock().unwrap());
-        Text(String::from_utf8(bytes).unwrap())
+        String::from_utf8(bytes).unwrap()
     }
 }
 
-impl Write for Log {
+impl Write for ProcessLog {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         self.0.lock().unwrap().extend_from_slice(line);
         Ok(line.len())

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use health_core::{Health, ReporterSpec, check_fn};
 use health_http::server::{Limits, StallLimits};
+use health_testkit::harness::until;
 use tokio::runtime::Runtime;
 
-use super::connection::get;
-use super::node::{Place, runtime, serve, until};
+use super::node::{Placement, runtime, serve};
+use crate::client::get;
 
 const WORKERS: usize = 2;
 
@@ -32,7 +33,7 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
     let (handle, address) = serve(
         &runtime,
         &health,
-        Place::OwnThread(stall),
+        Placement::OwnThread(stall),
         Limits::default(),
     );
     let status = |path| get(address, path).status;
@@ -52,7 +53,7 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
             }
             live.status == 503
         });
-        assert_eq!(status("/startup"), 200, "it has started all the same");
+        assert_eq!(status("/startup"), 200, "a stall does not fail startup");
         assert_eq!(status("/nothing"), 404, "the server works");
 
         drop(blocked);
@@ -89,8 +90,8 @@ fn results_of_checks_expire_while_the_runtime_is_blocked() {
     let often = Duration::from_millis(100);
     let check = check_fn("beat", |_| async {}).every(often).timeout(often);
     health.register(check.critical()).unwrap();
-    let place = Place::OwnThread(stall);
-    let (handle, address) = serve(&runtime, &health, place, Limits::default());
+    let placement = Placement::OwnThread(stall);
+    let (handle, address) = serve(&runtime, &health, placement, Limits::default());
     let ready = || get(address, "/ready");
     until("a running node", || ready().status == 200);
     let blocked = block_every_worker(&runtime);

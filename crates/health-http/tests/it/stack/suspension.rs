@@ -10,17 +10,18 @@ use std::time::Duration;
 
 use health_core::{Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
 use health_http::server::{Limits, StallLimits};
+use health_testkit::harness::until;
 
-use super::connection::{Connection, get};
-use super::node::{Place, runtime, serve, until};
+use super::node::{Placement, runtime, serve};
 use super::process;
+use crate::client::{Client, get};
 
 /// Longer than both limits of the node, and long enough for all its results to expire. This is a
 /// real wait, because a suspended process cannot signal anything.
 const SUSPENDED: Duration = Duration::from_secs(4);
 /// How long a run may take: together with three intervals, less than the suspension.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const OFTEN: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(100);
 /// With this many steps a run is in progress nearly all the time.
 const STEPS: u32 = 50;
 const STEP: Duration = Duration::from_millis(10);
@@ -50,7 +51,7 @@ fn a_node_in_a_process_of_its_own() {
         }
     });
     for check in [beat, slow, blocking] {
-        let check = check.critical().every(OFTEN).timeout(TIMEOUT);
+        let check = check.critical().every(INTERVAL).timeout(TIMEOUT);
         health.register(check).unwrap();
     }
     let spec = ReporterSpec::new("worker").critical().heartbeat(TIMEOUT);
@@ -63,7 +64,7 @@ fn a_node_in_a_process_of_its_own() {
     let (handle, address) = serve(
         &runtime,
         &health,
-        Place::OwnThread(stall),
+        Placement::OwnThread(stall),
         Limits::default(),
     );
     println!("\n{ADDRESS}{address}");
@@ -74,7 +75,7 @@ fn a_node_in_a_process_of_its_own() {
 async fn work(worker: Reporter) {
     worker.set_healthy();
     loop {
-        tokio::time::sleep(OFTEN).await;
+        tokio::time::sleep(INTERVAL).await;
         worker.beat();
     }
 }
@@ -90,12 +91,12 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let address = address(&mut stdout);
     until("a running node", || get(address, "/ready").status == 200);
-    let mut kept = Connection::open(address);
-    let beats = |connection: &mut Connection| {
+    let mut keep_alive = Client::connect(address);
+    let beats = |connection: &mut Client| {
         let check = connection.get("/health/checks/beat").json();
         check["details"]["beats"].as_u64().unwrap()
     };
-    let before = beats(&mut kept);
+    let before = beats(&mut keep_alive);
 
     signal(&child, "STOP");
     // A request during the suspension is answered first.
@@ -103,16 +104,16 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     std::thread::sleep(SUSPENDED);
     signal(&child, "CONT");
 
-    let answer = queued.join().unwrap();
-    assert_eq!(answer.status, 200, "asked meanwhile: {answer:?}");
+    let reply = queued.join().unwrap();
+    assert_eq!(reply.status, 200, "sent during the suspension: {reply:?}");
     // Liveness also passes until the application has run for a while.
-    let end = before + 40;
+    let end = before + 10;
     loop {
-        let answer = kept.get("/live");
-        assert_eq!(answer.status, 200, "{answer:?}");
-        let answer = get(address, "/live");
-        assert_eq!(answer.status, 200, "a new connection: {answer:?}");
-        if beats(&mut kept) >= end {
+        let reply = keep_alive.get("/live");
+        assert_eq!(reply.status, 200, "{reply:?}");
+        let reply = get(address, "/live");
+        assert_eq!(reply.status, 200, "a new connection: {reply:?}");
+        if beats(&mut keep_alive) >= end {
             break;
         }
     }

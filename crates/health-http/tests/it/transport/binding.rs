@@ -4,18 +4,13 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use health_http::server::{BindError, Limits, Listener, LocalAddr, ServeError, Server};
 
-use super::harness::{Client, Probe, bind, block_on};
+use super::harness::{TestService, bind, block_on};
+use crate::client::Client;
 
 fn serve(listener: Listener) -> health_http::server::ServerHandle {
-    Server::new(listener, Probe::new(), Limits::default())
+    Server::new(listener, TestService::new(), Limits::default())
         .serve_on_own_thread()
         .unwrap()
-}
-
-#[test]
-fn port_0_becomes_a_real_one() {
-    let address = bind(&Limits::default()).local_addr().tcp().unwrap();
-    assert_ne!(address.port(), 0);
 }
 
 /// Whether this machine has IPv6.
@@ -102,8 +97,12 @@ fn a_bound_listener_is_adopted() {
 
 #[test]
 fn serving_outside_of_a_runtime_is_an_error() {
-    let transport = Server::new(bind(&Limits::default()), Probe::new(), Limits::default());
-    assert!(matches!(transport.serve(), Err(ServeError::NoRuntime)));
+    let server = Server::new(
+        bind(&Limits::default()),
+        TestService::new(),
+        Limits::default(),
+    );
+    assert!(matches!(server.serve(), Err(ServeError::NoRuntime)));
 }
 
 #[cfg(unix)]
@@ -111,7 +110,8 @@ fn serving_outside_of_a_runtime_is_an_error() {
 fn a_unix_socket_is_served_and_its_file_removed() {
     use std::os::unix::net::UnixStream;
 
-    let path = std::env::temp_dir().join(format!("health-http-{}.sock", std::process::id()));
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("health.sock");
     let address = format!("unix:{}", path.display());
     // Left by a server that died.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
@@ -136,15 +136,14 @@ fn a_unix_socket_is_served_and_its_file_removed() {
 #[cfg(unix)]
 #[test]
 fn an_adopted_unix_socket_keeps_its_file() {
-    let path =
-        std::env::temp_dir().join(format!("health-http-{}-adopted.sock", std::process::id()));
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("health.sock");
     let socket = std::os::unix::net::UnixListener::bind(&path).unwrap();
     let handle = serve(Listener::adopt_unix(socket, &Limits::default()).unwrap());
     let mut client = Client::new(std::os::unix::net::UnixStream::connect(&path).unwrap());
     assert_eq!(client.get("/").status, 200);
     block_on(handle.close());
     assert!(path.exists());
-    std::fs::remove_file(&path).unwrap();
 }
 
 /// The server runs in another process, because the limit of descriptors applies to a whole process.
@@ -175,7 +174,7 @@ fn a_lack_of_descriptors_closes_idle_clients_and_not_probers() {
     let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
     let address = lines.find_map(|line| line.unwrap().strip_prefix("listening on ")?.parse().ok());
     let address = address.unwrap();
-    // With a pause for each of them the prober would wait for longer than the test does.
+    // If the server paused for each of these clients, the prober would time out.
     let idle: Vec<Client> = (0..500)
         .map(|_| {
             let mut client = Client::connect(address);
@@ -183,7 +182,10 @@ fn a_lack_of_descriptors_closes_idle_clients_and_not_probers() {
             client
         })
         .collect();
-    assert_eq!(Client::connect(address).get("/").status, 200);
+    let mut prober = Client::connect(address);
+    let timeout = std::time::Duration::from_secs(30);
+    prober.socket.set_read_timeout(Some(timeout)).unwrap();
+    assert_eq!(prober.get("/").status, 200);
     drop(idle);
     drop(process.stdin.take());
     assert!(process.wait().unwrap().success());

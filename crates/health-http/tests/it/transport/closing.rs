@@ -1,13 +1,13 @@
-//! Closing loses nothing that was accepted or queued, and ends.
+//! A closing server serves all accepted and queued connections, and keeps its deadline.
 
 use std::net::TcpStream;
 use std::time::Duration;
 
 use health_http::server::{Limits, Server};
+use health_testkit::harness::until;
 
-use super::harness::{Client, Probe, bind, block_on, start, until};
-
-const LONG: Duration = Duration::from_hours(1);
+use super::harness::{LONG, TestService, bind, block_on, start};
+use crate::client::Client;
 
 #[test]
 fn a_request_in_flight_finishes_and_its_response_says_close() {
@@ -21,7 +21,7 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
     release.add_permits(1);
     let reply = client.reply();
     assert_eq!(reply.status, 200);
-    assert!(reply.says_close());
+    assert!(reply.has_connection_close());
     client.assert_closed();
     closing.join().unwrap();
 }
@@ -35,11 +35,11 @@ fn queued_connections_are_served() {
         .enable_all()
         .build()
         .unwrap();
-    let transport = Server::new(bind(&limits), Probe::new(), limits);
-    let address = transport.local_addr().tcp().unwrap();
+    let server = Server::new(bind(&limits), TestService::new(), limits);
+    let address = server.local_addr().tcp().unwrap();
     let handle = {
         let _within = runtime.enter();
-        transport.serve().unwrap()
+        server.serve().unwrap()
     };
     // The runtime does not run yet, so that all of these wait in the system's queue.
     let mut clients: Vec<_> = (0..QUEUED).map(|_| Client::connect(address)).collect();
@@ -50,7 +50,7 @@ fn queued_connections_are_served() {
     for client in &mut clients {
         let reply = client.reply();
         assert_eq!(reply.status, 200);
-        assert!(reply.says_close());
+        assert!(reply.has_connection_close());
         client.assert_closed();
     }
     assert!(TcpStream::connect(address).is_err(), "the port is closed");
@@ -62,14 +62,14 @@ fn a_last_request_on_an_idle_connection_is_answered() {
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut fresh = server.client();
-    until("both", || server.handle.counts().accepted == 2);
+    until("both connections", || server.handle.counts().accepted == 2);
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
     until("a closed port", || TcpStream::connect(address).is_err());
     for client in [&mut idle, &mut fresh] {
         let reply = client.get("/");
         assert_eq!(reply.status, 200);
-        assert!(reply.says_close());
+        assert!(reply.has_connection_close());
         client.assert_closed();
     }
     closing.join().unwrap();
@@ -85,7 +85,7 @@ fn silent_connections_do_not_hold_up_closing() {
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut silent = server.client();
-    until("both", || server.handle.counts().accepted == 2);
+    until("both connections", || server.handle.counts().accepted == 2);
     server.close();
     idle.assert_closed();
     silent.assert_closed();
@@ -118,7 +118,7 @@ fn no_request_is_lost_while_clients_keep_sending() {
                     let reply = client.get("/");
                     assert_eq!(reply.status, 200);
                     answered += 1;
-                    if reply.says_close() {
+                    if reply.has_connection_close() {
                         return answered;
                     }
                 }

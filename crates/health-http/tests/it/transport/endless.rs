@@ -2,26 +2,14 @@
 //! timeouts.
 
 use std::io::Write;
-use std::time::Duration;
 
-use health_http::server::Limits;
+use health_testkit::harness::until;
 
-use super::harness::{Client, start, until};
-
-const SHORT: Duration = Duration::from_millis(300);
-const LONG: Duration = Duration::from_hours(1);
+use super::harness::{SHORT, no_timeouts, start};
+use crate::client::Client;
 
 /// More than all buffers between two sockets hold. Only a server that keeps reading takes it all.
 const ENDLESS: usize = 256 << 20;
-
-/// Limits without timeouts.
-fn patient() -> Limits {
-    Limits::default()
-        .header_timeout(LONG)
-        .idle_timeout(LONG)
-        .write_timeout(LONG)
-        .max_age(LONG)
-}
 
 /// Sends `piece` repeatedly until the server closes the connection. Returns the number of bytes
 /// sent.
@@ -36,25 +24,25 @@ fn flood(client: &mut Client, piece: &str) -> usize {
 
 #[test]
 fn an_endless_head_is_closed_at_the_size_limit() {
-    let server = start(patient());
+    let server = start(no_timeouts());
     for piece in ["x", "a: b\r\n", "\r\n x"] {
         let mut client = server.client();
         client.send("GET / HTTP/1.1\r\nhost: a\r\ny: z");
         let sent = flood(&mut client, piece);
-        assert!(sent < ENDLESS, "{piece:?}: all of it was taken");
+        assert!(sent < ENDLESS, "{piece:?}: the server read everything");
         server.assert_serves();
     }
     let mut client = server.client();
     client.send("GET /");
     let sent = flood(&mut client, "long/");
-    assert!(sent < ENDLESS, "a target without end was taken");
+    assert!(sent < ENDLESS, "the server read an endless target");
     server.assert_serves();
     server.close();
 }
 
 #[test]
 fn an_endless_body_is_not_read() {
-    let server = start(patient());
+    let server = start(no_timeouts());
     for (head, piece) in [
         ("content-length: 18446744073709551615", "x"),
         ("transfer-encoding: chunked", "1\r\nx\r\n"),
@@ -67,7 +55,7 @@ fn an_endless_body_is_not_read() {
         let mut client = server.client();
         client.send(&format!("GET / HTTP/1.1\r\nhost: a\r\n{head}\r\n\r\n"));
         let sent = flood(&mut client, piece);
-        assert!(sent < ENDLESS, "{head}: all of it was taken");
+        assert!(sent < ENDLESS, "{head}: the server read everything");
         server.assert_serves();
     }
     server.close();
@@ -75,10 +63,10 @@ fn an_endless_body_is_not_read() {
 
 #[test]
 fn no_further_requests_are_read_while_responses_are_not() {
-    let server = start(patient().write_timeout(SHORT));
+    let server = start(no_timeouts().write_timeout(SHORT));
     let mut client = server.client();
     let sent = flood(&mut client, "GET / HTTP/1.1\r\nhost: a\r\n\r\n");
-    assert!(sent < ENDLESS, "all of them were taken");
+    assert!(sent < ENDLESS, "the server read all requests");
     until("the end of the connection", || {
         server.handle.counts().timed_out_write == 1
     });

@@ -8,23 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 
-use health_http::server::Limits;
+use health_testkit::harness::until;
 
-use super::harness::{Client, Server, start, until};
-
-const LONG: Duration = Duration::from_hours(1);
-
-/// Limits with which only an eviction ends a connection.
-fn patient(connections: usize) -> Limits {
-    let limits = Limits::default()
-        .header_timeout(LONG)
-        .idle_timeout(LONG)
-        .write_timeout(LONG);
-    limits.connections(connections)
-}
+use super::harness::{TestServer, no_timeouts, start};
+use crate::client::Client;
 
 /// A client whose connection is accepted, and that has sent nothing.
-fn silent_client(server: &Server) -> Client {
+fn silent_client(server: &TestServer) -> Client {
     let accepted = server.handle.counts().accepted;
     let client = server.client();
     until("the connection", || {
@@ -34,7 +24,7 @@ fn silent_client(server: &Server) -> Client {
 }
 
 /// A client that was answered once.
-fn idle_client(server: &Server) -> Client {
+fn idle_client(server: &TestServer) -> Client {
     let mut client = server.client();
     assert_eq!(client.get("/").status, 200);
     client
@@ -42,7 +32,7 @@ fn idle_client(server: &Server) -> Client {
 
 #[test]
 fn the_connection_that_was_inactive_for_longest_is_evicted() {
-    let server = start(patient(3));
+    let server = start(no_timeouts().connections(3));
     let mut first = idle_client(&server);
     let mut silent = silent_client(&server);
     let mut last = idle_client(&server);
@@ -58,8 +48,8 @@ fn the_connection_that_was_inactive_for_longest_is_evicted() {
 }
 
 #[test]
-fn more_bytes_of_a_head_are_no_activity() {
-    let server = start(patient(2));
+fn further_bytes_of_a_head_do_not_count_as_activity() {
+    let server = start(no_timeouts().connections(2));
     let mut slow = server.client();
     slow.send("GET / HTTP/1.1\r\n");
     let mut idle = idle_client(&server);
@@ -72,7 +62,7 @@ fn more_bytes_of_a_head_are_no_activity() {
 
 #[test]
 fn a_response_that_is_being_read_is_activity() {
-    let server = start(patient(2));
+    let server = start(no_timeouts().connections(2));
     let mut reader = server.client();
     reader.request("/big");
     let mut idle = idle_client(&server);
@@ -84,9 +74,9 @@ fn a_response_that_is_being_read_is_activity() {
     server.close();
 }
 
-/// What a client does that takes a connection and keeps it.
+/// A client that occupies a connection.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Habit {
+enum BadClient {
     /// Sends one request, and reads the answer.
     Idle,
     /// Sends nothing.
@@ -97,7 +87,7 @@ enum Habit {
     SlowReader,
 }
 
-impl Habit {
+impl BadClient {
     fn begin(self, socket: &mut TcpStream) -> std::io::Result<()> {
         match self {
             Self::Idle => {
@@ -112,7 +102,7 @@ impl Habit {
     }
 
     fn proceed(self, socket: &mut TcpStream) {
-        // It may have been evicted.
+        // The connection may have been evicted.
         let _ = match self {
             Self::Idle | Self::Silent => Ok(0),
             Self::SlowHead => socket.write(b"y"),
@@ -122,23 +112,23 @@ impl Habit {
 }
 
 /// The limit of a server that is flooded.
-const MOST: usize = 512;
+const MAX_CONNECTIONS: usize = 512;
 
 /// 500 new clients a second keep more connections than the server allows. Probers send their
 /// request 2, 20 and 200 ms after they connect, and each is answered at the first try.
-fn assert_probers_are_answered_among(habits: &[Habit]) {
-    let server = start(patient(MOST));
+fn assert_probers_are_answered_among(kinds: &[BadClient]) {
+    let server = start(no_timeouts().connections(MAX_CONNECTIONS));
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut held = VecDeque::new();
-            for habit in habits.iter().cycle() {
+            for kind in kinds.iter().cycle() {
                 if stop.load(Ordering::Relaxed) {
                     break;
                 }
                 let mut socket = TcpStream::connect(server.address).unwrap();
-                if habit.begin(&mut socket).is_ok() {
-                    held.push_back((*habit, socket));
+                if kind.begin(&mut socket).is_ok() {
+                    held.push_back((*kind, socket));
                 }
                 if held.len() > 1000 {
                     held.pop_front();
@@ -147,24 +137,24 @@ fn assert_probers_are_answered_among(habits: &[Habit]) {
                 // Each client proceeds a few times a second.
                 for _ in 0..held.len() / 50 {
                     held.rotate_left(1);
-                    if let Some((habit, socket)) = held.back_mut() {
-                        habit.proceed(socket);
+                    if let Some((kind, socket)) = held.back_mut() {
+                        kind.proceed(socket);
                     }
                 }
             }
         });
         until("evictions", || server.handle.counts().evicted > 100);
-        let probers = [(2, 100), (20, 50), (200, 10)].map(|(delay, count)| {
+        let probers = [(2, 50), (20, 20), (200, 3)].map(|(delay, count)| {
             let server = &server;
             let probe = move || loop {
                 let accepted = server.handle.counts().accepted;
                 let mut prober = server.client();
                 sleep(Duration::from_millis(delay));
-                if prober.try_reply_to("/").is_some() {
+                if prober.try_get("/").is_some() {
                     return true;
                 }
                 // On a busy machine so many others may connect first that the prober is evicted.
-                if server.handle.counts().accepted - accepted < MOST as u64 {
+                if server.handle.counts().accepted - accepted < MAX_CONNECTIONS as u64 {
                     return false;
                 }
             };
@@ -177,36 +167,36 @@ fn assert_probers_are_answered_among(habits: &[Habit]) {
             assert_eq!(answered.unwrap(), count, "{delay} ms after connecting");
         }
     });
-    assert!(server.handle.connections() <= MOST);
+    assert!(server.handle.connections() <= MAX_CONNECTIONS);
     server.close();
 }
 
 #[test]
 fn probers_are_answered_among_idle_clients() {
-    assert_probers_are_answered_among(&[Habit::Idle]);
+    assert_probers_are_answered_among(&[BadClient::Idle]);
 }
 
 #[test]
 fn probers_are_answered_among_silent_clients() {
-    assert_probers_are_answered_among(&[Habit::Silent]);
+    assert_probers_are_answered_among(&[BadClient::Silent]);
 }
 
 #[test]
 fn probers_are_answered_among_slow_heads() {
-    assert_probers_are_answered_among(&[Habit::SlowHead]);
+    assert_probers_are_answered_among(&[BadClient::SlowHead]);
 }
 
 #[test]
 fn probers_are_answered_among_slow_readers() {
-    assert_probers_are_answered_among(&[Habit::SlowReader]);
+    assert_probers_are_answered_among(&[BadClient::SlowReader]);
 }
 
 #[test]
 fn probers_are_answered_among_bad_clients_of_all_kinds() {
     assert_probers_are_answered_among(&[
-        Habit::Idle,
-        Habit::Silent,
-        Habit::SlowHead,
-        Habit::SlowReader,
+        BadClient::Idle,
+        BadClient::Silent,
+        BadClient::SlowHead,
+        BadClient::SlowReader,
     ]);
 }

@@ -1,25 +1,25 @@
-//! A server with a small service, and clients that speak to it byte by byte.
-//!
-//! Clients block on their sockets, servers run on threads of their own: what a test waits for is
-//! an answer, an end of file or a count, never a time. The timeouts only end a test that hangs.
+//! A server with a small service, on a thread of its own.
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use health_http::Body;
-use health_http::server::{self, Limits, Listener, ServerHandle};
+use health_http::server::{Limits, Listener, Server, ServerHandle};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::Service;
 use hyper::{Request, Response};
 use tokio::sync::Semaphore;
 
-/// A test that waits longer fails.
-const HANG: Duration = Duration::from_secs(30);
+use crate::client::Client;
+
+/// A timeout that is long enough for a well-behaved client on a busy machine.
+pub(crate) const SHORT: Duration = Duration::from_millis(300);
+/// A timeout that no test reaches.
+pub(crate) const LONG: Duration = Duration::from_hours(1);
 
 /// Larger than what the sockets of both ends buffer.
 pub(crate) const BIG: usize = 16 << 20;
@@ -32,11 +32,11 @@ fn big() -> Bytes {
 
 /// Answers `ok`. `/hold` answers when it is released, `/big` has a large body, and `/panic` panics.
 #[derive(Clone)]
-pub(crate) struct Probe {
+pub(crate) struct TestService {
     pub(crate) release: Arc<Semaphore>,
 }
 
-impl Probe {
+impl TestService {
     pub(crate) fn new() -> Self {
         Self {
             release: Arc::new(Semaphore::new(0)),
@@ -44,14 +44,14 @@ impl Probe {
     }
 }
 
-type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
-impl Service<Request<Incoming>> for Probe {
+impl Service<Request<Incoming>> for TestService {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answer;
+    type Future = ResponseFuture;
 
-    fn call(&self, request: Request<Incoming>) -> Answer {
+    fn call(&self, request: Request<Incoming>) -> ResponseFuture {
         let body = match request.uri().path() {
             "/big" => Body::from(big()),
             "/panic" => panic!("a service that panics"),
@@ -68,7 +68,7 @@ impl Service<Request<Incoming>> for Probe {
 }
 
 /// A server on a thread of its own.
-pub(crate) struct Server {
+pub(crate) struct TestServer {
     pub(crate) handle: ServerHandle,
     pub(crate) release: Arc<Semaphore>,
     pub(crate) address: SocketAddr,
@@ -78,25 +78,25 @@ pub(crate) fn bind(limits: &Limits) -> Listener {
     Listener::bind("127.0.0.1:0", limits).unwrap()
 }
 
-pub(crate) fn start(limits: Limits) -> Server {
-    let probe = Probe::new();
-    let release = probe.release.clone();
-    let transport = server::Server::new(bind(&limits), probe, limits);
-    let address = transport.local_addr().tcp().unwrap();
-    let handle = transport.serve_on_own_thread().unwrap();
-    Server {
+pub(crate) fn start(limits: Limits) -> TestServer {
+    let service = TestService::new();
+    let release = service.release.clone();
+    let server = Server::new(bind(&limits), service, limits);
+    let address = server.local_addr().tcp().unwrap();
+    let handle = server.serve_on_own_thread().unwrap();
+    TestServer {
         handle,
         release,
         address,
     }
 }
 
-impl Server {
+impl TestServer {
     pub(crate) fn client(&self) -> Client {
         Client::connect(self.address)
     }
 
-    /// A client on a new connection gets its answer.
+    /// Asserts that a new connection is served.
     pub(crate) fn assert_serves(&self) {
         assert_eq!(self.client().get("/").status, 200);
     }
@@ -113,118 +113,11 @@ pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
         .block_on(future)
 }
 
-/// Waits until a condition holds.
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < HANG, "{what} never came true");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
-    pub(crate) head: String,
-    pub(crate) body: Vec<u8>,
-}
-
-impl Reply {
-    pub(crate) fn says_close(&self) -> bool {
-        self.head.contains("\r\nconnection: close")
-    }
-}
-
-/// One connection.
-pub(crate) struct Client<T = TcpStream> {
-    pub(crate) socket: T,
-    pending: Vec<u8>,
-}
-
-impl Client {
-    pub(crate) fn connect(address: SocketAddr) -> Self {
-        let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(HANG)).unwrap();
-        socket.set_write_timeout(Some(HANG)).unwrap();
-        Self::new(socket)
-    }
-}
-
-impl<T: Read + Write> Client<T> {
-    pub(crate) fn new(socket: T) -> Self {
-        Self {
-            socket,
-            pending: Vec::new(),
-        }
-    }
-
-    pub(crate) fn send(&mut self, bytes: &str) {
-        self.socket.write_all(bytes.as_bytes()).unwrap();
-    }
-
-    pub(crate) fn request(&mut self, path: &str) {
-        self.send(&format!("GET {path} HTTP/1.1\r\nhost: test\r\n\r\n"));
-    }
-
-    pub(crate) fn get(&mut self, path: &str) -> Reply {
-        self.request(path);
-        self.reply()
-    }
-
-    /// The answer, unless the connection ends before it.
-    pub(crate) fn try_reply_to(&mut self, path: &str) -> Option<Reply> {
-        let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\n\r\n");
-        self.socket.write_all(request.as_bytes()).ok()?;
-        self.try_reply()
-    }
-
-    /// The next response; panics when the connection ends before it is whole.
-    pub(crate) fn reply(&mut self) -> Reply {
-        self.try_reply().expect("a whole response")
-    }
-
-    /// The next response, if the connection does not end before it is whole.
-    pub(crate) fn try_reply(&mut self) -> Option<Reply> {
-        let mut chunk = vec![0; 64 << 10];
-        loop {
-            if let Some(reply) = self.take_reply() {
-                return Some(reply);
-            }
-            match self.socket.read(&mut chunk) {
-                Ok(0) => return None,
-                Ok(n) => self.pending.extend_from_slice(&chunk[..n]),
-                Err(error) if is_end(&error) => return None,
-                Err(error) => panic!("no response: {error}"),
-            }
-        }
-    }
-
-    fn take_reply(&mut self) -> Option<Reply> {
-        let end = self
-            .pending
-            .windows(4)
-            .position(|four| four == b"\r\n\r\n")?;
-        let head = String::from_utf8(self.pending[..end].to_vec()).unwrap();
-        let length = head
-            .split("\r\n")
-            .find_map(|line| line.strip_prefix("content-length: "));
-        let length: usize = length.map_or(0, |length| length.parse().unwrap());
-        let body = self.pending.get(end + 4..end + 4 + length)?.to_vec();
-        self.pending.drain(..end + 4 + length);
-        let status = head[9..12].parse().unwrap();
-        Some(Reply { status, head, body })
-    }
-
-    /// Waits until the server closes the connection; panics if it answers instead.
-    pub(crate) fn assert_closed(&mut self) {
-        assert_eq!(self.try_reply(), None);
-    }
-}
-
-/// Whether the connection has ended, as opposed to a timeout.
-fn is_end(error: &std::io::Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::ConnectionAborted
-    )
+/// Limits without timeouts. A test sets the timeout that it needs.
+pub(crate) fn no_timeouts() -> Limits {
+    Limits::default()
+        .header_timeout(LONG)
+        .idle_timeout(LONG)
+        .write_timeout(LONG)
+        .max_age(LONG)
 }

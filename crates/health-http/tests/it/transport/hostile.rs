@@ -1,4 +1,4 @@
-//! Input that no good client sends: answered or closed, and the next client is served.
+//! Malformed input is rejected or its connection is closed, and the next client is served.
 
 use health_http::server::Limits;
 
@@ -56,7 +56,7 @@ fn malformed_input_is_refused_or_closed() {
         } else {
             assert!(
                 status.is_none() || input.len() > 8 << 10,
-                "{shown:?} deserves an answer"
+                "{shown:?} got no response"
             );
         }
         client.assert_closed();

@@ -2,7 +2,8 @@
 
 use health_http::server::{Limits, Server};
 
-use super::harness::{Client, Probe, bind, start};
+use super::harness::{TestService, bind, start};
+use crate::client::Client;
 
 #[test]
 fn a_server_on_its_own_thread_outlives_the_runtime_of_the_application() {
@@ -18,7 +19,11 @@ fn a_server_on_its_own_thread_outlives_the_runtime_of_the_application() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_runtime_of_the_application_serves_as_well() {
-    let server = Server::new(bind(&Limits::default()), Probe::new(), Limits::default());
+    let server = Server::new(
+        bind(&Limits::default()),
+        TestService::new(),
+        Limits::default(),
+    );
     let address = server.local_addr().tcp().unwrap();
     let handle = server.serve().unwrap();
     let clients: Vec<_> = (0..4)

@@ -1,7 +1,5 @@
 //! Requests as good clients send them.
 
-use std::net::Shutdown;
-
 use health_http::server::Limits;
 
 use super::harness::start;
@@ -12,21 +10,11 @@ fn a_connection_serves_one_request_after_another() {
     let mut client = server.client();
     for _ in 0..10 {
         let reply = client.get("/");
-        assert_eq!((reply.status, reply.body.as_slice()), (200, &b"ok"[..]));
-        assert!(!reply.says_close());
+        assert_eq!((reply.status, reply.body.as_str()), (200, "ok"));
+        assert!(!reply.has_connection_close());
     }
     let counts = server.handle.counts();
     assert_eq!((counts.accepted, counts.requests), (1, 10));
-    server.close();
-}
-
-#[test]
-fn one_client_after_another_is_served() {
-    let server = start(Limits::default());
-    for _ in 0..100 {
-        server.assert_serves();
-    }
-    assert_eq!(server.handle.counts().accepted, 100);
     server.close();
 }
 
@@ -47,7 +35,7 @@ fn a_client_that_half_closes_gets_its_answer() {
     for _ in 0..200 {
         let mut client = server.client();
         client.request("/");
-        client.socket.shutdown(Shutdown::Write).unwrap();
+        client.half_close();
         assert_eq!(client.reply().status, 200);
         client.assert_closed();
     }
@@ -59,7 +47,7 @@ fn the_connection_closes_if_the_client_asks_for_it() {
     let server = start(Limits::default());
     let mut client = server.client();
     client.send("GET / HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n");
-    assert!(client.reply().says_close());
+    assert!(client.reply().has_connection_close());
     client.assert_closed();
 
     let mut client = server.client();

@@ -4,8 +4,8 @@
 use health_core::Health;
 use health_http::server::Limits;
 
-use super::connection::{Connection, get};
-use super::node::{Place, runtime, serve_started};
+use super::node::{Placement, runtime, serve_started};
+use crate::client::{Client, get};
 
 const NATIVE: (u16, &str) = (503, "application/json");
 const IETF: (u16, &str) = (503, "application/health+json");
@@ -34,7 +34,7 @@ fn heads() -> Vec<(&'static str, Vec<u8>, (u16, &'static str))> {
             field(b"text/plain;q=2, application/health+json;q=-1"),
             NATIVE,
         ),
-        // A hundred fields are the most that a head may have.
+        // A head may have at most 100 fields.
         ("", field(b"text/plain").repeat(90), TEXT),
         ("", field(b"text/plain").repeat(110), HEAD_TOO_LARGE),
         ("", field(b"x/y").repeat(90), NATIVE),
@@ -69,11 +69,11 @@ fn heads() -> Vec<(&'static str, Vec<u8>, (u16, &'static str))> {
 #[test]
 fn hostile_negotiation_ends_in_an_answer() {
     let runtime = runtime(1);
-    for place in Place::both() {
-        // Never started, so that it is unhealthy in every format.
+    for placement in Placement::both() {
+        // Never started, so that the node is unhealthy in every format.
         let health = Health::new();
-        let _within = runtime.enter();
-        let (handle, address) = serve_started(&health, place, Limits::default());
+        let _context = runtime.enter();
+        let (handle, address) = serve_started(&health, placement, Limits::default());
         for (query, fields, expected) in heads() {
             let (shown, query) = match query {
                 "HUGE" => (query, format!("?format={}", "i".repeat(5000))),
@@ -84,15 +84,15 @@ fn hostile_negotiation_ends_in_an_answer() {
                 let mut head = format!("GET {path}{query} HTTP/1.1\r\nhost: n\r\n").into_bytes();
                 head.extend_from_slice(&fields);
                 head.extend_from_slice(b"connection: close\r\n\r\n");
-                let mut connection = Connection::open(address);
-                connection.offer(&head);
-                let (answer, _) = connection.rest();
-                let answer = String::from_utf8(answer).unwrap();
+                let mut connection = Client::connect(address);
+                connection.try_send(&head);
+                let reply = connection.read_to_end();
+                let reply = String::from_utf8(reply).unwrap();
                 let fields: String = String::from_utf8_lossy(&fields).chars().take(60).collect();
                 assert_eq!(
-                    code_and_type(&answer),
+                    code_and_type(&reply),
                     expected,
-                    "{path}{shown} {fields}: {answer}"
+                    "{path}{shown} {fields}: {reply}"
                 );
             }
             assert_eq!(get(address, "/live").status, 200, "{shown}");
@@ -102,9 +102,9 @@ fn hostile_negotiation_ends_in_an_answer() {
 }
 
 /// The code and the type of an answer.
-fn code_and_type(answer: &str) -> (u16, &str) {
-    let status = answer.get(9..12).unwrap_or_default().parse().unwrap_or(0);
-    let kind = answer
+fn code_and_type(reply: &str) -> (u16, &str) {
+    let status = reply.get(9..12).unwrap_or_default().parse().unwrap_or(0);
+    let kind = reply
         .lines()
         .find_map(|line| line.strip_prefix("content-type: "));
     (status, kind.unwrap_or_default())

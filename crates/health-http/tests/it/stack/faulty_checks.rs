@@ -11,28 +11,28 @@ use health_core::{
     integration::{Cause, MAX_DETAILS, MAX_MESSAGE},
 };
 use health_http::server::Limits;
+use health_testkit::harness::{alone, until};
 
-use super::connection::{Connection, get};
-use super::node::{Place, runtime, serve, until};
-use super::process;
+use super::node::{Placement, runtime, serve};
+use crate::client::{Client, get};
 
 const CHECKS: usize = 300;
 const POOL: u32 = 4;
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Of the checks that cannot end. The others have the default, because this may expire on a busy machine.
+const INTERVAL: Duration = Duration::from_millis(400);
+/// The timeout of the checks that never end. It is too short for the others on a busy machine.
 const TIMEOUT: Duration = Duration::from_millis(300);
-const ROUNDS: u64 = 3;
+const MIN_RUNS: u64 = 3;
 
-#[cfg(target_os = "linux")]
 #[test]
-fn checks_that_misbehave_do_not_harm_others_and_leave_nothing() {
-    process::run("stack::trouble::in_a_process_of_its_own");
+fn faulty_checks_harm_no_others_and_release_their_threads() {
+    alone(
+        "stack::faulty_checks::faulty_checks_harm_no_others_and_release_their_threads",
+        run_rounds,
+    );
 }
 
 /// Counts the threads and descriptors of the whole process.
-#[test]
-#[ignore = "started by `checks_that_misbehave_do_not_harm_others_and_leave_nothing`"]
-fn in_a_process_of_its_own() {
+fn run_rounds() {
     // Some hundred checks panic on purpose.
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -40,18 +40,18 @@ fn in_a_process_of_its_own() {
             report(info);
         }
     }));
-    let entries = |of: &str| std::fs::read_dir(of).unwrap().count();
+    let entries = |path: &str| std::fs::read_dir(path).unwrap().count();
     let count = || (entries("/proc/self/task"), entries("/proc/self/fd"));
 
     // The first round creates what is kept for the whole process.
-    round(CHECKS / 6, Place::both()[1]);
+    round(CHECKS / 6, Placement::own_thread());
     // The main thread and this one.
-    until("the first round's threads end", || count().0 == 2);
+    until("the threads of the first round to end", || count().0 == 2);
     let before = count();
-    for place in Place::both() {
-        round(CHECKS, place);
+    for placement in Placement::both() {
+        round(CHECKS, placement);
     }
-    until("threads and descriptors are as before", || {
+    until("threads and descriptors to be released", || {
         count() == before
     });
 }
@@ -61,7 +61,7 @@ const PANIC: &str = "a check that panics on purpose";
 /// What a check does, by its number. Two thirds are healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Behaviour {
-    Well,
+    Healthy,
     Hangs,
     Panics,
     Blocks,
@@ -69,25 +69,25 @@ enum Behaviour {
 }
 
 impl Behaviour {
-    fn of(number: usize) -> Self {
+    fn from_number(number: usize) -> Self {
         match number % 12 {
             0 => Self::Hangs,
             3 => Self::Panics,
             6 => Self::Blocks,
             9 => Self::Floods,
-            _ => Self::Well,
+            _ => Self::Healthy,
         }
     }
 }
 
 fn name(number: usize) -> String {
-    format!("{:?}-{number}", Behaviour::of(number)).to_lowercase()
+    format!("{:?}-{number}", Behaviour::from_number(number)).to_lowercase()
 }
 
 fn check(number: usize, pool: &BlockingPool, gate: &Arc<Mutex<Receiver<()>>>) -> Registration {
     let name = name(number);
-    let check = match Behaviour::of(number) {
-        Behaviour::Well => check_fn(name, |_| async { true }),
+    let check = match Behaviour::from_number(number) {
+        Behaviour::Healthy => check_fn(name, |_| async { true }),
         Behaviour::Hangs => check_fn(name, |_| std::future::pending::<()>()).timeout(TIMEOUT),
         Behaviour::Panics => check_fn(name, |_| async { panics() }),
         Behaviour::Blocks => {
@@ -113,7 +113,7 @@ fn panics() -> Outcome {
     panic::panic_any(PANIC)
 }
 
-fn round(checks: usize, place: Place) {
+fn round(checks: usize, placement: Placement) {
     let (open, gate): (Sender<()>, _) = channel();
     let gate = Arc::new(Mutex::new(gate));
     let pool = BlockingPool::new(POOL);
@@ -122,20 +122,21 @@ fn round(checks: usize, place: Place) {
         health.register(check(number, &pool, &gate)).unwrap();
     }
     let runtime = runtime(2);
-    let (handle, address) = serve(&runtime, &health, place, Limits::default());
+    let (handle, address) = serve(&runtime, &health, placement, Limits::default());
     until("a running node", || get(address, "/ready").status == 200);
 
-    let mut kept = Connection::open(address);
+    let mut keep_alive = Client::connect(address);
     let state = |number| health.check(&name(number)).unwrap();
-    until("the troubles show, and the others run", || {
-        // None of those in trouble is critical: whatever they do, the node is ready.
+    until("the expected state of each check", || {
+        // No faulty check is critical, so the node stays ready.
         for path in ["/ready", "/live", "/startup"] {
-            assert_eq!(kept.get(path).status, 200, "{path}");
+            assert_eq!(keep_alive.get(path).status, 200, "{path}");
         }
         assert_eq!(get(address, "/ready").status, 200);
         (0..checks).all(|number| as_expected(number, &state(number)))
     });
-    for number in (0..checks).filter(|number| Behaviour::of(*number) == Behaviour::Well) {
+    for number in (0..checks).filter(|number| Behaviour::from_number(*number) == Behaviour::Healthy)
+    {
         let history = health.history(&name(number)).unwrap();
         let failure = history
             .entries
@@ -143,14 +144,14 @@ fn round(checks: usize, place: Place) {
             .find(|entry| entry.cause != Cause::Reported);
         assert!(failure.is_none(), "{}: {failure:?}", name(number));
     }
-    let report = kept.get("/health");
+    let report = keep_alive.get("/health");
     assert_eq!(report.status, 200);
     assert!(report.body.len() <= checks * (MAX_DETAILS + MAX_MESSAGE + 1_024));
     let report = report.json();
     assert_eq!(report["status"], "degraded");
     assert_eq!(report["checks"].as_object().unwrap().len(), checks);
 
-    drop(kept);
+    drop(keep_alive);
     runtime.block_on(async {
         handle.close().await;
         health.stop().await;
@@ -160,8 +161,10 @@ fn round(checks: usize, place: Place) {
 
 fn as_expected(number: usize, check: &CheckState) -> bool {
     let status = |status, cause| check.status == status && check.cause == cause;
-    match Behaviour::of(number) {
-        Behaviour::Well => check.runs >= ROUNDS && status(CheckStatus::Healthy, Cause::Reported),
+    match Behaviour::from_number(number) {
+        Behaviour::Healthy => {
+            check.runs >= MIN_RUNS && status(CheckStatus::Healthy, Cause::Reported)
+        }
         Behaviour::Hangs => status(CheckStatus::Unhealthy, Cause::Timeout),
         Behaviour::Panics => status(CheckStatus::Unhealthy, Cause::Panic),
         // Four hold the pool's threads, and the rest find it full.

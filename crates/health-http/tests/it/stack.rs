@@ -13,13 +13,14 @@
 )]
 
 mod addresses;
-mod connection;
 mod events;
+#[cfg(target_os = "linux")]
+mod faulty_checks;
 pub(crate) mod golden;
 mod load;
 mod mutated;
 mod mutation;
-mod negotiated;
+mod negotiation;
 mod node;
 mod process;
 #[cfg(feature = "prometheus")]
@@ -27,4 +28,3 @@ mod scrape;
 mod secrecy;
 mod stall;
 mod suspension;
-mod trouble;
