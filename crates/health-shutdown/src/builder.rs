@@ -10,19 +10,19 @@ use thiserror::Error;
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
-use crate::log::Log;
+use crate::log::BackgroundLog;
 use crate::shutdown::{Inner, Shutdown};
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
-use crate::triggers::critical::Counters;
+use crate::triggers::critical::CriticalCounters;
 use crate::triggers::panics;
 use crate::triggers::signals::{self, Signals};
 use crate::watchdog::Watchdog;
 
 /// Below the 30 s after which Kubernetes sends SIGKILL.
-const DEADLINE: Duration = Duration::from_secs(25);
-const DRAIN_DELAY: Duration = Duration::from_secs(5);
-/// Sums with longer deadlines might overflow.
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(25);
+const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(5);
+/// Adding a longer deadline to an `Instant` might overflow.
 const MAX_DEADLINE: Duration = Duration::from_hours(24 * 365);
 
 /// The options of a shutdown. Created by [`Shutdown::of`].
@@ -83,7 +83,7 @@ impl ShutdownBuilder {
     pub(crate) fn new(health: Health) -> Self {
         Self {
             health,
-            deadline: DEADLINE,
+            deadline: DEFAULT_DEADLINE,
             drain_delay: None,
             signals: Some(Signals::default()),
             watchdog: true,
@@ -114,7 +114,7 @@ impl ShutdownBuilder {
         self
     }
 
-    /// What signals do. With `None` no signal handlers are installed.
+    /// Configures the handling of signals. With `None` no signal handlers are installed.
     pub fn signals(mut self, signals: impl Into<Option<Signals>>) -> Self {
         self.signals = signals.into();
         self
@@ -160,7 +160,9 @@ impl ShutdownBuilder {
     /// Call it before slow initialisation, so that a signal during it is not lost.
     pub fn install(self) -> Result<Shutdown, InstallError> {
         let deadline = self.deadline;
-        let drain_delay = self.drain_delay.unwrap_or(DRAIN_DELAY.min(deadline / 5));
+        let drain_delay = self
+            .drain_delay
+            .unwrap_or(DEFAULT_DRAIN_DELAY.min(deadline / 5));
         if drain_delay >= deadline {
             return Err(InstallError::NoTime {
                 drain_delay,
@@ -179,8 +181,8 @@ impl ShutdownBuilder {
             begun: SetOnce::new(),
             intake_closed: CancellationToken::new(),
             has_plan: AtomicBool::new(false),
-            critical: Counters::default(),
-            log: Log::default(),
+            critical: CriticalCounters::default(),
+            log: BackgroundLog::default(),
             watchdog: watchdog.transpose().map_err(InstallError::Watchdog)?,
             #[cfg(all(feature = "systemd", unix))]
             systemd: systemd.map_err(InstallError::Systemd)?.flatten(),

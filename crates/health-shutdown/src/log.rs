@@ -20,12 +20,12 @@ type Line = (Dispatch, Box<dyn FnOnce() + Send>);
 
 /// The log of one shutdown. Its thread starts with the first line.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct BackgroundLog {
     lines: OnceLock<Option<SyncSender<Line>>>,
     dropped: Arc<AtomicU64>,
 }
 
-impl Log {
+impl BackgroundLog {
     /// Calls `line`, which writes one line, on the thread of the log. Does not wait.
     pub(crate) fn write(&self, line: impl FnOnce() + Send + 'static) {
         let lines = self.lines.get_or_init(|| start(Arc::clone(&self.dropped)));

@@ -12,7 +12,7 @@ use crate::shutdown::Shutdown;
 ///
 /// | metric | type | meaning |
 /// |---|---|---|
-/// | `health_shutdown_phase{phase}` | gauge | 1 for the present phase, 0 for the others |
+/// | `health_shutdown_phase{phase}` | gauge | 1 for the current phase, 0 for the others |
 /// | `health_shutdown_elapsed_seconds` | gauge | time since the shutdown began; 0 before |
 /// | `health_shutdown_components_left` | gauge | steps that have not ended |
 /// | `health_shutdown_critical_failures_total` | counter | critical failures that were confirmed |
@@ -80,10 +80,10 @@ impl Collector for ShutdownCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let report = self.shutdown.report();
-        let present = report.as_ref().and_then(|report| report.phase);
+        let current = report.as_ref().and_then(|report| report.phase);
         for phase in Phase::ALL {
             let gauge = self.phase.with_label_values(&[phase.as_str()]);
-            gauge.set(f64::from(present == Some(phase)));
+            gauge.set(f64::from(current == Some(phase)));
         }
         let elapsed = report.as_ref().map(|report| report.elapsed);
         self.elapsed.set(elapsed.unwrap_or_default().as_secs_f64());

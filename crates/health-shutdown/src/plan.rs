@@ -12,7 +12,7 @@ use crate::shutdown::Inner;
 use crate::step::{Step, TaskOutput};
 
 /// The deadline of a step, unless the step or its phase has one.
-const STEP_DEADLINE: Duration = Duration::from_secs(5);
+const DEFAULT_STEP_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a step may go on after its deadline before it is aborted.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
 
@@ -79,15 +79,15 @@ impl Serialize for Phase {
 
 /// When a step runs. Steps of equal order run in parallel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Order {
+struct StepOrder {
     phase: Phase,
-    kind: Kind,
+    kind: StepKind,
     priority: i32,
 }
 
 /// The hooks of a phase run before its other steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum StepKind {
     Hook,
     Step,
 }
@@ -96,7 +96,7 @@ enum Kind {
 #[derive(Debug)]
 #[must_use = "a plan does nothing until it is run"]
 pub struct Plan {
-    steps: BTreeMap<Order, Vec<Step>>,
+    steps: BTreeMap<StepOrder, Vec<Step>>,
     phase_deadlines: BTreeMap<Phase, Duration>,
 }
 
@@ -146,7 +146,7 @@ impl PlanBuilder {
 
     /// Runs `hook` when `phase` begins, before the other steps of the phase.
     pub fn hook(self, phase: Phase, hook: Step) -> Self {
-        self.add(phase, Kind::Hook, hook)
+        self.add(phase, StepKind::Hook, hook)
     }
 
     /// Runs a server from now on, and waits for its end in [`Phase::DrainInFlight`]. Must be called
@@ -206,11 +206,11 @@ impl PlanBuilder {
 
     /// Adds a step to `phase`.
     pub fn step(self, phase: Phase, step: Step) -> Self {
-        self.add(phase, Kind::Step, step)
+        self.add(phase, StepKind::Step, step)
     }
 
-    fn add(mut self, phase: Phase, kind: Kind, step: Step) -> Self {
-        let order = Order {
+    fn add(mut self, phase: Phase, kind: StepKind, step: Step) -> Self {
+        let order = StepOrder {
             phase,
             kind,
             priority: step.priority,
@@ -273,17 +273,17 @@ impl Plan {
     }
 }
 
-/// When a step that begins at `now` is asked to end, and when it is aborted. `limit` is its own deadline
-/// or that of its phase.
+/// When a step that begins at `now` is cancelled, and when it is aborted. `limit` is its own
+/// deadline or that of its phase.
 pub(crate) fn step_deadlines(
     limit: Option<Duration>,
     now: Instant,
     phase_end: Instant,
 ) -> (Instant, Instant) {
     let left = phase_end.saturating_duration_since(now);
-    // A short phase has a short grace period, so that its steps have time before that.
+    // A short phase has a short grace period, so that most of its time is left for its steps.
     let grace_period = GRACE_PERIOD.min(left / 10);
-    let limit = limit.unwrap_or(STEP_DEADLINE);
+    let limit = limit.unwrap_or(DEFAULT_STEP_DEADLINE);
     let limit = limit.min(left.saturating_sub(grace_period));
     (now + limit, now + limit + grace_period)
 }

@@ -13,7 +13,7 @@ use tokio::process::Child;
 
 use crate::step::{Step, StepContext, StepError};
 
-/// How often to check whether a process group has ended. The system does not notify of it.
+/// How often to check whether a process group has ended. The system sends no notification.
 #[cfg(unix)]
 const GROUP_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
 

@@ -11,7 +11,7 @@ use crate::report::{Reason, ShutdownReport, StepReport};
 pub(crate) type StepId = usize;
 
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ShutdownProgress {
     pub(crate) began: Instant,
     pub(crate) reason: Reason,
     report: Mutex<ShutdownReport>,
@@ -26,7 +26,7 @@ pub(crate) enum ReportWriter {
     Watchdog,
 }
 
-impl Progress {
+impl ShutdownProgress {
     pub(crate) fn new(reason: Reason) -> Self {
         Self {
             began: clock::instant(),

@@ -26,7 +26,7 @@ const PRINT_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum Reason {
     /// A signal arrived, such as `SIGTERM`.
     Signal(&'static str),
-    /// The service asked for it, and says why.
+    /// The service requested the shutdown, for this reason.
     Requested(String),
     /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) says.
     Critical(String),
@@ -73,17 +73,17 @@ impl Serialize for Reason {
 /// How a step ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StepResult {
-    /// It ended before its deadline.
+    /// The step ended before its deadline.
     Done,
-    /// It ended after its deadline, before it was aborted.
+    /// The step ended after its deadline, before it was aborted.
     Late,
-    /// It returned an error.
+    /// The step returned an error.
     Failed,
-    /// It panicked.
+    /// The step panicked.
     Panicked,
-    /// It did not end in time and was aborted.
+    /// The step did not end in time and was aborted.
     Aborted,
-    /// It never ran, because the time of its phase or of the whole shutdown was up.
+    /// The step never ran, because the time of its phase or of the whole shutdown was up.
     Skipped,
 }
 
@@ -112,16 +112,16 @@ impl Serialize for StepResult {
     }
 }
 
-/// How a shutdown went, or how far it is.
+/// The result of a shutdown, or its progress so far.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct ShutdownReport {
-    /// Why it began.
+    /// Why the shutdown began.
     pub reason: Reason,
-    /// When it began.
+    /// When the shutdown began.
     #[serde(serialize_with = "timestamp")]
     pub began: SystemTime,
-    /// The time since it began.
+    /// The time since the shutdown began.
     #[serde(rename = "elapsed_ms", serialize_with = "millis")]
     pub elapsed: Duration,
     /// The last phase that began.
@@ -139,25 +139,25 @@ pub struct ShutdownReport {
     pub(crate) finished: bool,
 }
 
-/// How one step went.
+/// The result or progress of one step.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct StepReport {
-    /// Its name.
+    /// The name of the step.
     pub name: String,
-    /// Its phase.
+    /// The phase in which the step runs.
     pub phase: Phase,
-    /// How it ended; `None` before its end. `ending` in JSON.
+    /// How the step ended; `None` before its end. `ending` in JSON.
     #[serde(rename = "ending")]
     pub result: Option<StepResult>,
-    /// How long it took, or has taken so far; `None` before it runs.
+    /// How long the step took, or has taken so far; `None` before it runs.
     #[serde(rename = "elapsed_ms", serialize_with = "optional_millis")]
     pub elapsed: Option<Duration>,
-    /// What it last noted on its progress.
+    /// The last note from [`StepContext::progress`](crate::StepContext::progress).
     pub note: Option<String>,
     /// The error or the message of the panic.
     pub error: Option<String>,
-    /// When it began, since the beginning of the shutdown.
+    /// When the step began, since the beginning of the shutdown.
     #[serde(skip)]
     pub(crate) started: Option<Duration>,
 }
@@ -200,7 +200,7 @@ impl ShutdownReport {
         report
     }
 
-    /// Records that the plan has ended. What has not run by then was skipped.
+    /// Records that the plan has ended. Steps without a result count as skipped.
     pub(crate) fn finish(&mut self, deadline_passed: bool) {
         let mut in_time = true;
         for step in &mut self.steps {
@@ -270,7 +270,7 @@ impl fmt::Display for ShutdownReport {
             f,
             "shutdown after {}: {summary} in {}, last phase {}, exit code {}",
             self.reason,
-            Seconds(self.elapsed),
+            DisplayDuration(self.elapsed),
             self.phase.map_or("none", Phase::as_str),
             self.exit_code()
         )?;
@@ -283,7 +283,7 @@ impl fmt::Display for ShutdownReport {
                 step.name,
                 step.result.map_or("unfinished", StepResult::as_str),
                 step.elapsed
-                    .map(|it| Seconds(it).to_string())
+                    .map(|it| DisplayDuration(it).to_string())
                     .unwrap_or_default(),
                 name_width = name_width.unwrap_or_default(),
             )?;
@@ -296,9 +296,9 @@ impl fmt::Display for ShutdownReport {
 }
 
 /// Displays `340 ms` or `6.2 s`.
-struct Seconds(Duration);
+struct DisplayDuration(Duration);
 
-impl fmt::Display for Seconds {
+impl fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0 < Duration::from_secs(1) {
             write!(f, "{} ms", self.0.as_millis())

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::clock;
-use crate::log::Log;
+use crate::log::BackgroundLog;
 use crate::plan::{Phase, Plan, step_deadlines};
-use crate::progress::{Progress, StepId};
+use crate::progress::{ShutdownProgress, StepId};
 use crate::report::{StepReport, StepResult};
 use crate::shutdown::Inner;
 use crate::step::{Step, StepContext};
@@ -20,7 +20,7 @@ use crate::step::{Step, StepContext};
 /// Runs the steps of `plan`, at most until the deadline of the shutdown.
 ///
 /// If the future is dropped, the running steps are aborted.
-pub(crate) async fn run(shutdown: &Inner, progress: &Arc<Progress>, mut plan: Plan) {
+pub(crate) async fn run(shutdown: &Inner, progress: &Arc<ShutdownProgress>, mut plan: Plan) {
     let steps = plan
         .steps()
         .map(|(phase, step)| StepReport::new(&step.name, phase));
@@ -74,8 +74,8 @@ async fn run_step(
     id: StepId,
     phase_deadline: Option<Duration>,
     phase_end: Instant,
-    progress: &Arc<Progress>,
-    log: &Log,
+    progress: &Arc<ShutdownProgress>,
+    log: &BackgroundLog,
 ) {
     let now = clock::instant();
     if now >= phase_end {

@@ -11,7 +11,7 @@ use health_core::{
 use tokio::runtime::Handle;
 
 use crate::plan::Phase;
-use crate::progress::Progress;
+use crate::progress::ShutdownProgress;
 use crate::report::{ShutdownReport, StepReport, StepResult};
 use crate::shutdown::Inner;
 
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Adds the section, and updates it until the last handle on the shutdown is dropped. A thread of its own
 /// keeps it current even if the runtime is blocked.
-pub(crate) fn start(shutdown: &Arc<Inner>, progress: Arc<Progress>) -> Result<(), String> {
+pub(crate) fn start(shutdown: &Arc<Inner>, progress: Arc<ShutdownProgress>) -> Result<(), String> {
     let spec = SectionSpec::new("shutdown").title("Shutdown");
     let section = shutdown
         .health

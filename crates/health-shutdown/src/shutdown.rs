@@ -12,15 +12,15 @@ use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 
 use crate::builder::ShutdownBuilder;
-use crate::log::Log;
+use crate::log::BackgroundLog;
 use crate::plan::{Plan, PlanBuilder};
-use crate::progress::{Progress, ReportWriter};
+use crate::progress::{ReportWriter, ShutdownProgress};
 use crate::report::{Reason, ShutdownReport};
 use crate::run;
 use crate::section;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
-use crate::triggers::critical::{self, Counters, CriticalPolicy, Mode};
+use crate::triggers::critical::{self, CriticalCounters, CriticalPolicy, Mode};
 use crate::watchdog::Watchdog;
 
 /// How long [`Shutdown::run`] waits for the last log lines before it returns.
@@ -31,7 +31,7 @@ const LOG_TIMEOUT: Duration = Duration::from_millis(50);
 /// Keep a handle, or a future such as [`requested`](Self::requested), for as long as the service runs. Without
 /// one, a stop signal ends the process at once.
 #[derive(Clone, Debug)]
-#[must_use = "without it a stop signal ends the process at once"]
+#[must_use = "without a handle a stop signal ends the process at once"]
 pub struct Shutdown {
     pub(crate) inner: Arc<Inner>,
 }
@@ -44,13 +44,13 @@ pub(crate) struct Inner {
     pub(crate) has_section: bool,
     /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
     pub(crate) triggered: AtomicBool,
-    pub(crate) begun: SetOnce<Arc<Progress>>,
+    pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
     /// Cancelled when servers are to stop taking requests.
     pub(crate) intake_closed: CancellationToken,
     /// Whether a plan runs, which then closes the intake.
     pub(crate) has_plan: AtomicBool,
-    pub(crate) critical: Counters,
-    pub(crate) log: Log,
+    pub(crate) critical: CriticalCounters,
+    pub(crate) log: BackgroundLog,
     pub(crate) watchdog: Option<Watchdog>,
     #[cfg(all(feature = "systemd", unix))]
     pub(crate) systemd: Option<SystemdNotifier>,
@@ -173,7 +173,7 @@ impl Inner {
                 .write(move || tracing::info!(%reason, "a shutdown has begun already"));
             return;
         }
-        let progress = Arc::new(Progress::new(reason.clone()));
+        let progress = Arc::new(ShutdownProgress::new(reason.clone()));
         // Armed first, because the deadline must hold even if the rest blocks.
         if let Some(watchdog) = &self.watchdog {
             watchdog.arm(progress.began + self.deadline, Arc::clone(&progress));
@@ -200,7 +200,7 @@ impl Inner {
     }
 
     async fn run(&self, plan: Plan) -> ShutdownReport {
-        let _has_plan = HasPlan::new(self);
+        let _guard = PlanGuard::new(self);
         let progress = self.begun.wait().await;
         run::run(self, progress, plan).await;
         self.log.flush(LOG_TIMEOUT);
@@ -212,7 +212,7 @@ impl Inner {
     }
 
     /// How long the service still serves everything.
-    pub(crate) fn drain_delay(&self, progress: &Progress) -> Duration {
+    pub(crate) fn drain_delay(&self, progress: &ShutdownProgress) -> Duration {
         // A service at a terminal has no load balancer. Process managers may send SIGINT too.
         let is_sigint = matches!(progress.reason, Reason::Signal("SIGINT"));
         if is_sigint && io::stdin().is_terminal() {
@@ -241,17 +241,17 @@ impl Inner {
     }
 }
 
-/// While it exists, the plan decides when the intake closes.
-struct HasPlan<'a>(&'a Inner);
+/// While this guard exists, the plan decides when the intake closes.
+struct PlanGuard<'a>(&'a Inner);
 
-impl<'a> HasPlan<'a> {
+impl<'a> PlanGuard<'a> {
     fn new(shutdown: &'a Inner) -> Self {
         shutdown.has_plan.store(true, Ordering::Release);
         Self(shutdown)
     }
 }
 
-impl Drop for HasPlan<'_> {
+impl Drop for PlanGuard<'_> {
     fn drop(&mut self) {
         self.0.has_plan.store(false, Ordering::Release);
         // The plan may have ended, or been dropped, before it closed the intake.

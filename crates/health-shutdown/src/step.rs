@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use crate::progress::{Progress, StepId};
+use crate::progress::{ShutdownProgress, StepId};
 use crate::report::Reason;
 use crate::shutdown::Inner;
 
@@ -93,8 +93,8 @@ impl Step {
         })
     }
 
-    /// Runs a closure that may block, for example to join threads, on a thread of its own. The thread is
-    /// left behind if it does not end in time.
+    /// Runs a closure that may block, for example to join threads, on a thread of its own. The
+    /// thread is detached if it does not end in time.
     pub fn thread<F, T>(name: impl Into<String>, run: F) -> Self
     where
         F: FnOnce(StepContext) -> T + Send + 'static,
@@ -178,7 +178,7 @@ impl fmt::Debug for Step {
 pub struct StepContext {
     pub(crate) token: CancellationToken,
     pub(crate) deadline: Instant,
-    pub(crate) progress: Arc<Progress>,
+    pub(crate) progress: Arc<ShutdownProgress>,
     pub(crate) step: StepId,
 }
 
@@ -193,8 +193,8 @@ impl StepContext {
         self.deadline
     }
 
-    /// Notes how far the step is, for the report and the page. Only the last note is kept, and 256 bytes
-    /// of it.
+    /// Records the progress of the step, for the report and the page. Only the first 256 bytes of
+    /// the last note are kept.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
         let mut note = note.into().into_owned();
         note.truncate(note.floor_char_boundary(MAX_NOTE));

@@ -61,9 +61,9 @@ impl SystemdNotifier {
         }))
     }
 
-    /// Sends what has changed. `is_alive`: also send `WATCHDOG=1`.
+    /// Sends what has changed, and `WATCHDOG=1` if `is_alive`.
     pub(crate) fn notify(&self, shutdown: &Inner, is_alive: bool) {
-        let state = ServiceState::of(shutdown);
+        let state = ServiceState::current(shutdown);
         let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
         let mut message = state.changes(&sent);
         if is_alive && self.watchdog.is_some() {
@@ -101,7 +101,7 @@ impl SystemdNotifier {
 }
 
 impl ServiceState {
-    fn of(shutdown: &Inner) -> Self {
+    fn current(shutdown: &Inner) -> Self {
         let Some(progress) = shutdown.begun.get() else {
             let verdict = shutdown.health.verdict(Probe::Health);
             return Self {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_of_systemd() {
+    fn the_environment_of_systemd_is_parsed() {
         let path = parse_address(OsStr::new("/run/systemd/notify")).unwrap();
         assert_eq!(
             path.as_pathname().unwrap().to_str(),

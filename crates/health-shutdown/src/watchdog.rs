@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::clock;
 use crate::output;
-use crate::progress::{Progress, ReportWriter};
+use crate::progress::{ReportWriter, ShutdownProgress};
 
 /// A plan that ends at the deadline has this much time to return its report.
 const MARGIN: Duration = Duration::from_millis(30);
@@ -19,16 +19,16 @@ const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 /// unable to start threads.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
-    armed: Sender<(Instant, Arc<Progress>)>,
+    armed: Sender<(Instant, Arc<ShutdownProgress>)>,
 }
 
 impl Watchdog {
     pub(crate) fn start() -> io::Result<Self> {
-        let (armed, arming) = mpsc::channel::<(Instant, Arc<Progress>)>();
+        let (armed, arming) = mpsc::channel::<(Instant, Arc<ShutdownProgress>)>();
         let watch = move || {
             // The sender is dropped if no shutdown begins.
             if let Ok((deadline, progress)) = arming.recv() {
-                sleep_until(deadline + MARGIN);
+                thread::sleep((deadline + MARGIN).saturating_duration_since(clock::instant()));
                 end_process(&progress);
             }
         };
@@ -40,21 +40,12 @@ impl Watchdog {
 
     /// Ends the process at `deadline`. It cannot be disarmed, so the deadline also applies to what
     /// hangs after the last step, such as a destructor.
-    pub(crate) fn arm(&self, deadline: Instant, progress: Arc<Progress>) {
+    pub(crate) fn arm(&self, deadline: Instant, progress: Arc<ShutdownProgress>) {
         let _ = self.armed.send((deadline, progress));
     }
 }
 
-fn sleep_until(time: Instant) {
-    loop {
-        match time.saturating_duration_since(clock::instant()) {
-            Duration::ZERO => return,
-            left => thread::sleep(left),
-        }
-    }
-}
-
-fn end_process(progress: &Progress) -> ! {
+fn end_process(progress: &ShutdownProgress) -> ! {
     let mut report = progress.report();
     report.overran |= !report.finished;
     if progress.claim_report(ReportWriter::Watchdog) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use health_core::integration::{CriticalFailure, Guard, Veto, contained};
 
-use super::failures::{CheckObservation, Failures};
+use super::failures::{CheckObservation, FailureTracker};
 use crate::clock;
 use crate::report::Reason;
 use crate::shutdown::Inner;
@@ -18,14 +18,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// A guard that does not answer in this time vetoes.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a confirmed critical failure leads to.
+/// The response to a confirmed critical failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Nothing.
+    /// Ignores the failure.
     Off,
-    /// A line in the log, and a count in the metrics.
+    /// Logs the failure and counts it in the metrics.
     DryRun,
-    /// A shutdown.
+    /// Begins a shutdown.
     Enforce,
 }
 
@@ -119,7 +119,7 @@ impl fmt::Debug for CriticalPolicy {
 
 /// Counters for the metrics.
 #[derive(Debug, Default)]
-pub(crate) struct Counters {
+pub(crate) struct CriticalCounters {
     pub(crate) confirmed: AtomicU64,
     pub(crate) dry_runs: AtomicU64,
     pub(crate) vetoes: AtomicU64,
@@ -128,7 +128,7 @@ pub(crate) struct Counters {
 /// Observes the checks until a shutdown begins or its last handle is dropped.
 pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
     let (mode, guards) = (policy.mode, policy.guards.clone());
-    let mut failures = Failures::new(policy, random_fraction(), clock::instant());
+    let mut failures = FailureTracker::new(policy, random_fraction(), clock::instant());
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(shutdown) = handle.upgrade() else {
@@ -159,7 +159,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
                 .write(move || tracing::warn!("dry run: a shutdown would begin: {text}"));
             continue;
         }
-        if let Err(veto) = ask_guards(&guards, &failure).await {
+        if let Err(veto) = consult_guards(&guards, &failure).await {
             let retry = failures.veto(&check, clock::instant());
             shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
             shutdown.log.write(move || {
@@ -200,7 +200,7 @@ fn describe(failure: &CriticalFailure) -> String {
 }
 
 /// Asks the guards one after the other, until one of them vetoes.
-async fn ask_guards(guards: &[Arc<dyn Guard>], failure: &CriticalFailure) -> Result<(), Veto> {
+async fn consult_guards(guards: &[Arc<dyn Guard>], failure: &CriticalFailure) -> Result<(), Veto> {
     for guard in guards {
         let answer = tokio::time::timeout(GUARD_TIMEOUT, contained(|| guard.permit(failure)));
         match answer.await {

@@ -42,7 +42,7 @@ impl<'a> CheckObservation<'a> {
 
 /// A check that has failed without interruption.
 #[derive(Debug)]
-struct Failure {
+struct FailingCheck {
     since: Instant,
     runs: Option<u64>,
     last_success: Option<SystemTime>,
@@ -54,15 +54,15 @@ struct Failure {
 
 /// All critical failures of the node.
 #[derive(Debug)]
-pub(crate) struct Failures {
+pub(crate) struct FailureTracker {
     policy: CriticalPolicy,
     /// The jitter of this node, which is the same for each failure.
     jitter: Duration,
     started: Instant,
-    by_check: BTreeMap<String, Failure>,
+    by_check: BTreeMap<String, FailingCheck>,
 }
 
-impl Failures {
+impl FailureTracker {
     /// `random`, from 0 to 1, is the share of the jitter that this node waits.
     pub(crate) fn new(policy: CriticalPolicy, random: f64, now: Instant) -> Self {
         let jitter = policy.jitter.as_secs_f64() * random;
@@ -84,9 +84,9 @@ impl Failures {
         for check in failing {
             let mut failure = before
                 .remove(check.name)
-                // It may have recovered or been replaced since the last observation.
+                // The check may have recovered or been replaced since the last observation.
                 .filter(|it| it.last_success == check.last_success && it.runs <= check.runs)
-                .unwrap_or(Failure {
+                .unwrap_or(FailingCheck {
                     since: now,
                     runs: check.runs,
                     last_success: check.last_success,
@@ -105,7 +105,7 @@ impl Failures {
             return None;
         }
         let sustained = self.policy.sustained.saturating_add(self.jitter);
-        let is_due = |failure: &Failure| {
+        let is_due = |failure: &FailingCheck| {
             failure.runs.is_none_or(|runs| runs >= self.policy.after)
                 && now - failure.since >= sustained
                 && failure.next_attempt.is_some_and(|at| at <= now)
@@ -159,7 +159,7 @@ mod tests {
     /// observed, `r` one that is missed, followed by a failure. Returns the second at which it was due.
     fn due_at(policy: CriticalPolicy, results: &str) -> Option<usize> {
         let start = clock::instant();
-        let mut failures = Failures::new(policy, 0.5, start);
+        let mut failures = FailureTracker::new(policy, 0.5, start);
         let (mut runs, mut last_success) = (0, None);
         results.chars().enumerate().position(|(second, result)| {
             let now = start + secs(second as u64);
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_reporter_needs_no_runs() {
         let start = clock::instant();
-        let mut failures = Failures::new(policy(), 0.0, start);
+        let mut failures = FailureTracker::new(policy(), 0.0, start);
         let ingest = CheckObservation {
             name: "ingest",
             runs: None,
@@ -230,9 +230,9 @@ mod tests {
             runs: Some(9),
             last_success: None,
         };
-        let mut failures = Failures::new(policy().sustained(secs(0)), 0.0, now);
+        let mut failures = FailureTracker::new(policy().sustained(secs(0)), 0.0, now);
         failures.observe([check("a"), check("b")], now);
-        let due = |failures: &Failures, now| failures.due(now).map(|(check, _)| check);
+        let due = |failures: &FailureTracker, now| failures.due(now).map(|(check, _)| check);
         assert!(failures.confirm("a") && !failures.confirm("a"));
         let mut retries = Vec::new();
         for _ in 0..8 {

@@ -1,6 +1,6 @@
 //! Decides what each signal does: begin the shutdown, end the process, reload, or nothing.
 //!
-//! [`SignalState`] is a pure state machine. The files below receive the signals.
+//! [`SignalState`] is a pure state machine. The submodules receive the signals.
 
 #[cfg(unix)]
 mod unix;
@@ -24,18 +24,19 @@ use crate::shutdown::Inner;
 use crate::triggers::panics::begin_on_thread;
 use crate::watchdog;
 
-/// Signals that arrive this soon after the first one are the same order to stop.
-const SAME_ORDER: Duration = Duration::from_millis(500);
+/// Signals that arrive this soon after the first one belong to the same stop request.
+const DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Called on SIGHUP.
 pub(crate) type Reload = Arc<dyn Fn() + Send + Sync>;
 
-/// What signals do. By default SIGTERM, SIGINT, SIGHUP and SIGQUIT begin a shutdown.
+/// Configures the handling of signals. By default SIGTERM, SIGINT, SIGHUP and SIGQUIT begin a
+/// shutdown.
 ///
-/// One order to stop often arrives as several signals: a process manager forwards SIGTERM after the SIGINT
-/// of the terminal, and a login session ends with SIGTERM and SIGHUP. So a further SIGTERM or SIGHUP changes
-/// nothing. A SIGINT or SIGQUIT comes from a person: more than 500 ms after the first signal it ends the
-/// process at once, with exit code 130 or 131.
+/// One stop request often arrives as several signals: a process manager forwards SIGTERM after the
+/// SIGINT of the terminal, and a login session ends with SIGTERM and SIGHUP. So a further SIGTERM
+/// or SIGHUP changes nothing. A SIGINT or SIGQUIT comes from a person: more than 500 ms after the
+/// first signal it ends the process at once, with exit code 130 or 131.
 ///
 /// If Ctrl-C at a terminal begins the shutdown, there is no drain delay, because such a service has no load
 /// balancer.
@@ -108,10 +109,10 @@ impl Signal {
 
 /// What to do about a signal.
 #[derive(Clone)]
-pub(crate) enum Action {
+pub(crate) enum SignalAction {
     /// Begin the shutdown.
     Begin,
-    /// Do nothing: the signal repeats the order to stop.
+    /// Do nothing: the signal repeats the stop request.
     Ignore,
     /// End the process at once.
     Force,
@@ -123,7 +124,7 @@ pub(crate) enum Action {
 #[derive(Debug, Default)]
 pub(crate) struct SignalState {
     signals: Signals,
-    /// When the first order to stop arrived.
+    /// When the first stop request arrived.
     first: Option<Instant>,
 }
 
@@ -135,22 +136,22 @@ impl SignalState {
         }
     }
 
-    pub(crate) fn receive(&mut self, signal: Signal, now: Instant) -> Action {
+    pub(crate) fn receive(&mut self, signal: Signal, now: Instant) -> SignalAction {
         match (signal, &self.signals.reload) {
-            (Signal::Quit, _) if self.signals.quit_at_once => return Action::Force,
-            (Signal::Hangup, Some(reload)) => return Action::Reload(Arc::clone(reload)),
+            (Signal::Quit, _) if self.signals.quit_at_once => return SignalAction::Force,
+            (Signal::Hangup, Some(reload)) => return SignalAction::Reload(Arc::clone(reload)),
             _ => {}
         }
         let Some(first) = self.first else {
             self.first = Some(now);
-            return Action::Begin;
+            return SignalAction::Begin;
         };
         // A program that sends SIGTERM or SIGHUP can send SIGKILL to force the end.
         let from_a_person = matches!(signal, Signal::Interrupt | Signal::Quit);
-        if from_a_person && now.saturating_duration_since(first) > SAME_ORDER {
-            Action::Force
+        if from_a_person && now.saturating_duration_since(first) > DEBOUNCE {
+            SignalAction::Force
         } else {
-            Action::Ignore
+            SignalAction::Ignore
         }
     }
 }
@@ -159,17 +160,17 @@ impl SignalState {
     not(any(unix, windows)),
     allow(dead_code, reason = "no signal is received")
 )]
-fn act(action: Action, signal: Signal, shutdown: &Weak<Inner>) {
+fn perform(action: SignalAction, signal: Signal, shutdown: &Weak<Inner>) {
     match action {
-        Action::Begin => match shutdown.upgrade() {
+        SignalAction::Begin => match shutdown.upgrade() {
             Some(shutdown) => begin_on_thread(&shutdown, Reason::Signal(signal.name())),
-            // Without a handle on the shutdown the service cannot stop in order.
+            // Without a handle on the shutdown the service cannot stop gracefully.
             None => watchdog::exit(signal.exit_code()),
         },
-        Action::Ignore => {}
-        Action::Force => watchdog::exit(signal.exit_code()),
+        SignalAction::Ignore => {}
+        SignalAction::Force => watchdog::exit(signal.exit_code()),
         // The closure may block or panic, so it has a thread of its own.
-        Action::Reload(reload) => {
+        SignalAction::Reload(reload) => {
             let _ = Builder::new()
                 .name("reload".to_owned())
                 .spawn(move || reload());
@@ -202,17 +203,17 @@ mod tests {
                 _ => Signal::Quit,
             };
             match state.receive(signal, now) {
-                Action::Begin => 'B',
-                Action::Ignore => '.',
-                Action::Force => 'X',
-                Action::Reload(_) => 'R',
+                SignalAction::Begin => 'B',
+                SignalAction::Ignore => '.',
+                SignalAction::Force => 'X',
+                SignalAction::Reload(_) => 'R',
             }
         };
         series.chars().map(action).collect()
     }
 
     #[test]
-    fn signals_of_any_kind_are_one_order_and_only_a_person_forces_the_end() {
+    fn repeated_signals_are_one_request_and_only_a_person_forces_the_end() {
         let default = Signals::default;
         for (signals, series, expected) in [
             // Each begins a shutdown.
@@ -220,7 +221,7 @@ mod tests {
             (default(), "i", "B"),
             (default(), "h", "B"),
             (default(), "q", "B"),
-            // Any other within 500 ms of the first is the same order.
+            // Any other within 500 ms of the first belongs to the same request.
             (default(), "tihqt", "B...."),
             (default(), "itqhi", "B...."),
             // A later SIGTERM or SIGHUP changes nothing, however often it comes.
@@ -239,7 +240,7 @@ mod tests {
             (default().quit_at_once(), "q", "X"),
             (default().quit_at_once(), "tq", "BX"),
             (default().quit_at_once(), "tiI", "B.X"),
-            // A reload is no order to stop.
+            // A reload is not a stop request.
             (default().reload_on_hangup(|| ()), "hHIhHT", "RRBRR."),
             (default().reload_on_hangup(|| ()), "hIhI", "RBRX"),
         ] {

@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use health_core::{Health, Probe};
 use health_shutdown::{Phase, StepResult};
+use health_testkit::harness::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -18,12 +19,12 @@ use crate::journal::running;
 
 const CLIENTS: usize = 16;
 /// How many requests are answered before the shutdown begins.
-const BEFORE: u64 = 500;
+const WARM_UP_REQUESTS: u64 = 100;
 /// A load balancer probes this often, and stops sending after two failures.
-const PROBE_EVERY: Duration = Duration::from_millis(250);
-const FAILURES: u32 = 2;
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+const FAILURE_THRESHOLD: u32 = 2;
 /// Much more than two probes take.
-const DRAIN_DELAY: Duration = Duration::from_secs(4);
+const DRAIN_DELAY: Duration = Duration::from_secs(3);
 
 /// `/` answers after 10 ms, `/ready` with the readiness of the node.
 fn app(health: &Health) -> Router {
@@ -54,11 +55,11 @@ async fn bind() -> (TcpListener, SocketAddr) {
 async fn request(stream: &mut TcpStream, path: &str) -> io::Result<u16> {
     let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = [0; 1024];
-    match stream.read(&mut answer).await? {
+    let mut response = [0; 1024];
+    match stream.read(&mut response).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
         // The answers are small, and come in one piece.
-        _ => Ok(std::str::from_utf8(&answer[9..12])
+        _ => Ok(std::str::from_utf8(&response[9..12])
             .unwrap()
             .parse()
             .unwrap()),
@@ -68,12 +69,12 @@ async fn request(stream: &mut TcpStream, path: &str) -> io::Result<u16> {
 /// Sends requests from many clients, half of which keep their connections. Calls `stop` under load,
 /// and goes on until readiness has failed twice. Every request must be answered.
 async fn load(address: SocketAddr, stop: impl FnOnce()) {
-    let (left, done) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
+    let (stopped, done) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
     let clients = (0..CLIENTS).map(|client| {
-        let (left, done) = (Arc::clone(&left), Arc::clone(&done));
+        let (stopped, done) = (Arc::clone(&stopped), Arc::clone(&done));
         tokio::spawn(async move {
             let mut kept = None;
-            while !left.load(Ordering::Acquire) {
+            while !stopped.load(Ordering::Acquire) {
                 let mut stream = match kept.take() {
                     Some(stream) => stream,
                     None => TcpStream::connect(address).await.unwrap(),
@@ -85,20 +86,21 @@ async fn load(address: SocketAddr, stop: impl FnOnce()) {
         })
     });
     let clients: Vec<_> = clients.collect();
-    while done.load(Ordering::Relaxed) < BEFORE {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    eventually("the first requests", || {
+        Some(done.load(Ordering::Relaxed)).filter(|done| *done < WARM_UP_REQUESTS)
+    })
+    .await;
     stop();
     let mut failures = 0;
-    while failures < FAILURES {
-        tokio::time::sleep(PROBE_EVERY).await;
+    while failures < FAILURE_THRESHOLD {
+        tokio::time::sleep(PROBE_INTERVAL).await;
         let mut stream = TcpStream::connect(address).await.unwrap();
         failures = match request(&mut stream, "/ready").await.unwrap() {
             200 => 0,
             _ => failures + 1,
         };
     }
-    left.store(true, Ordering::Release);
+    stopped.store(true, Ordering::Release);
     for client in clients {
         client.await.unwrap();
     }

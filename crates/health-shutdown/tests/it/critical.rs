@@ -12,10 +12,7 @@ use health_core::{
 use health_shutdown::{CriticalPolicy, Mode, Reason, Shutdown};
 
 use crate::journal::in_process;
-
-pub(crate) const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::secs;
 
 /// A check that runs each second and succeeds while the flag is set.
 fn check(works: &Arc<AtomicBool>) -> Registration {
@@ -138,7 +135,7 @@ async fn a_check_that_recovers_in_time_begins_no_shutdown() {
     assert_eq!(shutdown.critical_failures(), 0);
 }
 
-/// The last result is from before a suspension, so it proves nothing.
+/// The check has recovered since its last scheduled run.
 #[tokio::test(start_paused = true)]
 async fn a_failure_is_confirmed_by_a_new_run() {
     let health = Health::new();
@@ -163,11 +160,12 @@ async fn a_dry_run_counts_a_failure_once() {
     assert_eq!((shutdown.critical_failures(), shutdown.dry_runs()), (1, 1));
 }
 
-/// A guard whose answer is that of a closure, which gets the number of the call, from 0.
-struct Answers<F>(AtomicU32, F);
+/// A guard that calls a closure with the number of the call, from 0. It hangs if the closure
+/// returns `None`.
+struct ScriptedGuard<F>(AtomicU32, F);
 
 #[async_trait]
-impl<F: Fn(u32) -> Option<Result<(), Veto>> + Send + Sync + 'static> Guard for Answers<F> {
+impl<F: Fn(u32) -> Option<Result<(), Veto>> + Send + Sync + 'static> Guard for ScriptedGuard<F> {
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
         assert_eq!((&*failure.node_id, &*failure.check), ("n1", "db"));
         match self.1(self.0.fetch_add(1, Ordering::Relaxed)) {
@@ -179,8 +177,8 @@ impl<F: Fn(u32) -> Option<Result<(), Veto>> + Send + Sync + 'static> Guard for A
 
 #[tokio::test(start_paused = true)]
 async fn a_veto_a_panic_and_silence_keep_the_node_running() {
-    type Answer = fn(u32) -> Option<Result<(), Veto>>;
-    let answers: [(&str, Answer, bool); 4] = [
+    type GuardScript = fn(u32) -> Option<Result<(), Veto>>;
+    let scripts: [(&str, GuardScript, bool); 4] = [
         ("silent", |_| None, false),
         ("panics", |_| panic!("in a guard"), false),
         ("vetoes", |_| Some(Err(Veto::new("no"))), false),
@@ -190,15 +188,15 @@ async fn a_veto_a_panic_and_silence_keep_the_node_running() {
             true,
         ),
     ];
-    for (what, answer, begins) in answers {
+    for (what, answer, begins) in scripts {
         let (health, shutdown) = failing(Registration::critical);
-        shutdown.on_critical_failure(policy().guard(Answers(AtomicU32::new(0), answer)));
+        shutdown.on_critical_failure(policy().guard(ScriptedGuard(AtomicU32::new(0), answer)));
         health.start().unwrap();
         let begun = begins_within(&shutdown, secs(120)).await;
         assert_eq!(begun.is_some(), begins, "{what}");
         assert!(
             (3..20).contains(&shutdown.vetoes()),
-            "{what}: asked with backoff"
+            "{what}: retried with backoff"
         );
         assert_eq!(shutdown.critical_failures(), 1, "{what}");
         assert!(!health.verdict(health_core::Probe::Ready).passing, "{what}");
@@ -212,7 +210,7 @@ async fn the_task_ends_with_the_last_handle_and_when_a_shutdown_begins() {
         let (health, shutdown) = failing(Registration::critical);
         let held = Arc::new(());
         let weak: Weak<()> = Arc::downgrade(&held);
-        let guard = Answers(AtomicU32::new(0), move |_| {
+        let guard = ScriptedGuard(AtomicU32::new(0), move |_| {
             assert!(Arc::strong_count(&held) == 1);
             Some(Err(Veto::new("no")))
         });

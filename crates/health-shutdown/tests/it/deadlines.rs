@@ -11,10 +11,7 @@ use proptest::prelude::*;
 use tokio::time::Instant;
 
 use crate::journal::{Journal, running};
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::secs;
 
 fn results(report: &ShutdownReport) -> Vec<StepResult> {
     report
@@ -211,9 +208,9 @@ fn any_step() -> impl Strategy<Value = AnyStep> {
 }
 
 /// Notes when a step began and ended, however it ended.
-struct Span(Arc<Mutex<Vec<(usize, Instant, Instant)>>>, usize, Instant);
+struct StepTimer(Arc<Mutex<Vec<(usize, Instant, Instant)>>>, usize, Instant);
 
-impl Drop for Span {
+impl Drop for StepTimer {
     fn drop(&mut self) {
         self.0
             .lock()
@@ -234,7 +231,7 @@ proptest! {
             .start_paused(true)
             .build()
             .unwrap();
-        let spans = Arc::default();
+        let timings = Arc::default();
         let report = runtime.block_on(async {
             let (_health, shutdown) = running();
             let shutdown = shutdown.install().unwrap();
@@ -243,9 +240,9 @@ proptest! {
                 plan = plan.phase_deadline(Phase::ALL[*phase], Duration::from_millis(*deadline));
             }
             for (index, any) in steps.iter().enumerate() {
-                let (spans, takes) = (Arc::clone(&spans), any.takes);
+                let (timings, takes) = (Arc::clone(&timings), any.takes);
                 let mut step = Step::new(index.to_string(), move |_| async move {
-                    let _span = Span(spans, index, Instant::now());
+                    let _timer = StepTimer(timings, index, Instant::now());
                     match takes {
                         Some(millis) => tokio::time::sleep(Duration::from_millis(millis)).await,
                         None => std::future::pending().await,
@@ -266,11 +263,11 @@ proptest! {
         });
         prop_assert!(report.elapsed < Duration::from_millis(25_010), "{}", report);
         let skipped = results(&report).iter().filter(|it| **it == Skipped).count();
-        let spans = spans.lock().unwrap();
-        prop_assert_eq!(spans.len() + skipped, steps.len(), "{}", report);
+        let timings = timings.lock().unwrap();
+        prop_assert_eq!(timings.len() + skipped, steps.len(), "{}", report);
         let order = |step: &AnyStep| (step.phase, !step.is_hook, step.priority);
-        for (first, _, end) in spans.iter() {
-            for (second, start, _) in spans.iter() {
+        for (first, _, end) in timings.iter() {
+            for (second, start, _) in timings.iter() {
                 if order(&steps[*first]) < order(&steps[*second]) {
                     prop_assert!(end <= start, "{first} before {second}: {report}");
                 }

@@ -13,14 +13,15 @@ use health_shutdown::{CriticalPolicy, Step};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
-use crate::critical::{policy, secs};
+use crate::critical::policy;
 use crate::journal::{Journal, in_process, running};
+use crate::secs;
 
 /// Sends each line through a channel.
 #[derive(Clone)]
-struct Lines(Sender<String>);
+struct LineSender(Sender<String>);
 
-impl Write for Lines {
+impl Write for LineSender {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let _ = self.0.send(String::from_utf8_lossy(line).into_owned());
         Ok(line.len())
@@ -36,7 +37,7 @@ fn subscribe() -> (impl Sized, Receiver<String>) {
     let subscriber = tracing_subscriber::fmt()
         .with_ansi(false)
         .without_time()
-        .with_writer(move || Lines(send.clone()))
+        .with_writer(move || LineSender(send.clone()))
         .finish();
     // While there is only one subscriber, `tracing` disables a line permanently if a thread without
     // a subscriber, such as one of another test, is the first to reach it.
@@ -45,10 +46,10 @@ fn subscribe() -> (impl Sized, Receiver<String>) {
     (guard, lines)
 }
 
-struct Vetoes;
+struct VetoingGuard;
 
 #[async_trait]
-impl Guard for Vetoes {
+impl Guard for VetoingGuard {
     async fn permit(&self, _: &CriticalFailure) -> Result<(), Veto> {
         Err(Veto::new("an operator keeps it up"))
     }
@@ -65,7 +66,7 @@ async fn a_critical_failure_is_logged_with_what_follows_from_it() {
             "",
         ),
         (
-            policy().guard(Vetoes),
+            policy().guard(VetoingGuard),
             "a guard vetoed the shutdown",
             "veto=an operator keeps it up retry=5s",
         ),
@@ -93,9 +94,9 @@ async fn a_critical_failure_is_logged_with_what_follows_from_it() {
 }
 
 /// Blocks forever, and panics on any other thread than that of the log.
-struct Blocks;
+struct BlockingSubscriber;
 
-impl Subscriber for Blocks {
+impl Subscriber for BlockingSubscriber {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
@@ -118,7 +119,7 @@ impl Subscriber for Blocks {
 #[tokio::test(start_paused = true)]
 async fn a_subscriber_that_blocks_delays_nothing() {
     let (health, shutdown) = running();
-    let _subscriber = tracing::subscriber::set_default(Blocks);
+    let _subscriber = tracing::subscriber::set_default(BlockingSubscriber);
     let shutdown = shutdown.install().unwrap();
     // More lines than the log can hold.
     let mut plan = shutdown.plan().flush(Journal::new().hangs("queue"));

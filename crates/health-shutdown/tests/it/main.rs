@@ -16,7 +16,7 @@ mod axum;
 mod critical;
 mod deadlines;
 mod journal;
-mod life;
+mod lifecycle;
 mod log;
 #[cfg(feature = "prometheus")]
 mod metrics;
@@ -24,3 +24,9 @@ mod panics;
 mod requested;
 mod section;
 mod steps;
+
+use std::time::Duration;
+
+const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}

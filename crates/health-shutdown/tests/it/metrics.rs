@@ -34,19 +34,19 @@ async fn a_scrape_shows_the_phase_and_the_steps_left() {
         );
     }
     let scraped = registry.clone();
-    let (seen, see) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     let plan = shutdown
         .plan()
         .flush(Step::new("queue", |_: StepContext| async move {
             tokio::time::sleep(Duration::from_secs(2)).await;
-            seen.send(scrape(&scraped)).unwrap();
+            sender.send(scrape(&scraped)).unwrap();
         }))
         .close(Step::new("pool", |_| async {}))
         .build()
         .unwrap();
     shutdown.request("a test");
     shutdown.run(plan).await;
-    let during = see.await.unwrap();
+    let during = receiver.await.unwrap();
     for line in [
         "health_shutdown_phase{phase=\"flush\"} 1",
         "health_shutdown_phase{phase=\"announce\"} 0",

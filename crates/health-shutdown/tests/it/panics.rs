@@ -1,7 +1,7 @@
-//! Which panics begin a shutdown. The panic hook belongs to the process, so this test has one of its own.
+//! Which panics begin a shutdown. The panic hook belongs to the process, so this test runs in a
+//! process of its own.
 
 use std::panic::{set_hook, take_hook};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use health_core::{
     integration::{Cause, CriticalFailure, Guard, Veto},
 };
 use health_shutdown::{CriticalPolicy, Reason, Step};
+use health_testkit::harness::{alone, eventually};
 
 use crate::journal::in_process;
 
@@ -28,14 +29,7 @@ impl Guard for PanickingGuard {
     }
 }
 
-async fn until(holds: impl Fn() -> bool) {
-    while !holds() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-}
-
-#[tokio::test]
-#[ignore = "sets the panic hook; started by the test below"]
+#[tokio::main(flavor = "current_thread")]
 async fn process_with_a_panic_hook() {
     let messages = Arc::new(Mutex::new(Vec::new()));
     let default = take_hook();
@@ -64,7 +58,15 @@ async fn process_with_a_panic_hook() {
             .check(name)
             .is_some_and(|check| check.cause == Cause::Panic)
     };
-    until(|| panicked("async") && panicked("blocking") && shutdown.vetoes() > 0).await;
+    eventually("the checks and the guard to panic", || {
+        let happened = [
+            panicked("async"),
+            panicked("blocking"),
+            shutdown.vetoes() > 0,
+        ];
+        happened.contains(&false).then_some(happened)
+    })
+    .await;
     assert!(!shutdown.is_announced());
 
     let step = Step::new("queue", |_| async { panics("a step") });
@@ -85,16 +87,8 @@ async fn process_with_a_panic_hook() {
 
 #[test]
 fn a_panic_begins_a_shutdown_unless_it_is_caught_and_the_previous_hook_runs() {
-    let child = Command::new(std::env::current_exe().unwrap())
-        .args([
-            "--ignored",
-            "--nocapture",
-            "--exact",
-            "panics::process_with_a_panic_hook",
-        ])
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&child.stderr);
-    assert!(child.status.success(), "{stderr}");
-    assert!(stderr.contains("a task"), "{stderr}");
+    alone(
+        "panics::a_panic_begins_a_shutdown_unless_it_is_caught_and_the_previous_hook_runs",
+        process_with_a_panic_hook,
+    );
 }

@@ -8,6 +8,7 @@ use health_core::{
     integration::{Field, SectionSpec, SectionState},
 };
 use health_shutdown::{Step, StepContext};
+use health_testkit::harness::eventually;
 use tokio::sync::oneshot;
 
 use crate::journal::in_process;
@@ -16,18 +17,14 @@ use crate::journal::in_process;
 const LONG: Duration = Duration::from_hours(1);
 
 /// Waits until the section is as expected. Returns `name: state` of each row.
-async fn shown(health: &Health, expected: impl Fn(&[String]) -> bool) -> Vec<String> {
+async fn wait_for_rows(health: &Health, expected: impl Fn(&[String]) -> bool) -> Vec<String> {
     let mut last = Vec::new();
-    // A minute, reached only by a test that fails.
-    for _ in 0..12_000 {
-        let sections = health.sections();
-        last = sections.first().map(lines).unwrap_or_default();
-        if expected(&last) {
-            return last;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("timed out: {last:#?}");
+    eventually("the rows of the section", || {
+        last = health.sections().first().map(lines).unwrap_or_default();
+        (!expected(&last)).then(|| last.clone())
+    })
+    .await;
+    last
 }
 
 fn lines(state: &Arc<SectionState>) -> Vec<String> {
@@ -53,7 +50,7 @@ async fn the_section_appears_with_the_shutdown_and_ends_with_its_handles() {
     assert!(health.sections().is_empty(), "nothing has begun");
 
     shutdown.request("a test");
-    shown(
+    wait_for_rows(
         &health,
         has("shutdown: stopping after requested: a test; 0 of 0"),
     )
@@ -74,7 +71,7 @@ async fn the_section_appears_with_the_shutdown_and_ends_with_its_handles() {
         let shutdown = shutdown.clone();
         async move { shutdown.run(plan).await }
     });
-    let lines = shown(&health, has("queue: stopping 3 of 9 written")).await;
+    let lines = wait_for_rows(&health, has("queue: stopping 3 of 9 written")).await;
     assert!(
         has("shutdown: stopping after requested: a test; 2 of 2")(&lines),
         "{lines:?}"
@@ -85,11 +82,11 @@ async fn the_section_appears_with_the_shutdown_and_ends_with_its_handles() {
 
     end.send(()).unwrap();
     running.await.unwrap();
-    let lines = shown(&health, has("shutdown: ended")).await;
+    let lines = wait_for_rows(&health, has("shutdown: ended")).await;
     assert!(has("endpoint: done")(&lines), "{lines:?}");
 
     drop(shutdown);
-    shown(&health, <[String]>::is_empty).await;
+    wait_for_rows(&health, <[String]>::is_empty).await;
 }
 
 #[tokio::test(start_paused = true)]

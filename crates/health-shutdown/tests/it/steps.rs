@@ -137,6 +137,7 @@ async fn a_thread_may_block() {
 mod processes {
     use std::process::Stdio;
 
+    use health_testkit::harness::eventually;
     use tokio::io::AsyncReadExt;
     use tokio::process::{Child, Command};
 
@@ -164,10 +165,12 @@ mod processes {
 
     async fn until_gone(pid: u32) {
         // A process that has ended stays a zombie until its parent waits for it.
-        let runs = |stat: String| !stat.rsplit(')').next().unwrap().starts_with(" Z");
-        while std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(runs) {
-            tokio::task::yield_now().await;
-        }
+        let runs = |stat: &String| !stat.rsplit(')').next().unwrap().starts_with(" Z");
+        eventually("the process to end", || {
+            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"));
+            stat.ok().filter(runs)
+        })
+        .await;
     }
 
     #[tokio::test]

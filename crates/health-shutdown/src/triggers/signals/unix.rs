@@ -6,9 +6,8 @@ use std::thread::Builder;
 
 use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-use signal_hook::iterator::Signals as Arrivals;
 
-use super::{Signal, SignalState, Signals, act};
+use super::{Signal, SignalState, Signals, perform};
 use crate::clock;
 use crate::shutdown::Inner;
 
@@ -24,15 +23,15 @@ pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> 
         numbers.push(SIGHUP);
     }
     let unblocked = signal_set(&numbers)?;
-    let mut arrivals = Arrivals::new(numbers)?;
+    let mut incoming = signal_hook::iterator::Signals::new(numbers)?;
     let mut state = SignalState::new(signals);
     let receive = move || {
         // A signal mask is inherited from the parent process. A signal is delivered if one thread
-        // does not block it. The handlers are there by now, so a pending signal does no harm.
+        // does not block it. The handlers are installed by now, so a pending signal does no harm.
         if let Err(error) = unblocked.thread_unblock() {
             tracing::warn!(%error, "signals that the parent process blocked stay blocked");
         }
-        for number in arrivals.forever() {
+        for number in incoming.forever() {
             let signal = match number {
                 SIGINT => Signal::Interrupt,
                 SIGHUP => Signal::Hangup,
@@ -40,7 +39,7 @@ pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> 
                 _ => Signal::Terminate,
             };
             let action = state.receive(signal, clock::instant());
-            act(action, signal, &shutdown);
+            perform(action, signal, &shutdown);
         }
     };
     Builder::new()
@@ -57,8 +56,8 @@ fn signal_set(numbers: &[i32]) -> io::Result<SigSet> {
     Ok(set)
 }
 
-/// Whether a signal is ignored, by what proc(5) says in `/proc/PID/status`: a mask in hexadecimal
-/// digits, whose lowest bit is signal 1.
+/// Whether a signal is ignored. `SigIgn` in `/proc/PID/status` is a hexadecimal mask whose lowest
+/// bit is signal 1.
 fn is_ignored(status: &str, number: i32) -> bool {
     let mask = status
         .lines()
@@ -72,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mask_of_ignored_signals() {
+    fn the_mask_of_ignored_signals_is_parsed() {
         for (status, number, ignored) in [
             (
                 "Name:\tx\nSigIgn:\t0000000000000001\nSigCgt:\t0",

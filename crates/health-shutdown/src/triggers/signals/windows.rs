@@ -7,7 +7,7 @@ use std::thread::Builder;
 
 use tokio::signal::windows;
 
-use super::{Signal, SignalState, Signals, act};
+use super::{Signal, SignalState, Signals, perform};
 use crate::clock;
 use crate::shutdown::Inner;
 
@@ -30,7 +30,7 @@ pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> 
                 else => return,
             };
             let action = state.receive(signal, clock::instant());
-            act(action, signal, &shutdown);
+            perform(action, signal, &shutdown);
         }
     };
     Builder::new()

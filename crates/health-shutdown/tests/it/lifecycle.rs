@@ -8,7 +8,7 @@ use health_shutdown::{Phase, Reason, Step, StepResult};
 use crate::journal::{Journal, running};
 
 #[tokio::test(start_paused = true)]
-async fn phase_after_phase_hooks_first_and_by_priority() {
+async fn steps_run_by_phase_then_hooks_first_then_by_priority() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.install().unwrap();
     let journal = Journal::new();
@@ -18,7 +18,7 @@ async fn phase_after_phase_hooks_first_and_by_priority() {
         .flush(journal.takes("queue", 2).priority(1))
         .flush(journal.takes("log", 1).priority(2))
         .hook(Phase::Announce, journal.takes("deregister", 1))
-        .hook(Phase::Flush, journal.takes("say so", 0))
+        .hook(Phase::Flush, journal.takes("notify", 0))
         .stop_intake(journal.takes("http", 1))
         .stop_intake(journal.takes("grpc", 3))
         .build()
@@ -34,8 +34,8 @@ async fn phase_after_phase_hooks_first_and_by_priority() {
             "6.0 grpc begins",
             "7.0 http ends",
             "9.0 grpc ends",
-            "9.0 say so begins",
-            "9.0 say so ends",
+            "9.0 notify begins",
+            "9.0 notify ends",
             "9.0 queue begins",
             "11.0 queue ends",
             "11.0 log begins",
@@ -55,14 +55,14 @@ async fn readiness_fails_before_anything_stops_and_liveness_does_not() {
     let (health, shutdown) = running();
     let shutdown = shutdown.install().unwrap();
     assert!(health.verdict(Probe::Ready).passing);
-    let seen = health.clone();
+    let node = health.clone();
     let plan = shutdown
         .plan()
         .hook(
             Phase::Announce,
-            Step::new("look", move |_| async move {
-                let ready = seen.verdict(Probe::Ready).passing;
-                let live = seen.verdict(Probe::Live).passing;
+            Step::new("probe", move |_| async move {
+                let ready = node.verdict(Probe::Ready).passing;
+                let live = node.verdict(Probe::Live).passing;
                 if ready || !live {
                     Err("too late".into())
                 } else {
