@@ -1,4 +1,4 @@
-//! Alerts: what they are about, their log, and how a monitor shows them.
+//! The alerts of a monitor: their kinds, their events and their log.
 
 mod log;
 pub(crate) mod state;
@@ -27,7 +27,7 @@ pub enum AlertKind {
     NoData,
     /// The follower has applied more than its leader has.
     FollowerAhead,
-    /// At the present pace the lag will soon be critical.
+    /// At the current pace the lag will soon be critical.
     PredictedBreach,
 }
 
@@ -93,7 +93,7 @@ pub struct ActiveAlert {
     pub kind: AlertKind,
     /// Whether the alert fires. Otherwise it is pending.
     pub firing: bool,
-    /// How bad it is.
+    /// The severity of the alert.
     pub level: Level,
     /// For how long the condition has held.
     #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
@@ -111,9 +111,9 @@ pub struct Alert {
     pub kind: AlertKind,
     /// What happened.
     pub event: AlertEvent,
-    /// How bad it is.
+    /// The severity of the alert.
     pub level: Level,
-    /// When it happened, since the monitor was made.
+    /// When it happened, since the monitor was created.
     #[serde(serialize_with = "seconds", rename = "at_seconds")]
     pub at: Duration,
     /// A sentence for operators.
@@ -141,7 +141,7 @@ impl Alerts {
         self.active_at(self.monitor.now())
     }
 
-    /// The same at a time of a recording.
+    /// Like [`active`](Self::active), at the given time.
     pub fn active_at(&self, now: Duration) -> Vec<ActiveAlert> {
         let followers = self.monitor.followers();
         let active = followers.iter().flat_map(|it| it.active_alerts(now));

@@ -9,9 +9,9 @@ use crate::forecast::Crossing;
 use crate::policy::LagPolicy;
 
 /// False alarms older than this do not count.
-const FORGET: Duration = Duration::from_mins(10);
+const FORGET_AFTER: Duration = Duration::from_mins(10);
 /// The lag must exceed the peaks of the last two false alarms by this factor.
-const HIGHER: f64 = 1.2;
+const PEAK_MARGIN: f64 = 1.2;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BreachPredictor {
@@ -54,8 +54,8 @@ impl BreachPredictor {
     /// The lag that was recently reached twice without a breach.
     fn usual_peak(&self, at: Duration) -> Duration {
         let [one, two] = self.false_peaks;
-        if at.saturating_sub(self.last_false) < FORGET {
-            one.min(two).mul_f64(HIGHER)
+        if at.saturating_sub(self.last_false) < FORGET_AFTER {
+            one.min(two).mul_f64(PEAK_MARGIN)
         } else {
             Duration::ZERO
         }
@@ -81,8 +81,8 @@ impl BreachPredictor {
 mod tests {
     use super::*;
 
-    /// The seconds in which a breach is predicted. Of each second: the lag, and the seconds to the
-    /// breach; 0 if none is in sight.
+    /// The seconds in which a breach is predicted. The input has a pair for each second: the lag,
+    /// and the seconds to the breach (0 for never).
     fn predicted(seconds: impl IntoIterator<Item = (u64, u64)>) -> Vec<usize> {
         let mut predictor = BreachPredictor::default();
         let policy = LagPolicy::default();

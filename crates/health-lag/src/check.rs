@@ -3,7 +3,7 @@
 use std::future::ready;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, Status as Health, check_fn};
+use health_core::{Outcome, Registration, Status, check_fn};
 use serde_json::Value;
 
 use crate::follower::Follower;
@@ -44,7 +44,7 @@ impl Follower {
             ready(
                 follower
                     .status()
-                    .map_or_else(gone, |status| outcome(&status)),
+                    .map_or_else(unregistered, |status| outcome(&status)),
             )
         })
         .description(description)
@@ -54,12 +54,12 @@ impl Follower {
     }
 }
 
-fn gone() -> Outcome {
+fn unregistered() -> Outcome {
     Outcome::unhealthy("the follower is not registered any more; unregister this check too")
 }
 
 /// What the status of a follower means for the health of the node.
-pub(crate) fn health_of(status: &FollowerStatus) -> Health {
+pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     let has = |condition| status.conditions.has(condition);
     let failing = [
         Condition::Stalled,
@@ -67,7 +67,7 @@ pub(crate) fn health_of(status: &FollowerStatus) -> Health {
         Condition::FollowerAhead,
     ];
     if status.lag.is_none() || status.level == Level::Critical || failing.into_iter().any(has) {
-        return Health::Unhealthy;
+        return Status::Unhealthy;
     }
     let unknown = !matches!(status.lag, Some(Lag::Exact(_)));
     if status.level == Level::Warning
@@ -75,13 +75,13 @@ pub(crate) fn health_of(status: &FollowerStatus) -> Health {
         || unknown
         || status.conditions != Conditions::default()
     {
-        return Health::Degraded;
+        return Status::Degraded;
     }
-    Health::Healthy
+    Status::Healthy
 }
 
 fn outcome(status: &FollowerStatus) -> Outcome {
-    let outcome = Outcome::new(health_of(status), status.explain());
+    let outcome = Outcome::new(health_status(status), status.explain());
     match serde_json::to_value(status) {
         Ok(Value::Object(details)) => outcome.with_details(details),
         _ => outcome,
@@ -102,25 +102,25 @@ mod tests {
     type Samples = Vec<(u64, u64, u64)>;
 
     /// The health at a second.
-    fn health_after(samples: &[(u64, u64, u64)], now: u64) -> Health {
+    fn health_after(samples: &[(u64, u64, u64)], now: u64) -> Status {
         let monitor = LagMonitor::new();
         let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
         for (second, leader, applied) in samples {
             let sample = Sample::new(*leader, *applied);
             follower.push_at(secs(*second), sample).unwrap();
         }
-        health_of(&follower.status_at(secs(now)).unwrap())
+        health_status(&follower.status_at(secs(now)).unwrap())
     }
 
     #[test]
     fn only_a_small_lag_that_is_known_is_healthy() {
-        use Health::{Degraded, Healthy, Unhealthy};
+        use Status::{Degraded, Healthy, Unhealthy};
         // The leader writes one position per second. The follower applies it `lag` seconds later.
         let late = |lag: u64| {
             let samples = (0..100_u64).map(|second| (second, second, second.saturating_sub(lag)));
             samples.collect::<Samples>()
         };
-        let cases: &[(&str, Samples, u64, Health)] = &[
+        let cases: &[(&str, Samples, u64, Status)] = &[
             ("no sample", vec![], 1, Unhealthy),
             ("caught up", vec![(0, 7, 7)], 1, Healthy),
             ("behind, lag unknown", vec![(0, 101, 0)], 1, Degraded),

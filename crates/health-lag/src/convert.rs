@@ -16,7 +16,7 @@ pub(crate) fn float(count: u64) -> f64 {
     clippy::cast_sign_loss,
     reason = "the cast saturates"
 )]
-pub(crate) fn whole(value: f64) -> u64 {
+pub(crate) fn round(value: f64) -> u64 {
     value.round() as u64
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn nanoseconds(time: Duration) -> u64 {
 
 /// Seconds as a time; 0 if they are negative, and at most 584 years.
 pub(crate) fn duration(seconds: f64) -> Duration {
-    Duration::from_nanos(whole(seconds * 1e9))
+    Duration::from_nanos(round(seconds * 1e9))
 }
 
 /// Serializes a time as seconds.

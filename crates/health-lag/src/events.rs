@@ -19,7 +19,7 @@ pub(crate) const CAPACITY: usize = 256;
 pub struct Transition {
     /// The name of the follower.
     pub follower: Arc<str>,
-    /// When it happened, since the monitor was made.
+    /// When it happened, since the monitor was created.
     #[serde(serialize_with = "seconds", rename = "at_seconds")]
     pub at: Duration,
     /// The state before.

@@ -1,4 +1,4 @@
-//! A status and an alert in words for operators.
+//! Describes statuses and alerts for operators.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use crate::sample::Lag;
 use crate::status::FollowerStatus;
 
 /// A lag that changes by less than this per second is steady, in seconds.
-const STEADY: f64 = 0.01;
+const STEADY_GROWTH: f64 = 0.01;
 /// For a lag below this the time to catch up is left out.
-const SMALL: Duration = Duration::from_secs(1);
+const SMALL_LAG: Duration = Duration::from_secs(1);
 
 /// A time as people read it: `0.3 s`, `12.3 s`, `14 min`.
-pub(crate) struct Time(pub(crate) Duration);
+pub(crate) struct DisplayDuration(pub(crate) Duration);
 
-impl fmt::Display for Time {
+impl fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.0.as_secs_f64();
         match seconds {
@@ -47,7 +47,7 @@ fn ahead(crossing: Crossing) -> Option<String> {
     let whole = |time: Duration| Duration::from_secs_f64(time.as_secs_f64().round());
     let round = |time: Duration| {
         let is_short = time < Duration::from_secs(10);
-        Time(if is_short { time } else { whole(time) })
+        DisplayDuration(if is_short { time } else { whole(time) })
     };
     let range = match latest {
         Some(latest) if latest < Duration::from_mins(10) => {
@@ -56,7 +56,7 @@ fn ahead(crossing: Crossing) -> Option<String> {
                 (from, to) => format!(" ({from}–{to} s)"),
             }
         }
-        Some(latest) => format!(" ({} to {})", round(earliest), Time(latest)),
+        Some(latest) => format!(" ({} to {})", round(earliest), DisplayDuration(latest)),
         None if whole(earliest) >= whole(likely) => String::new(),
         None => format!(" ({} at the earliest)", round(earliest)),
     };
@@ -73,7 +73,7 @@ impl FollowerStatus {
             return if has(Condition::NoData) {
                 format!(
                     "no sample for {}{because}, and none before",
-                    Time(self.silence)
+                    DisplayDuration(self.silence)
                 )
             } else {
                 format!("no sample yet{because}")
@@ -82,7 +82,7 @@ impl FollowerStatus {
         let mut words = Vec::new();
         if has(Condition::Stalled) {
             let quiet = self.no_progress.unwrap_or_default();
-            words.push(format!("stalled for {}", Time(quiet)));
+            words.push(format!("stalled for {}", DisplayDuration(quiet)));
         }
         if has(Condition::FollowerAhead) {
             words.push("ahead of its leader".to_owned());
@@ -93,19 +93,19 @@ impl FollowerStatus {
         let caught_up = (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0));
         words.extend(self.lag.map(|lag| match lag {
             _ if caught_up => "caught up".to_owned(),
-            Lag::Exact(lag) => format!("lag {}", Time(lag)),
+            Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
             Lag::AtLeast(Duration::ZERO) => {
                 let behind = self.behind.unwrap_or(0);
                 format!("{behind} behind, lag not known yet")
             }
-            Lag::AtLeast(least) => format!("lag at least {}", Time(least)),
+            Lag::AtLeast(bound) => format!("lag at least {}", DisplayDuration(bound)),
         }));
         if has(Condition::NoData) {
             let age = self.last_sample_age.unwrap_or(self.silence);
             let last = words.join(", ");
             return format!(
                 "no sample for {}{because}, the last one had {last}",
-                Time(age)
+                DisplayDuration(age)
             );
         }
         // Just after a catch-up the forecast may still be based on earlier samples.
@@ -118,15 +118,20 @@ impl FollowerStatus {
     fn trend(&self) -> Vec<String> {
         let mut words = Vec::new();
         match self.growth {
-            Some(growth) if growth >= STEADY => words.push(format!("growing {growth:.2} s/s")),
-            Some(growth) if growth <= -STEADY => {
+            Some(growth) if growth >= STEADY_GROWTH => {
+                words.push(format!("growing {growth:.2} s/s"));
+            }
+            Some(growth) if growth <= -STEADY_GROWTH => {
                 words.push(format!("shrinking {:.2} s/s", -growth));
             }
             _ => {}
         }
         if let Some(ahead) = ahead(self.breach) {
-            words.push(format!("reaches {} {ahead}", Time(self.critical)));
-        } else if self.lag_duration() >= Some(SMALL)
+            words.push(format!(
+                "reaches {} {ahead}",
+                DisplayDuration(self.critical)
+            ));
+        } else if self.lag_duration() >= Some(SMALL_LAG)
             && let Some(ahead) = ahead(self.catch_up)
         {
             words.push(format!("caught up {ahead}"));
@@ -154,7 +159,7 @@ pub(crate) fn alert(
         AlertKind::Stalled => "stalled".to_owned(),
         AlertKind::NoData => "no data".to_owned(),
         AlertKind::FollowerAhead => "ahead of its leader".to_owned(),
-        AlertKind::PredictedBreach => format!("will reach {}", Time(status.critical)),
+        AlertKind::PredictedBreach => format!("will reach {}", DisplayDuration(status.critical)),
     };
     let over = match event {
         AlertEvent::Resolved => ", over",
@@ -229,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn in_words() {
+    fn a_status_is_explained() {
         for (status, words) in [
             (
                 FollowerStatus {
@@ -297,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn no_data_in_words() {
+    fn missing_data_is_explained() {
         let failed = |status: FollowerStatus| FollowerStatus {
             source_error: Some(Arc::from("db1 refuses the login")),
             ..status
@@ -348,7 +353,7 @@ mod tests {
             (86_400.0, "24 h"),
             (1e7, "116 days"),
         ] {
-            assert_eq!(Time(secs(seconds)).to_string(), text);
+            assert_eq!(DisplayDuration(secs(seconds)).to_string(), text);
         }
     }
 

@@ -9,10 +9,10 @@ use crate::forecast::Forecast;
 use crate::monitor::{LagMonitor, Shared, lock};
 use crate::policy::LagPolicy;
 use crate::position::Leader;
-use crate::sample::{Sample, SampleError, lag_of};
+use crate::sample::{Sample, SampleError, lag_from_seconds};
 use crate::source::SourceError;
 use crate::status::FollowerStatus;
-use crate::tracker::{Measurement, Tracker};
+use crate::tracker::{FollowerTracker, Measurement};
 
 /// The longest name of a follower or leader, in bytes.
 pub(crate) const MAX_NAME: usize = 60;
@@ -92,38 +92,38 @@ pub enum RegisterFollowerError {
 
 /// A follower in the registry of a monitor.
 #[derive(Debug)]
-pub(crate) struct Entry {
+pub(crate) struct FollowerEntry {
     pub(crate) name: Arc<str>,
     pub(crate) leader: Option<Arc<str>>,
-    /// `None` once it is unregistered.
-    state: Mutex<Option<State>>,
+    /// `None` once the follower is unregistered.
+    state: Mutex<Option<RegisteredState>>,
 }
 
 #[derive(Debug)]
-struct State {
-    tracker: Tracker,
+struct RegisteredState {
+    tracker: FollowerTracker,
     leader: Arc<Mutex<Leader>>,
 }
 
-impl Entry {
+impl FollowerEntry {
     pub(crate) fn new(
         name: Arc<str>,
         leader_name: Option<Arc<str>>,
         leader: Arc<Mutex<Leader>>,
         now: Duration,
     ) -> Self {
-        let tracker = Tracker::new(now);
+        let tracker = FollowerTracker::new(now);
         Self {
             name,
             leader: leader_name,
-            state: Mutex::new(Some(State { tracker, leader })),
+            state: Mutex::new(Some(RegisteredState { tracker, leader })),
         }
     }
 
     /// Ends the alerts of the follower and forgets its state. Returns false if that was done already.
     pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
         let mut state = lock(&self.state);
-        let Some(State { mut tracker, .. }) = state.take() else {
+        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
             return false;
         };
         let changes = tracker.end_alerts();
@@ -133,7 +133,7 @@ impl Entry {
 
     pub(crate) fn status(
         &self,
-        tracker: &Tracker,
+        tracker: &FollowerTracker,
         now: Duration,
         policy: &LagPolicy,
     ) -> FollowerStatus {
@@ -146,11 +146,11 @@ impl Entry {
 #[derive(Clone, Debug)]
 pub struct Follower {
     shared: Arc<Shared>,
-    entry: Arc<Entry>,
+    entry: Arc<FollowerEntry>,
 }
 
 impl Follower {
-    pub(crate) fn new(shared: Arc<Shared>, entry: Arc<Entry>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, entry: Arc<FollowerEntry>) -> Self {
         Self { shared, entry }
     }
 
@@ -164,7 +164,7 @@ impl Follower {
         self.entry.leader.as_deref()
     }
 
-    /// Adds a sample with the present positions. Read the position of the follower before that of
+    /// Adds a sample with the current positions. Read the position of the follower before that of
     /// the leader. Otherwise the follower may seem to be ahead.
     ///
     /// # Errors
@@ -174,18 +174,18 @@ impl Follower {
         self.observe(None, &Measurement::Positions(sample))
     }
 
-    /// Adds a sample at a time of a recording.
+    /// Like [`push`](Self::push), at the given time.
     ///
     /// # Errors
     ///
-    /// As [`push`](Self::push), and [`SampleError::OutOfOrder`] if it is not later than the previous
-    /// sample.
+    /// As [`push`](Self::push), and [`SampleError::OutOfOrder`] if `at` is not later than the
+    /// previous sample.
     pub fn push_at(&self, at: Duration, sample: Sample) -> Result<(), SampleError> {
         self.observe(Some(at), &Measurement::Positions(sample))
     }
 
-    /// Adds the present lag, as measured elsewhere, and the number of entries that are not applied yet.
-    /// Use it for a follower whose positions are not known.
+    /// Adds the current lag, as measured elsewhere, and the number of entries that are not applied
+    /// yet. Use it for a follower whose positions are not known.
     ///
     /// # Errors
     ///
@@ -194,12 +194,12 @@ impl Follower {
         self.observe_lag(None, lag_seconds, entries)
     }
 
-    /// The same at a time of a recording.
+    /// Like [`push_lag`](Self::push_lag), at the given time.
     ///
     /// # Errors
     ///
-    /// As [`push_lag`](Self::push_lag), and [`SampleError::OutOfOrder`] if it is not later than the
-    /// previous sample.
+    /// As [`push_lag`](Self::push_lag), and [`SampleError::OutOfOrder`] if `at` is not later than
+    /// the previous sample.
     pub fn push_lag_at(
         &self,
         at: Duration,
@@ -215,10 +215,10 @@ impl Follower {
         lag_seconds: f64,
         entries: u64,
     ) -> Result<(), SampleError> {
-        match lag_of(lag_seconds) {
+        match lag_from_seconds(lag_seconds) {
             Ok(lag) => self.observe(at, &Measurement::Lag { lag, entries }),
             Err(error) => {
-                if let Some(State { tracker, .. }) = &mut *lock(&self.entry.state) {
+                if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
                     tracker.refused += 1;
                     self.shared.refused.fetch_add(1, Ordering::Relaxed);
                 }
@@ -229,7 +229,7 @@ impl Follower {
 
     fn observe(&self, at: Option<Duration>, measurement: &Measurement) -> Result<(), SampleError> {
         let mut state = lock(&self.entry.state);
-        let Some(State { tracker, leader }) = &mut *state else {
+        let Some(RegisteredState { tracker, leader }) = &mut *state else {
             return Err(SampleError::Unregistered);
         };
         let at = at.unwrap_or_else(|| {
@@ -263,8 +263,8 @@ impl Follower {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn failed(&self, error: &SourceError) {
-        if let Some(State { tracker, .. }) = &mut *lock(&self.entry.state) {
-            tracker.source_error = Some(error.short());
+        if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
+            tracker.source_error = Some(error.short_message());
         }
     }
 
@@ -273,7 +273,7 @@ impl Follower {
         self.status_at(self.shared.now())
     }
 
-    /// The status at a time of a recording.
+    /// Like [`status`](Self::status), at the given time.
     pub fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
         let policy = &self.shared.policy;
         self.inspect_at(now, |tracker| self.entry.status(tracker, now, policy))
@@ -283,17 +283,17 @@ impl Follower {
     pub(crate) fn inspect_at<R>(
         &self,
         now: Duration,
-        inspect: impl FnOnce(&Tracker) -> R,
+        inspect: impl FnOnce(&FollowerTracker) -> R,
     ) -> Option<R> {
         let mut state = lock(&self.entry.state);
-        let State { tracker, .. } = state.as_mut()?;
+        let RegisteredState { tracker, .. } = state.as_mut()?;
         let changes = tracker.advance(now, &self.shared.policy);
         self.shared.report(&self.entry, tracker, &changes, now);
         Some(inspect(tracker))
     }
 
-    /// The lag after `horizon` from the last sample on, if the present pace continues; `None` if the
-    /// lag is not known.
+    /// The lag after `horizon` from the last sample on, if the current pace continues; `None` if
+    /// the lag is not known.
     pub fn forecast(&self, horizon: Duration) -> Option<Forecast> {
         let state = lock(&self.entry.state);
         Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
@@ -319,7 +319,7 @@ impl Follower {
         self.unregister_at(self.shared.now());
     }
 
-    /// The same at a time of a recording.
+    /// Like [`unregister`](Self::unregister), at the given time.
     pub fn unregister_at(&self, now: Duration) {
         let shared = Arc::clone(&self.shared);
         LagMonitor { shared }.unregister(&self.entry, now);
@@ -331,7 +331,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names() {
+    fn names_are_validated() {
         for (name, allowed) in [
             ("standby-1", true),
             ("10.0.0.7:5432", true),
@@ -346,8 +346,8 @@ mod tests {
                 allowed,
                 "{name}"
             );
-            let of = FollowerSpec::new("a").of(name);
-            assert_eq!(of.validated().is_ok(), allowed, "{name}");
+            let with_leader = FollowerSpec::new("a").of(name);
+            assert_eq!(with_leader.validated().is_ok(), allowed, "{name}");
         }
     }
 }

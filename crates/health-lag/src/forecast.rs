@@ -15,18 +15,18 @@ use crate::convert::{duration, optional_seconds, seconds};
 
 /// The weight of a sample is the seconds since the previous one, at most 1, because many samples
 /// within a second show little more than one. A line is a mean over about this much weight.
-const MEMORY: f64 = 60.0;
+const MAX_WEIGHT: f64 = 60.0;
 /// Added to the sum of squared times, so that the first samples of a line do not give a steep slope.
 const RIDGE: f64 = 0.25;
 /// A line with less weight than this is not replaced.
-const LEAST_WEIGHT: f64 = 2.0;
+const MIN_WEIGHT: f64 = 2.0;
 /// This many standard errors of each residual are expected. Only the rest adds to the CUSUM.
 const EXPECTED_RESIDUAL: f64 = 1.5;
 /// At this sum the pace has changed.
 const CUSUM_LIMIT: f64 = 5.0;
 /// Half the width of an interval, in standard errors. It is wider than that of independent samples:
 /// neighbouring samples are correlated, and the pace varies.
-const INTERVAL: f64 = 7.0;
+const INTERVAL_HALF_WIDTH: f64 = 7.0;
 /// A slope of fewer standard errors than this is not distinguished from zero.
 const SIGNIFICANT: f64 = 2.0;
 /// A follower has stopped once it stands still this many times longer than it usually does.
@@ -34,7 +34,7 @@ const UNUSUAL_PAUSE: f64 = 3.0;
 /// A pause shorter than this many tolerances is not unusual.
 const SHORT_PAUSE: f64 = 4.0;
 
-/// The lag at a future time, if the present pace continues.
+/// The lag at a future time, if the current pace continues.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Forecast {
     /// How far ahead, from the last sample on.
@@ -51,13 +51,13 @@ pub struct Forecast {
     pub upper: Duration,
 }
 
-/// When the lag reaches a limit, if the present pace continues.
+/// When the lag reaches a limit, if the current pace continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Crossing {
     /// The limit is reached already.
     Already,
-    /// After these times from the last sample on.
+    /// The limit will be reached. The times count from the last sample.
     In {
         /// The earliest time, at the fastest pace that the samples allow.
         #[serde(serialize_with = "seconds", rename = "earliest_seconds")]
@@ -65,12 +65,12 @@ pub enum Crossing {
         /// The expected time.
         #[serde(serialize_with = "seconds", rename = "likely_seconds")]
         likely: Duration,
-        /// The latest time, at the slowest pace that the samples allow; `None` if that never leads
-        /// there.
+        /// The latest time, at the slowest pace that the samples allow; `None` if that pace never
+        /// reaches the limit.
         #[serde(serialize_with = "optional_seconds", rename = "latest_seconds")]
         latest: Option<Duration>,
     },
-    /// Not at the present pace.
+    /// The limit is not reached at the current pace.
     Never,
     /// The lag is not known.
     Unknown,
@@ -102,16 +102,16 @@ impl Line {
     }
 
     fn add(&mut self, time: f64, lag: f64, weight: f64) {
-        let kept = (MEMORY / (self.weight + weight)).min(1.0);
-        self.weight = self.weight * kept + weight;
+        let decay = (MAX_WEIGHT / (self.weight + weight)).min(1.0);
+        self.weight = self.weight * decay + weight;
         let share = weight / self.weight;
         let (from_time, from_lag) = (time - self.time, lag - self.lag);
         self.time += share * from_time;
         self.lag += share * from_lag;
         let rest = weight * (1.0 - share);
-        self.time_time = self.time_time * kept + rest * from_time * from_time;
-        self.time_lag = self.time_lag * kept + rest * from_time * from_lag;
-        self.lag_lag = self.lag_lag * kept + rest * from_lag * from_lag;
+        self.time_time = self.time_time * decay + rest * from_time * from_time;
+        self.time_lag = self.time_lag * decay + rest * from_time * from_lag;
+        self.lag_lag = self.lag_lag * decay + rest * from_lag * from_lag;
     }
 
     /// By how much the lag grows per second. More than one second is not possible.
@@ -136,8 +136,8 @@ impl Line {
 
     /// The standard error of a sample at `time`.
     fn error_at(&self, time: f64, tolerance: f64) -> f64 {
-        let of_slope = self.slope_error(tolerance) * (time - self.time);
-        self.deviation(tolerance).hypot(of_slope)
+        let slope_error = self.slope_error(tolerance) * (time - self.time);
+        self.deviation(tolerance).hypot(slope_error)
     }
 }
 
@@ -166,7 +166,7 @@ impl StopDetector {
     }
 }
 
-/// The present pace of a lag. Times are in seconds.
+/// The current pace of a lag. Times are in seconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Trend {
     /// Lags that differ by less than this count as equal.
@@ -209,7 +209,7 @@ impl Trend {
         let mut cusum = (sum.abs() - EXPECTED_RESIDUAL * weight)
             .max(0.0)
             .copysign(sum);
-        if self.line.weight < LEAST_WEIGHT {
+        if self.line.weight < MIN_WEIGHT {
             cusum = 0.0;
         }
         match &mut self.next_line {
@@ -271,7 +271,7 @@ impl Trend {
     }
 
     /// The lag now, without noise.
-    fn level(&self) -> f64 {
+    fn smoothed_lag(&self) -> f64 {
         if self.stop.is_stopped {
             self.lag
         } else {
@@ -281,7 +281,7 @@ impl Trend {
 
     pub(crate) fn forecast(&self, horizon: Duration) -> Forecast {
         let ahead = horizon.as_secs_f64();
-        let expected = self.level() + self.slope() * ahead;
+        let expected = self.smoothed_lag() + self.slope() * ahead;
         let error = if self.stop.is_stopped {
             self.tolerance
         } else {
@@ -292,8 +292,8 @@ impl Trend {
         Forecast {
             horizon,
             lag: possible(expected),
-            lower: possible(expected - INTERVAL * error),
-            upper: possible(expected + INTERVAL * error),
+            lower: possible(expected - INTERVAL_HALF_WIDTH * error),
+            upper: possible(expected + INTERVAL_HALF_WIDTH * error),
         }
     }
 
@@ -303,7 +303,7 @@ impl Trend {
         if self.lag >= limit {
             return Crossing::Already;
         }
-        self.crossing(limit - self.level(), self.slope(), 1.0)
+        self.crossing(limit - self.smoothed_lag(), self.slope(), 1.0)
     }
 
     /// When a shrinking lag reaches zero.
@@ -311,7 +311,7 @@ impl Trend {
         if self.lag <= 0.0 {
             return Crossing::Already;
         }
-        self.crossing(self.level(), -self.slope(), f64::INFINITY)
+        self.crossing(self.smoothed_lag(), -self.slope(), f64::INFINITY)
     }
 
     /// When the lag has changed by `distance`, at a `pace` towards it that cannot exceed `fastest`.
@@ -321,9 +321,9 @@ impl Trend {
             return Crossing::Never;
         }
         let after = |pace: f64| duration(distance / pace);
-        let slowest = pace - INTERVAL * error;
+        let slowest = pace - INTERVAL_HALF_WIDTH * error;
         Crossing::In {
-            earliest: after((pace + INTERVAL * error).min(fastest)),
+            earliest: after((pace + INTERVAL_HALF_WIDTH * error).min(fastest)),
             likely: after(pace),
             latest: (slowest > 0.0).then(|| after(slowest)),
         }
@@ -475,9 +475,9 @@ mod tests {
             for (pause, lag, is_still) in samples {
                 time += pause;
                 trend.observe(time, lag, is_still);
-                let it = trend.forecast(Duration::from_secs(horizon));
-                let most = duration(lag + Duration::from_secs(horizon).as_secs_f64());
-                prop_assert!(it.lower <= it.lag && it.lag <= it.upper && it.upper <= most);
+                let forecast = trend.forecast(Duration::from_secs(horizon));
+                let max = duration(lag + Duration::from_secs(horizon).as_secs_f64());
+                prop_assert!(forecast.lower <= forecast.lag && forecast.lag <= forecast.upper && forecast.upper <= max);
             }
         }
     }

@@ -3,20 +3,19 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use serde::ser::SerializeSeq;
 
 use crate::policy::LagPolicy;
 use crate::sample::Lag;
 
 /// After this many sampling intervals without progress a follower is stalled, and without a sample
 /// it has no data.
-const INTERVALS: u32 = 3;
+const MISSED_INTERVALS: u32 = 3;
 /// The interval that is assumed before the second sample.
 const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 /// A reset is over after this many samples.
-const SAMPLES_OF_RESET: u8 = 3;
+const RESET_SAMPLES: u8 = 3;
 
-/// How bad a lag is.
+/// The severity of a lag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
@@ -43,7 +42,7 @@ impl Level {
     }
 
     /// The level of a lag, with the limits multiplied by `factor`.
-    fn of(lag: Duration, policy: &LagPolicy, factor: f64) -> Self {
+    fn from_lag(lag: Duration, policy: &LagPolicy, factor: f64) -> Self {
         if lag >= policy.critical.mul_f64(factor) {
             Self::Critical
         } else if lag >= policy.warning.mul_f64(factor) {
@@ -143,18 +142,14 @@ impl Conditions {
 
 impl Serialize for Conditions {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut list = to.serialize_seq(None)?;
-        for condition in self.iter() {
-            list.serialize_element(&condition)?;
-        }
-        list.end()
+        to.collect_seq(self.iter())
     }
 }
 
 /// The state of a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct FollowerState {
-    /// How bad the lag is.
+    /// The severity of the lag.
     pub level: Level,
     /// What else is wrong.
     pub conditions: Conditions,
@@ -184,7 +179,7 @@ pub(crate) struct StateTracker {
     /// Since when the follower is behind and makes no progress.
     no_progress: Option<Duration>,
     applied: u64,
-    /// The number of samples since the last reset, up to [`SAMPLES_OF_RESET`].
+    /// The number of samples since the last reset, up to [`RESET_SAMPLES`].
     samples: Option<u8>,
 }
 
@@ -204,7 +199,7 @@ impl StateTracker {
         self.state
     }
 
-    /// Since when the state is as it is.
+    /// When the state last changed.
     pub(crate) fn since(&self) -> Duration {
         self.since
     }
@@ -222,57 +217,60 @@ impl StateTracker {
     /// Adds a sample. `interval` is the usual time between samples.
     pub(crate) fn observe(
         &mut self,
-        seen: &Observation,
+        observation: &Observation,
         interval: Option<Duration>,
         policy: &LagPolicy,
     ) {
-        let is_first = seen.reset || self.samples.is_none();
-        self.observe_progress(seen, is_first);
-        self.last_sample = seen.at;
+        let is_first = observation.reset || self.samples.is_none();
+        self.observe_progress(observation, is_first);
+        self.last_sample = observation.at;
         self.samples = match self.samples {
-            Some(count) if !is_first => Some(count.saturating_add(1).min(SAMPLES_OF_RESET)),
+            Some(count) if !is_first => Some(count.saturating_add(1).min(RESET_SAMPLES)),
             _ => Some(0),
         };
 
-        let lag = seen.lag.duration();
-        let is_known = matches!(seen.lag, Lag::Exact(_)) && !seen.is_ahead;
-        let reached = Level::of(lag, policy, 1.0);
+        let lag = observation.lag.duration();
+        let is_known = matches!(observation.lag, Lag::Exact(_)) && !observation.is_ahead;
+        let reached = Level::from_lag(lag, policy, 1.0);
         let level = match self.state.level {
-            _ if seen.reset => reached,
+            _ if observation.reset => reached,
             // A level ends below its limit, and a lower bound does not end it.
             level if is_known => {
-                reached.max(level.min(Level::of(lag, policy, 1.0 - policy.hysteresis)))
+                reached.max(level.min(Level::from_lag(lag, policy, 1.0 - policy.hysteresis)))
             }
             level => reached.max(level),
         };
-        let stalled = policy
-            .stalled
-            .max(interval.unwrap_or_default().saturating_mul(INTERVALS));
+        let stalled = policy.stalled.max(
+            interval
+                .unwrap_or_default()
+                .saturating_mul(MISSED_INTERVALS),
+        );
         let is_stalled = self
             .no_progress
-            .is_some_and(|since| seen.at.saturating_sub(since) >= stalled);
+            .is_some_and(|since| observation.at.saturating_sub(since) >= stalled);
         let mut conditions = self.state.conditions.without(Condition::NoData);
         conditions.set(Condition::Stalled, is_stalled);
-        conditions.set(Condition::FollowerAhead, seen.is_ahead);
-        if seen.reset {
+        conditions.set(Condition::FollowerAhead, observation.is_ahead);
+        if observation.reset {
             conditions = conditions.with(Condition::Reset);
-        } else if is_known && self.samples >= Some(SAMPLES_OF_RESET) {
+        } else if is_known && self.samples >= Some(RESET_SAMPLES) {
             conditions = conditions.without(Condition::Reset);
         }
-        self.set(FollowerState { level, conditions }, seen.at);
+        self.set(FollowerState { level, conditions }, observation.at);
     }
 
-    fn observe_progress(&mut self, seen: &Observation, is_first: bool) {
-        let has_moved = is_first || seen.applied > self.applied.saturating_add(seen.tolerance);
-        if has_moved || seen.applied < self.applied {
-            self.applied = seen.applied;
+    fn observe_progress(&mut self, observation: &Observation, is_first: bool) {
+        let has_moved =
+            is_first || observation.applied > self.applied.saturating_add(observation.tolerance);
+        if has_moved || observation.applied < self.applied {
+            self.applied = observation.applied;
         }
-        self.no_progress = if !seen.is_behind {
+        self.no_progress = if !observation.is_behind {
             None
         } else if has_moved {
-            Some(seen.at)
+            Some(observation.at)
         } else {
-            self.no_progress.or(Some(seen.at))
+            self.no_progress.or(Some(observation.at))
         };
     }
 
@@ -286,7 +284,7 @@ impl StateTracker {
         let silence = policy.silence.max(
             interval
                 .unwrap_or(UNKNOWN_INTERVAL)
-                .saturating_mul(INTERVALS),
+                .saturating_mul(MISSED_INTERVALS),
         );
         if now.saturating_sub(self.last_sample) >= silence {
             let conditions = self.state.conditions.with(Condition::NoData);
@@ -338,8 +336,9 @@ mod tests {
             }
         }
 
-        fn observe(&mut self, seen: &Observation) -> &Self {
-            self.tracker.observe(seen, self.interval, &self.policy);
+        fn observe(&mut self, observation: &Observation) -> &Self {
+            self.tracker
+                .observe(observation, self.interval, &self.policy);
             self
         }
 
@@ -361,7 +360,7 @@ mod tests {
         }
     }
 
-    fn seen(at: Duration, leader: u64, applied: u64, lag: Lag) -> Observation {
+    fn observation(at: Duration, leader: u64, applied: u64, lag: Lag) -> Observation {
         Observation {
             at,
             lag,
@@ -376,7 +375,7 @@ mod tests {
     /// Second, leader, applied.
     type Samples = Vec<(u64, u64, u64)>;
 
-    /// After samples, each with a lag of 1 s if it is behind.
+    /// A follower after these samples, each with a lag of 1 s if it is behind.
     fn after(samples: &[(u64, u64, u64)], interval: Option<Duration>) -> Follower {
         let mut follower = Follower::new(interval);
         for (second, leader, applied) in samples {
@@ -385,7 +384,12 @@ mod tests {
             } else {
                 Duration::ZERO
             };
-            follower.observe(&seen(secs(*second), *leader, *applied, Lag::Exact(lag)));
+            follower.observe(&observation(
+                secs(*second),
+                *leader,
+                *applied,
+                Lag::Exact(lag),
+            ));
         }
         follower
     }
@@ -410,7 +414,7 @@ mod tests {
             (Exact(at(3.0)), Normal),
             (AtLeast(at(6.0)), Warning),
         ]) {
-            follower.observe(&seen(secs(second), 2, 1, lag));
+            follower.observe(&observation(secs(second), 2, 1, lag));
             assert_eq!(follower.level(), expected, "{lag:?}");
         }
     }
@@ -469,12 +473,12 @@ mod tests {
     }
 
     #[test]
-    fn moves_within_the_tolerance_are_no_progress() {
+    fn moves_within_the_tolerance_do_not_count_as_progress() {
         let mut follower = Follower::new(Some(SECOND));
         for second in 0..12 {
             follower.observe(&Observation {
                 tolerance: 10,
-                ..seen(secs(second), 1_000, second % 7, Lag::Exact(SECOND))
+                ..observation(secs(second), 1_000, second % 7, Lag::Exact(SECOND))
             });
         }
         assert_eq!(follower.conditions(), "stalled");
@@ -486,14 +490,14 @@ mod tests {
         let mut new = Follower::new(None);
         assert_eq!(new.at(at(29.9)).conditions(), "");
         assert_eq!(new.at(secs(30)).conditions(), "no_data");
-        new.observe(&seen(secs(40), 1, 1, Lag::Exact(Duration::ZERO)));
+        new.observe(&observation(secs(40), 1, 1, Lag::Exact(Duration::ZERO)));
         assert_eq!(new.conditions(), "");
 
         let mut follower = after(&[(0, 100, 1), (1, 100, 2)], Some(SECOND));
         assert_eq!(follower.at(at(10.9)).conditions(), "");
         assert_eq!(follower.at(secs(11)).conditions(), "no_data");
         assert_eq!(follower.tracker.since(), secs(11));
-        follower.observe(&seen(secs(12), 100, 3, Lag::Exact(SECOND)));
+        follower.observe(&observation(secs(12), 100, 3, Lag::Exact(SECOND)));
         assert_eq!(follower.conditions(), "");
     }
 
@@ -507,7 +511,7 @@ mod tests {
             (2, 100, Duration::ZERO, "", Normal),
             (3, 101, Duration::ZERO, "follower_ahead", Normal),
         ] {
-            follower.observe(&seen(secs(second), 100, applied, Lag::Exact(lag)));
+            follower.observe(&observation(secs(second), 100, applied, Lag::Exact(lag)));
             assert_eq!(follower.level(), level, "{second}");
             assert_eq!(follower.conditions(), conditions, "{second}");
         }
@@ -517,11 +521,11 @@ mod tests {
     fn a_reset_ends_level_and_stall_and_lasts_for_three_samples() {
         let stalled: Vec<_> = (0..20).map(|second| (second, 1_000, 1)).collect();
         let mut follower = after(&stalled, Some(SECOND));
-        follower.observe(&seen(secs(20), 1_000, 1, Lag::Exact(secs(40))));
+        follower.observe(&observation(secs(20), 1_000, 1, Lag::Exact(secs(40))));
         assert_eq!(follower.level(), Level::Critical);
         follower.observe(&Observation {
             reset: true,
-            ..seen(secs(21), 5, 1, Lag::AtLeast(Duration::ZERO))
+            ..observation(secs(21), 5, 1, Lag::AtLeast(Duration::ZERO))
         });
         assert_eq!(follower.level(), Level::Normal);
         assert_eq!(follower.conditions(), "reset");
@@ -531,7 +535,7 @@ mod tests {
             (24, Lag::AtLeast(SECOND), "reset"),
             (25, Lag::Exact(SECOND), ""),
         ] {
-            follower.observe(&seen(secs(second), 10 * second, 9 * second, lag));
+            follower.observe(&observation(secs(second), 10 * second, 9 * second, lag));
             assert_eq!(follower.conditions(), expected, "{second}");
         }
     }

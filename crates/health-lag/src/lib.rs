@@ -39,7 +39,7 @@
 //!   lower bound.
 //! - **Level** and [`Condition`] are separate: a follower may be stalled at a normal lag.
 //! - A follower without samples has no data, which is unhealthy.
-//! - **Forecasts** answer "if it goes on like this, when?". They extend the present pace. While the pace
+//! - **Forecasts** answer "if it goes on like this, when?". They extend the current pace. While the pace
 //!   does not change, neither do they.
 //! - Memory is bounded: less than 2 KiB for a follower and 16 KiB for a leader, at any rate of samples.
 //!

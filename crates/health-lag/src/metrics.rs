@@ -29,7 +29,7 @@ const HORIZON: Duration = Duration::from_mins(1);
 /// | `health_lag_condition{follower,condition}` | gauge | 1 while it holds, else 0 |
 /// | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
 /// | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
-/// | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the present pace; 0 if it is, absent if it will not be |
+/// | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current pace; 0 if it is, absent if it will not be |
 /// | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases; absent while the lag is not known exactly |
 /// | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
 /// | `health_lag_max_seconds` | gauge | the maximum of the known lags |
@@ -54,7 +54,7 @@ const HORIZON: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub struct LagCollector {
     monitor: LagMonitor,
-    most: usize,
+    max_followers: usize,
     lag: GaugeVec,
     behind: GaugeVec,
     level: IntGaugeVec,
@@ -83,22 +83,22 @@ impl LagCollector {
     /// Reads from `monitor`. Fails only if the `prometheus` crate refuses a name.
     pub fn new(monitor: &LagMonitor) -> Result<Self, prometheus::Error> {
         let gauges = |name, help| GaugeVec::new(opts(name, help), &["follower"]);
-        let whole = |name, help, labels: &[&str]| IntGaugeVec::new(opts(name, help), labels);
+        let int_gauges = |name, help, labels: &[&str]| IntGaugeVec::new(opts(name, help), labels);
         let counter = |name, help| IntCounter::with_opts(opts(name, help));
         let follower: &[&str] = &["follower"];
         Ok(Self {
             monitor: monitor.clone(),
-            most: DEFAULT_FOLLOWERS,
+            max_followers: DEFAULT_FOLLOWERS,
             lag: gauges("seconds", "The lag at the last sample.")?,
             behind: gauges("behind", "Positions or entries not applied yet.")?,
-            level: whole("level", "0 normal, 1 warning, 2 critical.", follower)?,
-            condition: whole(
+            level: int_gauges("level", "0 normal, 1 warning, 2 critical.", follower)?,
+            condition: int_gauges(
                 "condition",
                 "1 while the condition holds.",
                 &["follower", "condition"],
             )?,
             age: gauges("last_sample_age_seconds", "How old the last sample is.")?,
-            predicted: whole(
+            predicted: int_gauges(
                 "breach_predicted",
                 "1 while a breach of the critical limit is predicted.",
                 follower,
@@ -111,7 +111,7 @@ impl LagCollector {
                 opts("forecast_seconds", "The lag 60 s after the last sample."),
                 &["follower", "bound"],
             )?,
-            followers: whole("followers", "Followers by level.", &["level"])?,
+            followers: int_gauges("followers", "Followers by level.", &["level"])?,
             max: Gauge::with_opts(opts("max_seconds", "The maximum of the known lags."))?,
             not_shown: IntGauge::with_opts(opts(
                 "followers_not_shown",
@@ -132,13 +132,13 @@ impl LagCollector {
         })
     }
 
-    /// The number of followers with series of their own.
-    pub fn followers(mut self, most: usize) -> Self {
-        self.most = most;
+    /// Sets the maximum number of followers with series of their own.
+    pub fn followers(mut self, max: usize) -> Self {
+        self.max_followers = max;
         self
     }
 
-    fn parts(&self) -> [&dyn Collector; 16] {
+    fn collectors(&self) -> [&dyn Collector; 16] {
         [
             &self.lag,
             &self.behind,
@@ -159,19 +159,19 @@ impl LagCollector {
         ]
     }
 
-    fn set_follower(&self, of: &Follower, status: &FollowerStatus) {
-        let follower: &[&str] = &[&status.follower];
+    fn set_follower(&self, follower: &Follower, status: &FollowerStatus) {
+        let name: &[&str] = &[&status.follower];
         if let Some(lag) = status.lag_duration()
             && !status.conditions.has(Condition::NoData)
         {
-            let gauge = self.lag.with_label_values(follower);
+            let gauge = self.lag.with_label_values(name);
             gauge.set(lag.as_secs_f64());
-            self.set_forecast(of, status);
+            self.set_forecast(follower, status);
         }
         if let Some(behind) = status.behind {
-            self.behind.with_label_values(follower).set(float(behind));
+            self.behind.with_label_values(name).set(float(behind));
         }
-        let level = self.level.with_label_values(follower);
+        let level = self.level.with_label_values(name);
         level.set(status.level as i64);
         for condition in Condition::ALL {
             let labels: &[&str] = &[&status.follower, condition.name()];
@@ -179,13 +179,13 @@ impl LagCollector {
             gauge.set(i64::from(status.conditions.has(condition)));
         }
         if let Some(age) = status.last_sample_age {
-            self.age.with_label_values(follower).set(age.as_secs_f64());
+            self.age.with_label_values(name).set(age.as_secs_f64());
         }
-        let predicted = self.predicted.with_label_values(follower);
+        let predicted = self.predicted.with_label_values(name);
         predicted.set(i64::from(status.breach_predicted));
     }
 
-    fn set_forecast(&self, of: &Follower, status: &FollowerStatus) {
+    fn set_forecast(&self, follower: &Follower, status: &FollowerStatus) {
         let breach_in = match status.breach {
             Crossing::Already => Some(Duration::ZERO),
             Crossing::In { likely, .. } => Some(likely),
@@ -195,7 +195,7 @@ impl LagCollector {
             let gauge = self.breach_in.with_label_values(&[&status.follower]);
             gauge.set(time.as_secs_f64());
         }
-        if let Some(forecast) = of.forecast(HORIZON) {
+        if let Some(forecast) = follower.forecast(HORIZON) {
             for (bound, lag) in [
                 ("lower", forecast.lower),
                 ("likely", forecast.lag),
@@ -209,14 +209,16 @@ impl LagCollector {
     }
 
     fn set_totals(&self, statistics: &Statistics) {
-        let whole = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
+        let signed = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         for (level, count) in [
             (Level::Normal.name(), statistics.normal),
             (Level::Warning.name(), statistics.warning),
             (Level::Critical.name(), statistics.critical),
             ("unknown", statistics.unknown),
         ] {
-            self.followers.with_label_values(&[level]).set(whole(count));
+            self.followers
+                .with_label_values(&[level])
+                .set(signed(count));
         }
         self.max
             .set(statistics.max.unwrap_or_default().as_secs_f64());
@@ -240,7 +242,10 @@ impl LagCollector {
 
 impl Collector for LagCollector {
     fn desc(&self) -> Vec<&Desc> {
-        self.parts().into_iter().flat_map(Collector::desc).collect()
+        self.collectors()
+            .into_iter()
+            .flat_map(Collector::desc)
+            .collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -258,15 +263,15 @@ impl Collector for LagCollector {
             family.reset();
         }
         let followers = self.monitor.followers();
-        for follower in followers.iter().take(self.most) {
+        for follower in followers.iter().take(self.max_followers) {
             if let Some(status) = follower.status() {
                 self.set_follower(follower, &status);
             }
         }
-        let rest = followers.len().saturating_sub(self.most);
+        let rest = followers.len().saturating_sub(self.max_followers);
         self.not_shown.set(i64::try_from(rest).unwrap_or(i64::MAX));
         self.set_totals(&self.monitor.statistics());
-        self.parts()
+        self.collectors()
             .into_iter()
             .flat_map(Collector::collect)
             .collect()

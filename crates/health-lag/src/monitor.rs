@@ -18,7 +18,7 @@ use crate::alerts::{Alert, AlertKind, AlertLog, Alerts};
 use crate::clock;
 use crate::events::{CAPACITY, LagEvent, LagSubscription, Transition};
 use crate::explain;
-use crate::follower::{Entry, Follower, FollowerSpec, RegisterFollowerError};
+use crate::follower::{Follower, FollowerEntry, FollowerSpec, RegisterFollowerError};
 use crate::level::Condition;
 use crate::policy::{LagMonitorBuilder, LagPolicy};
 use crate::position::Leader;
@@ -26,9 +26,9 @@ use crate::sample::Lag;
 use crate::section;
 use crate::statistics::Statistics;
 use crate::status::FollowerStatus;
-use crate::tracker::{Changes, Tracker};
+use crate::tracker::{Changes, FollowerTracker};
 
-/// The most followers of one monitor.
+/// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;
 /// How often the task of a monitor checks for missing samples and due alerts.
 const TICK: Duration = Duration::from_secs(1);
@@ -55,12 +55,12 @@ pub(crate) struct Shared {
 
 #[derive(Debug, Default)]
 struct Registry {
-    followers: BTreeMap<Arc<str>, Arc<Entry>>,
+    followers: BTreeMap<Arc<str>, Arc<FollowerEntry>>,
     leaders: HashMap<Arc<str>, Weak<Mutex<Leader>>>,
 }
 
 impl Registry {
-    /// The leader of this name, which its followers share; a new one without a name.
+    /// The leader of this name, which its followers share. Without a name, creates a new leader.
     fn leader(&mut self, name: Option<&Arc<str>>) -> Arc<Mutex<Leader>> {
         let known = name.and_then(|name| self.leaders.get(name)?.upgrade());
         known.unwrap_or_else(|| {
@@ -75,7 +75,7 @@ impl Registry {
 }
 
 impl Shared {
-    /// The time since the monitor was made.
+    /// The time since the monitor was created.
     pub(crate) fn now(&self) -> Duration {
         clock::instant().saturating_duration_since(self.origin)
     }
@@ -85,7 +85,13 @@ impl Shared {
     }
 
     /// Reports what changed. The caller holds the lock of the follower, so that reports are in order.
-    pub(crate) fn report(&self, entry: &Entry, tracker: &Tracker, changes: &Changes, at: Duration) {
+    pub(crate) fn report(
+        &self,
+        entry: &FollowerEntry,
+        tracker: &FollowerTracker,
+        changes: &Changes,
+        at: Duration,
+    ) {
         if changes.from != changes.to {
             let is_new_level = changes.from.level != changes.to.level;
             self.level_changes
@@ -133,8 +139,8 @@ impl Shared {
 
 /// Watches the lag of any number of followers. Cheap to clone; all clones are the same monitor.
 ///
-/// Methods that end in `_at` take the time as an argument, counted from when the monitor was made. They
-/// are for replaying a recording; do not mix them with the others.
+/// Methods that end in `_at` take the time as an argument, counted from when the monitor was
+/// created. They are for replaying a recording; do not mix them with the others.
 ///
 /// ```
 /// use std::time::Duration;
@@ -194,7 +200,7 @@ impl LagMonitor {
         }
     }
 
-    fn handle(&self, entry: Arc<Entry>) -> Follower {
+    fn handle(&self, entry: Arc<FollowerEntry>) -> Follower {
         Follower::new(Arc::clone(&self.shared), entry)
     }
 
@@ -203,12 +209,12 @@ impl LagMonitor {
         &self.shared.policy
     }
 
-    /// When the monitor was made, for display.
+    /// When the monitor was created, for display.
     pub fn started(&self) -> SystemTime {
         self.shared.started
     }
 
-    /// The time since the monitor was made. All its times count from then.
+    /// The time since the monitor was created. All its times count from then.
     pub fn now(&self) -> Duration {
         self.shared.now()
     }
@@ -225,7 +231,7 @@ impl LagMonitor {
         self.follower_at(spec, self.now())
     }
 
-    /// The same at a time of a recording.
+    /// Like [`follower`](Self::follower), at the given time.
     ///
     /// # Errors
     ///
@@ -244,14 +250,14 @@ impl LagMonitor {
             return Err(RegisterFollowerError::Full);
         }
         let shared_leader = registry.leader(leader.as_ref());
-        let entry = Arc::new(Entry::new(name, leader, shared_leader, now));
+        let entry = Arc::new(FollowerEntry::new(name, leader, shared_leader, now));
         registry
             .followers
             .insert(Arc::clone(&entry.name), Arc::clone(&entry));
         Ok(self.handle(entry))
     }
 
-    pub(crate) fn unregister(&self, entry: &Entry, now: Duration) {
+    pub(crate) fn unregister(&self, entry: &FollowerEntry, now: Duration) {
         let mut registry = lock(&self.shared.registry);
         if !entry.close(&self.shared, now) {
             return;
@@ -292,7 +298,7 @@ impl LagMonitor {
         self.statuses_at(self.now())
     }
 
-    /// The same at a time of a recording.
+    /// Like [`statuses`](Self::statuses), at the given time.
     pub fn statuses_at(&self, now: Duration) -> Vec<FollowerStatus> {
         let followers = self.followers();
         followers
@@ -301,12 +307,12 @@ impl LagMonitor {
             .collect()
     }
 
-    /// Figures about all followers.
+    /// Statistics over all followers.
     pub fn statistics(&self) -> Statistics {
         self.statistics_at(self.now())
     }
 
-    /// The same at a time of a recording.
+    /// Like [`statistics`](Self::statistics), at the given time.
     pub fn statistics_at(&self, now: Duration) -> Statistics {
         let followers = self.followers();
         let states = followers.iter().filter_map(|follower| {
@@ -355,7 +361,7 @@ impl LagMonitor {
         Ok(())
     }
 
-    /// Checks for missing samples and due alerts at `now`, a time of a recording.
+    /// Checks for missing samples and due alerts at the given time, when replaying a recording.
     pub fn advance_to(&self, now: Duration) {
         for follower in self.followers() {
             follower.inspect_at(now, |_| ());

@@ -8,18 +8,18 @@ use crate::convert::{optional_seconds, seconds};
 use crate::monitor::LagMonitor;
 
 /// The longest time that a policy accepts: 10 years.
-const LONGEST: Duration = Duration::from_hours(24 * 3_653);
+const MAX_DURATION: Duration = Duration::from_hours(24 * 3_653);
 const DEFAULT_ALERTS: usize = 1_024;
-const MOST_ALERTS: usize = 1_000_000;
+const MAX_ALERTS: usize = 1_000_000;
 
 /// The limits of a monitor. [`LagMonitor::builder`] sets them.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct LagPolicy {
-    /// The lag from which on the level is warning; 5 s by default.
+    /// The lag at which the level becomes warning; 5 s by default.
     #[serde(serialize_with = "seconds", rename = "warning_seconds")]
     pub warning: Duration,
-    /// The lag from which on the level is critical; 30 s by default.
+    /// The lag at which the level becomes critical; 30 s by default.
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
     /// A level ends once the lag is this share below its limit; 0.1 by default.
@@ -40,7 +40,7 @@ pub struct LagPolicy {
     #[serde(serialize_with = "seconds", rename = "resolve_after_seconds")]
     pub resolve_after: Duration,
     /// After an alert fired or escalated, it does not fire again for this time unless it is worse;
-    /// 60 s by default. If the condition still holds then, the alert fires then.
+    /// 60 s by default. If the condition still holds after the cooldown, the alert fires again.
     #[serde(serialize_with = "seconds", rename = "cooldown_seconds")]
     pub cooldown: Duration,
     /// A breach of the critical limit is predicted up to this time ahead; 60 s by default, `None` for
@@ -72,7 +72,7 @@ impl LagPolicy {
     }
 
     fn validate(&self) -> Result<(), PolicyError> {
-        let prediction = self.prediction.unwrap_or(LONGEST);
+        let prediction = self.prediction.unwrap_or(MAX_DURATION);
         for (what, given, may_be_zero) in [
             ("the warning limit", self.warning, false),
             ("the critical limit", self.critical, false),
@@ -83,7 +83,7 @@ impl LagPolicy {
             ("the time to resolve", self.resolve_after, true),
             ("the cooldown", self.cooldown, true),
         ] {
-            if given > LONGEST || (given.is_zero() && !may_be_zero) {
+            if given > MAX_DURATION || (given.is_zero() && !may_be_zero) {
                 return Err(PolicyError::Time { what, given });
             }
         }
@@ -146,13 +146,13 @@ impl Default for LagMonitorBuilder {
 }
 
 impl LagMonitorBuilder {
-    /// The lag from which on the level is warning; see [`LagPolicy::warning`].
+    /// The lag at which the level becomes warning; see [`LagPolicy::warning`].
     pub fn warning(mut self, lag: Duration) -> Self {
         self.policy.warning = lag;
         self
     }
 
-    /// The lag from which on the level is critical; see [`LagPolicy::critical`].
+    /// The lag at which the level becomes critical; see [`LagPolicy::critical`].
     pub fn critical(mut self, lag: Duration) -> Self {
         self.policy.critical = lag;
         self
@@ -206,14 +206,14 @@ impl LagMonitorBuilder {
         self
     }
 
-    /// Makes the monitor.
+    /// Builds the monitor.
     ///
     /// # Errors
     ///
     /// [`PolicyError`] names the first value that is out of range.
     pub fn build(self) -> Result<LagMonitor, PolicyError> {
         self.policy.validate()?;
-        if !(1..=MOST_ALERTS).contains(&self.alert_log) {
+        if !(1..=MAX_ALERTS).contains(&self.alert_log) {
             return Err(PolicyError::AlertLog(self.alert_log));
         }
         Ok(self.build_unchecked())

@@ -12,14 +12,14 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep_until, timeout};
 
-use self::followers::Followers;
+use self::followers::PolledFollowers;
 use crate::clock;
 use crate::follower::RegisterFollowerError;
 use crate::monitor::{LagMonitor, NoRuntime};
 use crate::source::{FollowerReading, LagSource, LeaderReading, Readings, SourceError};
 
 /// The longest interval and timeout.
-const LONGEST: Duration = Duration::from_hours(24);
+const MAX_DURATION: Duration = Duration::from_hours(24);
 /// The shortest time between two lines in the log about one source.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -54,7 +54,7 @@ impl LagMonitor {
     /// ```
     pub fn poll(&self, leader: impl AsRef<str>, source: impl LagSource) -> Poller {
         Poller {
-            followers: Followers::new(self.clone(), leader.as_ref()),
+            followers: PolledFollowers::new(self.clone(), leader.as_ref()),
             expected: Vec::new(),
             source: Arc::new(source),
             interval: Duration::from_secs(1),
@@ -68,7 +68,7 @@ impl LagMonitor {
 /// after failures in a row the interval doubles up to 10 s.
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
-    followers: Followers,
+    followers: PolledFollowers,
     expected: Vec<String>,
     source: Arc<dyn LagSource>,
     interval: Duration,
@@ -77,7 +77,7 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// A follower that must be there: it has no data while the source does not name it, and stays
+    /// Adds a required follower. It has no data while the source does not name it, and stays
     /// registered.
     pub fn expect(mut self, follower: impl Into<String>) -> Self {
         self.expected.push(follower.into());
@@ -117,7 +117,7 @@ impl Poller {
     /// registered, or there is no tokio runtime.
     pub fn start(mut self) -> Result<Polling, PollError> {
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
-            if time.is_zero() || time > LONGEST {
+            if time.is_zero() || time > MAX_DURATION {
                 return Err(PollError::Time(what, time));
             }
         }
@@ -133,15 +133,15 @@ impl Poller {
 
     async fn run(mut self, publish: watch::Sender<Arc<PollState>>) {
         let mut state = PollState::default();
-        let mut log = Log::default();
+        let mut log = FailureLog::default();
         let mut running = JoinSet::new();
         let mut failures = 0_u32;
         loop {
             let begin = clock::instant();
-            let answer = poll(&mut running, &self.source, self.timeout).await;
+            let result = poll(&mut running, &self.source, self.timeout).await;
             let end = clock::instant();
             state.polls += 1;
-            let next = match answer {
+            let next = match result {
                 Ok(readings) => {
                     failures = 0;
                     state.error = None;
@@ -172,15 +172,15 @@ impl Poller {
     }
 }
 
-type Answer = Result<Readings, SourceError>;
+type PollResult = Result<Readings, SourceError>;
 
 /// Polls once, in a task of its own: a poll that blocks its thread is abandoned too. No poll begins
 /// before the previous one has ended.
 async fn poll(
-    running: &mut JoinSet<Result<Answer, String>>,
+    running: &mut JoinSet<Result<PollResult, String>>,
     source: &Arc<dyn LagSource>,
     limit: Duration,
-) -> Answer {
+) -> PollResult {
     if !running.is_empty() {
         let ended = timeout(limit, running.join_next()).await;
         ended.map_err(|_| {
@@ -191,7 +191,7 @@ async fn poll(
     let source = Arc::clone(source);
     running.spawn(async move { contained(|| source.poll()).await });
     match timeout(limit, running.join_next()).await {
-        Ok(Some(Ok(Ok(answer)))) => answer,
+        Ok(Some(Ok(Ok(result)))) => result,
         Ok(Some(Ok(Err(panic)))) => {
             let message = format!("panicked: {panic}");
             Err(SourceError::with_cause(message, Cause::Panic))
@@ -208,13 +208,13 @@ async fn poll(
 
 /// Writes to the log when a source fails, fails differently, or answers again.
 #[derive(Debug, Default)]
-struct Log {
+struct FailureLog {
     /// The failure that was written last; `None` if the source answered.
     failure: Option<String>,
     at: Option<Instant>,
 }
 
-impl Log {
+impl FailureLog {
     fn write(&mut self, leader: &str, error: Option<&SourceError>, now: Instant) {
         let failure = error.map(SourceError::message);
         let is_recent = self.at.is_some_and(|at| now < at + LOG_INTERVAL);
@@ -260,7 +260,7 @@ pub struct PollState {
     pub error: Option<SourceError>,
     /// The position of the leader when it was last read.
     pub leader: Option<LeaderReading>,
-    /// What the last poll found out about each follower, by the name that the source uses.
+    /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
 }
 
@@ -278,7 +278,7 @@ impl Polling {
         self.state.borrow().clone()
     }
 
-    /// Waits for results.
+    /// Subscribes to the results of polls.
     pub fn watch(&self) -> PollWatch {
         PollWatch(self.state.clone())
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crate::sample::{Lag, Sample};
-use crate::timeline::Timeline;
+use crate::timeline::PositionTimeline;
 
 /// A history that no sample has confirmed for this long is replaced by that of the next sample.
-const UNCONFIRMED: Duration = Duration::from_secs(10);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The previous sample of a follower, and the history of the leader that it belongs to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Previous {
+pub(crate) struct PreviousSample {
     generation: u64,
     epoch: u64,
     leader: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Previous {
 
 /// The lag at a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Located {
+pub(crate) struct MeasuredLag {
     pub(crate) lag: Lag,
     /// The sample begins a new history: the follower's earlier samples no longer count.
     pub(crate) reset: bool,
@@ -28,23 +28,23 @@ pub(crate) struct Located {
 /// The history of one leader, from the samples of its followers.
 #[derive(Debug, Default)]
 pub(crate) struct Leader {
-    timeline: Timeline,
+    timeline: PositionTimeline,
     epoch: Option<u64>,
-    /// When the present history began, and when a sample last agreed with it.
+    /// When the current history began, and when a sample last agreed with it.
     started: Duration,
     confirmed: Duration,
-    /// The number of histories before the present one.
+    /// The number of histories before the current one.
     generation: u64,
 }
 
 impl Leader {
     /// Adds a sample of a follower. `previous` is its previous one.
-    pub(crate) fn locate(
+    pub(crate) fn measure(
         &mut self,
-        previous: &mut Option<Previous>,
+        previous: &mut Option<PreviousSample>,
         sample: &Sample,
         at: Duration,
-    ) -> Located {
+    ) -> MeasuredLag {
         if self.epoch.is_none() {
             self.epoch = Some(sample.epoch);
             self.started = at;
@@ -63,7 +63,7 @@ impl Leader {
             self.restart(sample.epoch, at);
         }
         let lag = self.lag(sample, at);
-        *previous = Some(Previous {
+        *previous = Some(PreviousSample {
             generation: self.generation,
             epoch: sample.epoch,
             leader: sample.leader,
@@ -72,12 +72,12 @@ impl Leader {
         let reset = before.is_some_and(|it| {
             changed_epoch || it.generation != self.generation || sample.applied < it.applied
         });
-        Located { lag, reset }
+        MeasuredLag { lag, reset }
     }
 
     fn lag(&mut self, sample: &Sample, at: Duration) -> Lag {
         if self.epoch != Some(sample.epoch) {
-            // The follower has not applied anything of the present history.
+            // The follower has not applied anything of the current history.
             return Lag::AtLeast(at.saturating_sub(self.started));
         }
         if self.timeline.observe(sample.leader, at) {
@@ -87,13 +87,13 @@ impl Leader {
             self.timeline.observe(sample.leader, at);
         }
         match (self.timeline.lag(sample.applied, at), sample.hint) {
-            (Lag::AtLeast(least), Some(hint)) if hint >= least => Lag::Exact(hint),
+            (Lag::AtLeast(bound), Some(hint)) if hint >= bound => Lag::Exact(hint),
             (lag, _) => lag,
         }
     }
 
     fn is_unconfirmed(&self, at: Duration) -> bool {
-        at.saturating_sub(self.confirmed) >= UNCONFIRMED
+        at.saturating_sub(self.confirmed) >= CONFIRMATION_TIMEOUT
     }
 
     fn restart(&mut self, epoch: u64, at: Duration) {
@@ -117,17 +117,17 @@ mod tests {
     #[derive(Default)]
     struct Cluster {
         leader: Leader,
-        followers: [Option<Previous>; 3],
+        followers: [Option<PreviousSample>; 3],
     }
 
     impl Cluster {
         /// The lag in seconds, whether it is exact, and whether the follower was reset.
-        fn locate(&mut self, follower: usize, second: u64, sample: Sample) -> (f64, bool, bool) {
-            let located = self
+        fn measure(&mut self, follower: usize, second: u64, sample: Sample) -> (f64, bool, bool) {
+            let measured = self
                 .leader
-                .locate(&mut self.followers[follower], &sample, at(second));
-            let exact = matches!(located.lag, Lag::Exact(_));
-            (located.lag.duration().as_secs_f64(), exact, located.reset)
+                .measure(&mut self.followers[follower], &sample, at(second));
+            let exact = matches!(measured.lag, Lag::Exact(_));
+            (measured.lag.duration().as_secs_f64(), exact, measured.reset)
         }
     }
 
@@ -135,26 +135,29 @@ mod tests {
     fn the_lag_at_the_first_sample_is_known_only_from_a_hint() {
         let mut cluster = Cluster::default();
         let sample = Sample::new(1_000, 899);
-        assert_eq!(cluster.locate(0, 5, sample), (0.0, false, false));
+        assert_eq!(cluster.measure(0, 5, sample), (0.0, false, false));
         let hinted = sample.hint_seconds(12.5).unwrap();
-        assert_eq!(Cluster::default().locate(0, 5, hinted), (12.5, true, false));
+        assert_eq!(
+            Cluster::default().measure(0, 5, hinted),
+            (12.5, true, false)
+        );
     }
 
     #[test]
     fn positions_take_precedence_over_a_hint() {
         let mut cluster = Cluster::default();
-        cluster.locate(0, 0, Sample::new(0, 0));
+        cluster.measure(0, 0, Sample::new(0, 0));
         let sample = Sample::new(100, 50).hint_seconds(99.0).unwrap();
-        assert_eq!(cluster.locate(0, 10, sample), (5.0, true, false));
+        assert_eq!(cluster.measure(0, 10, sample), (5.0, true, false));
     }
 
     #[test]
     fn followers_share_the_history_of_their_leader() {
         let mut cluster = Cluster::default();
-        cluster.locate(0, 0, Sample::new(0, 0));
-        cluster.locate(0, 10, Sample::new(100, 100));
+        cluster.measure(0, 0, Sample::new(0, 0));
+        cluster.measure(0, 10, Sample::new(100, 100));
         assert_eq!(
-            cluster.locate(1, 20, Sample::new(200, 50)),
+            cluster.measure(1, 20, Sample::new(200, 50)),
             (15.0, true, false)
         );
     }
@@ -162,63 +165,69 @@ mod tests {
     #[test]
     fn samples_of_different_followers_may_arrive_out_of_order() {
         let mut cluster = Cluster::default();
-        cluster.locate(0, 0, Sample::new(100, 100));
-        cluster.locate(1, 0, Sample::new(100, 100));
-        cluster.locate(0, 1, Sample::new(300, 300));
-        assert!(!cluster.locate(1, 2, Sample::new(290, 290)).2);
-        assert!(!cluster.locate(0, 3, Sample::new(400, 400)).2);
+        cluster.measure(0, 0, Sample::new(100, 100));
+        cluster.measure(1, 0, Sample::new(100, 100));
+        cluster.measure(0, 1, Sample::new(300, 300));
+        assert!(!cluster.measure(1, 2, Sample::new(290, 290)).2);
+        assert!(!cluster.measure(0, 3, Sample::new(400, 400)).2);
     }
 
     #[test]
     fn a_leader_that_goes_back_resets_each_follower_once() {
         let mut cluster = Cluster::default();
         for second in 0..5 {
-            cluster.locate(0, second, Sample::new(1_000 + second, 1_000));
-            cluster.locate(1, second, Sample::new(1_000 + second, 990));
+            cluster.measure(0, second, Sample::new(1_000 + second, 1_000));
+            cluster.measure(1, second, Sample::new(1_000 + second, 990));
         }
-        assert_eq!(cluster.locate(0, 5, Sample::new(10, 10)), (0.0, true, true));
-        assert_eq!(cluster.locate(1, 5, Sample::new(11, 9)), (0.0, false, true));
         assert_eq!(
-            cluster.locate(0, 6, Sample::new(20, 11)),
+            cluster.measure(0, 5, Sample::new(10, 10)),
+            (0.0, true, true)
+        );
+        assert_eq!(
+            cluster.measure(1, 5, Sample::new(11, 9)),
+            (0.0, false, true)
+        );
+        assert_eq!(
+            cluster.measure(0, 6, Sample::new(20, 11)),
             (1.0, true, false)
         );
-        assert!(!cluster.locate(1, 6, Sample::new(20, 11)).2);
+        assert!(!cluster.measure(1, 6, Sample::new(20, 11)).2);
     }
 
     #[test]
     fn a_new_epoch_resets_followers_and_one_in_the_old_epoch_falls_behind() {
         let mut cluster = Cluster::default();
         for second in 0..5 {
-            cluster.locate(0, second, Sample::new(1_000 + second, 1_000).epoch(1));
-            cluster.locate(1, second, Sample::new(1_000 + second, 990).epoch(1));
+            cluster.measure(0, second, Sample::new(1_000 + second, 1_000).epoch(1));
+            cluster.measure(1, second, Sample::new(1_000 + second, 990).epoch(1));
         }
-        assert!(cluster.locate(0, 5, Sample::new(2_000, 2_000).epoch(2)).2);
+        assert!(cluster.measure(0, 5, Sample::new(2_000, 2_000).epoch(2)).2);
         let outdated = Sample::new(1_004, 1_004).epoch(1);
-        assert_eq!(cluster.locate(1, 8, outdated), (3.0, false, true));
-        assert_eq!(cluster.locate(1, 9, outdated), (4.0, false, false));
-        assert!(!cluster.locate(0, 9, Sample::new(2_010, 2_010).epoch(2)).2);
-        assert!(cluster.locate(1, 10, Sample::new(2_010, 2_010).epoch(2)).2);
-        assert!(!cluster.locate(1, 11, Sample::new(2_010, 2_010).epoch(2)).2);
+        assert_eq!(cluster.measure(1, 8, outdated), (3.0, false, true));
+        assert_eq!(cluster.measure(1, 9, outdated), (4.0, false, false));
+        assert!(!cluster.measure(0, 9, Sample::new(2_010, 2_010).epoch(2)).2);
+        assert!(cluster.measure(1, 10, Sample::new(2_010, 2_010).epoch(2)).2);
+        assert!(!cluster.measure(1, 11, Sample::new(2_010, 2_010).epoch(2)).2);
     }
 
     #[test]
     fn a_new_follower_changes_the_epoch_only_if_it_is_unconfirmed() {
         let mut cluster = Cluster::default();
-        cluster.locate(0, 0, Sample::new(10, 10).epoch(1));
-        cluster.locate(1, 5, Sample::new(10, 10).epoch(2));
+        cluster.measure(0, 0, Sample::new(10, 10).epoch(1));
+        cluster.measure(1, 5, Sample::new(10, 10).epoch(2));
         assert_eq!(cluster.leader.epoch, Some(1));
-        cluster.locate(1, 10, Sample::new(10, 10).epoch(2));
+        cluster.measure(1, 10, Sample::new(10, 10).epoch(2));
         assert_eq!(cluster.leader.epoch, Some(2));
     }
 
     #[test]
     fn a_position_that_is_never_confirmed_is_dropped() {
         let mut cluster = Cluster::default();
-        cluster.locate(0, 0, Sample::new(u64::MAX, 5));
-        cluster.locate(1, 1, Sample::new(10, 10));
+        cluster.measure(0, 0, Sample::new(u64::MAX, 5));
+        cluster.measure(1, 1, Sample::new(10, 10));
         assert_eq!(cluster.leader.generation, 0);
         assert_eq!(
-            cluster.locate(1, 11, Sample::new(20, 20)),
+            cluster.measure(1, 11, Sample::new(20, 20)),
             (0.0, true, true)
         );
     }
@@ -227,10 +236,10 @@ mod tests {
     fn a_follower_that_goes_back_is_reset_and_no_other() {
         let mut cluster = Cluster::default();
         for second in 0..5 {
-            cluster.locate(0, second, Sample::new(100 + second, 100));
-            cluster.locate(1, second, Sample::new(100 + second, 90));
+            cluster.measure(0, second, Sample::new(100 + second, 100));
+            cluster.measure(1, second, Sample::new(100 + second, 90));
         }
-        assert!(cluster.locate(0, 5, Sample::new(105, 50)).2);
-        assert!(!cluster.locate(1, 5, Sample::new(105, 95)).2);
+        assert!(cluster.measure(0, 5, Sample::new(105, 50)).2);
+        assert!(!cluster.measure(1, 5, Sample::new(105, 95)).2);
     }
 }

@@ -7,11 +7,12 @@ use serde::Serialize;
 use crate::convert::{duration, float};
 
 /// Rates are means over about this many seconds, or over three intervals if that is longer.
-const MEMORY: f64 = 10.0;
-const INTERVALS: f64 = 3.0;
-/// The usual interval is a mean of about this many. A longer pause counts as 4 usual intervals.
-const MEAN_OF: f64 = 8.0;
-const LONGEST: f64 = 4.0;
+const WINDOW_SECONDS: f64 = 10.0;
+const WINDOW_INTERVALS: f64 = 3.0;
+/// The usual interval is a mean over about this many samples.
+const INTERVAL_SAMPLES: f64 = 8.0;
+/// A gap between samples counts as at most this many usual intervals.
+const MAX_GAP: f64 = 4.0;
 
 /// How fast leader and follower move, in positions per second.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -28,7 +29,7 @@ pub(crate) struct RateMeter {
     last: Option<(Duration, u64, u64)>,
     /// In seconds; 0 before the second sample.
     interval: f64,
-    /// Sums that fade: the time, and how far both moved in it.
+    /// Exponentially decaying sums: the time, and how far both moved in it.
     time: f64,
     leader: f64,
     applied: f64,
@@ -41,16 +42,16 @@ impl RateMeter {
         let Some((before, from_leader, from_applied)) = previous else {
             return;
         };
-        let passed = at.saturating_sub(before).as_secs_f64();
+        let elapsed = at.saturating_sub(before).as_secs_f64();
         if self.interval == 0.0 {
-            self.interval = passed;
+            self.interval = elapsed;
         }
-        self.interval += (passed.min(LONGEST * self.interval) - self.interval) / MEAN_OF;
-        let memory = MEMORY.max(INTERVALS * self.interval);
-        let kept = memory / (memory + passed);
-        self.time = self.time * kept + passed;
-        self.leader = self.leader * kept + float(leader.saturating_sub(from_leader));
-        self.applied = self.applied * kept + float(applied.saturating_sub(from_applied));
+        self.interval += (elapsed.min(MAX_GAP * self.interval) - self.interval) / INTERVAL_SAMPLES;
+        let window = WINDOW_SECONDS.max(WINDOW_INTERVALS * self.interval);
+        let decay = window / (window + elapsed);
+        self.time = self.time * decay + elapsed;
+        self.leader = self.leader * decay + float(leader.saturating_sub(from_leader));
+        self.applied = self.applied * decay + float(applied.saturating_sub(from_applied));
     }
 
     /// `None` before the second sample.
@@ -82,7 +83,11 @@ mod tests {
     #[test]
     fn rates_are_of_positions_and_not_of_the_backlog() {
         assert_eq!(meter([]).rates(), None);
-        assert_eq!(meter([(0.0, 101, 0)]).rates(), None, "no rate of one");
+        assert_eq!(
+            meter([(0.0, 101, 0)]).rates(),
+            None,
+            "one sample has no rate"
+        );
         // 10,000/s with a steady 500 in flight.
         let steady = meter((0..100_u32).map(|i| {
             let leader = u64::from(i) * 10_000 + 500;

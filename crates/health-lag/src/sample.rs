@@ -64,7 +64,7 @@ impl Sample {
     ///
     /// [`SampleError::InvalidLag`] if it is negative or not finite.
     pub fn hint_seconds(mut self, seconds: f64) -> Result<Self, SampleError> {
-        self.hint = Some(lag_of(seconds)?);
+        self.hint = Some(lag_from_seconds(seconds)?);
         Ok(self)
     }
 
@@ -80,7 +80,7 @@ impl Sample {
     }
 }
 
-pub(crate) fn lag_of(seconds: f64) -> Result<Duration, SampleError> {
+pub(crate) fn lag_from_seconds(seconds: f64) -> Result<Duration, SampleError> {
     Duration::try_from_secs_f64(seconds).map_err(|_| SampleError::InvalidLag(seconds))
 }
 

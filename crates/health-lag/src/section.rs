@@ -11,7 +11,7 @@ use health_core::{
 use tokio::runtime::Handle;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::check::health_of;
+use crate::check::health_status;
 use crate::forecast::{Crossing, Forecast};
 use crate::monitor::{LagMonitor, Shared};
 use crate::policy::LagPolicy;
@@ -47,7 +47,7 @@ async fn update(section: Section, shared: Weak<Shared>) {
 fn rows(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Vec<Row> {
     let mut statuses = monitor.statuses_at(now);
     statuses.sort_by(|a, b| {
-        let worst_first = health_of(b).cmp(&health_of(a));
+        let worst_first = health_status(b).cmp(&health_status(a));
         worst_first.then_with(|| a.follower.cmp(&b.follower))
     });
     // The section counts the rows that do not fit.
@@ -61,7 +61,7 @@ fn rows(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Vec<Row
             .collect();
         row(
             status,
-            recent.of(&status.follower, now),
+            recent.points(&status.follower, now),
             &forecasts,
             monitor.policy(),
         )
@@ -94,7 +94,7 @@ impl RecentLags {
     }
 
     /// The points of a chart: seconds from now, and the lag.
-    fn of(&self, follower: &str, now: Duration) -> Vec<[f64; 2]> {
+    fn points(&self, follower: &str, now: Duration) -> Vec<[f64; 2]> {
         let points = self.0.get(follower).into_iter().flatten();
         points
             .map(|(at, lag)| [-now.saturating_sub(*at).as_secs_f64(), *lag])
@@ -109,7 +109,7 @@ fn row(
     policy: &LagPolicy,
 ) -> Row {
     let mut row = Row::new(&*status.follower)
-        .status(CheckStatus::from(Some(health_of(status))))
+        .status(CheckStatus::from(Some(health_status(status))))
         .message(status.explain());
     if let Some(leader) = &status.leader {
         row = row.field("leader", Field::Text(leader.to_string()));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     /// A follower that stops after 10 s, and one that keeps up, sampled each second.
-    fn shown(until: u64, silent_from: u64) -> Vec<Row> {
+    fn rows_after(until: u64, silent_from: u64) -> Vec<Row> {
         let monitor = LagMonitor::new();
         let stops = monitor.follower_at("b", Duration::ZERO).unwrap();
         let keeps_up = monitor.follower_at("a", Duration::ZERO).unwrap();
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn the_worst_follower_comes_first_with_its_lags_and_forecasts() {
-        let rows = shown(30, u64::MAX);
+        let rows = rows_after(30, u64::MAX);
         assert_eq!((&*rows[0].name, &*rows[1].name), ("b", "a"));
         assert_eq!(rows[0].status, Some(CheckStatus::Unhealthy), "stalled");
         assert_eq!(rows[1].status, Some(CheckStatus::Healthy));
@@ -213,14 +213,14 @@ mod tests {
         assert!((likely - 23.0).abs() < 0.1, "{likely}");
         assert_eq!(shown.limits[1], ("critical".to_owned(), 30.0));
         let Some(Field::Seconds(left)) = field(&rows[0], "critical in") else {
-            panic!("it will be critical: {:?}", rows[0]);
+            panic!("no breach is forecast: {:?}", rows[0]);
         };
         assert!((left - 10.0).abs() < 1.0, "{left}");
     }
 
     #[test]
     fn only_samples_are_drawn_and_their_number_is_bounded() {
-        let rows = shown(400, 30);
+        let rows = rows_after(400, 30);
         assert!(
             rows.iter()
                 .all(|row| row.status == Some(CheckStatus::Unhealthy))
@@ -228,17 +228,13 @@ mod tests {
         let shown = series(&rows[0]);
         assert_eq!(shown.points.len(), 30);
         assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-371.0));
-        let rows = shown_long();
+        let rows = rows_after(300, u64::MAX);
         assert_eq!(series(&rows[0]).points.len(), MAX_POINTS);
-    }
-
-    fn shown_long() -> Vec<Row> {
-        shown(300, u64::MAX)
     }
 
     #[test]
     fn a_follower_without_a_sample_has_no_chart() {
-        let rows = shown(0, 0);
+        let rows = rows_after(0, 0);
         assert_eq!(rows[0].message, "no sample yet");
         assert_eq!(rows[0].status, Some(CheckStatus::Unhealthy));
         assert!(rows[0].fields.is_empty(), "{rows:?}");

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use crate::sample::Sample;
 
 /// The length of the message that is kept with a follower, in bytes.
-const SHORT: usize = 256;
+const MAX_SHORT_MESSAGE: usize = 256;
 
 /// A source of the positions of a leader and its followers.
 ///
@@ -132,7 +132,7 @@ impl FollowerReading {
         self
     }
 
-    /// Without credentials, and with texts of a bounded length.
+    /// Removes credentials from the texts, and truncates them.
     pub(crate) fn redacted(self) -> Self {
         Self {
             sample: self.sample.map_err(SourceError::redacted),
@@ -201,8 +201,8 @@ impl SourceError {
     }
 
     /// The message as it is kept with a follower.
-    pub(crate) fn short(&self) -> Arc<str> {
-        redact(&self.message, SHORT).into()
+    pub(crate) fn short_message(&self) -> Arc<str> {
+        redact(&self.message, MAX_SHORT_MESSAGE).into()
     }
 }
 
@@ -219,7 +219,7 @@ impl fmt::Display for SourceError {
     }
 }
 
-/// Without the underlying error.
+/// Omits the underlying error.
 impl fmt::Debug for SourceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SourceError")
@@ -231,7 +231,7 @@ impl fmt::Debug for SourceError {
 
 impl Error for SourceError {}
 
-/// The message.
+/// Serializes only the message.
 impl Serialize for SourceError {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&self.message)

@@ -1,4 +1,4 @@
-//! Figures about all followers of a monitor.
+//! Statistics over all followers of a monitor.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::convert::{optional_seconds, seconds};
 use crate::level::{Condition, FollowerState, Level};
 
-/// Figures about the followers of a monitor.
+/// Statistics over the followers of a monitor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Statistics {

@@ -11,7 +11,7 @@ use crate::level::{Condition, Conditions, Level};
 use crate::policy::LagPolicy;
 use crate::rates::Rates;
 use crate::sample::Lag;
-use crate::tracker::Tracker;
+use crate::tracker::FollowerTracker;
 
 /// The status of a follower. As JSON, all times are in seconds, as their keys say.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -21,11 +21,11 @@ pub struct FollowerStatus {
     pub follower: Arc<str>,
     /// The name of its leader; `None` if it shares its leader with no other follower.
     pub leader: Option<Arc<str>>,
-    /// How bad the lag is, as far as it is known; see [`is_proven`](Self::is_proven).
+    /// The severity of the lag, as far as it is known; see [`is_proven`](Self::is_proven).
     pub level: Level,
     /// What is wrong apart from the lag.
     pub conditions: Conditions,
-    /// For how long level and conditions have been as they are.
+    /// The time since the level or a condition last changed.
     #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
     pub lasted: Duration,
     /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
@@ -58,12 +58,12 @@ pub struct FollowerStatus {
     /// The critical limit.
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
-    /// When the lag reaches the critical limit, at the present pace.
+    /// When the lag reaches the critical limit, at the current pace.
     pub breach: Crossing,
     /// Whether a breach of the critical limit is predicted; see
     /// [`LagPolicy::prediction`](crate::LagPolicy::prediction).
     pub breach_predicted: bool,
-    /// When the follower will have caught up, at the present pace.
+    /// When the follower will have caught up, at the current pace.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
@@ -75,7 +75,7 @@ impl FollowerStatus {
     pub(crate) fn new(
         follower: &Arc<str>,
         leader: Option<&Arc<str>>,
-        tracker: &Tracker,
+        tracker: &FollowerTracker,
         now: Duration,
         policy: &LagPolicy,
     ) -> Self {

@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
-use crate::convert::{float, nanoseconds, whole};
+use crate::convert::{float, nanoseconds, round};
 use crate::sample::Lag;
 
-/// The most points. Each takes 24 bytes, so that all of them stay below 16 KiB.
+/// The maximum number of points. Each takes 24 bytes, so that all of them stay below 16 KiB.
 const CAPACITY: usize = 640;
 /// After a simplification at most this many points are left.
 const SIMPLIFIED: usize = CAPACITY * 3 / 4;
 /// The finest tolerance of a simplification, as a share of the age.
-const FINEST: f64 = 1e-5;
+const MIN_TOLERANCE: f64 = 1e-5;
 /// Observations within this time are one point, in nanoseconds.
 const RESOLUTION: u64 = 250_000;
 
@@ -32,7 +32,7 @@ impl Point {
     fn time_at(&self, position: u64, to: &Self) -> u64 {
         let length = float(to.position.saturating_sub(self.position).max(1));
         let share = float(position.saturating_sub(self.position)) / length;
-        let passed = whole(share * float(to.at.saturating_sub(self.at)));
+        let passed = round(share * float(to.at.saturating_sub(self.at)));
         self.at.saturating_add(passed).min(to.at.max(self.at))
     }
 
@@ -50,15 +50,15 @@ impl Point {
 
 /// The positions of one leader over time.
 #[derive(Debug, Default)]
-pub(crate) struct Timeline {
+pub(crate) struct PositionTimeline {
     points: Vec<Point>,
     /// The tolerance that the last simplification needed, as a share of the age.
     tolerance: f64,
 }
 
-impl Timeline {
-    /// The leader is at `position`. An observation older than the newest point shows only that the
-    /// leader had reached `position` by then.
+impl PositionTimeline {
+    /// Records that the leader is at `position`. An observation older than the newest point shows
+    /// only that the leader had reached `position` by then.
     ///
     /// Returns false, and changes nothing, if the leader was already beyond `position`.
     pub(crate) fn observe(&mut self, position: u64, at: Duration) -> bool {
@@ -88,7 +88,7 @@ impl Timeline {
     }
 
     /// The age of the oldest entry after `applied`: how long ago the leader was still there. Before
-    /// the first observation only the least age is known.
+    /// the first observation only a lower bound is known.
     pub(crate) fn lag(&self, applied: u64, now: Duration) -> Lag {
         let now = nanoseconds(now);
         let age = |at: u64| Duration::from_nanos(now.saturating_sub(at));
@@ -128,7 +128,7 @@ impl Timeline {
 
     /// Removes points with a growing tolerance until enough are gone.
     fn simplify(&mut self, now: u64) {
-        let mut tolerance = (self.tolerance / 2.0).max(FINEST);
+        let mut tolerance = (self.tolerance / 2.0).max(MIN_TOLERANCE);
         while self.points.len() > SIMPLIFIED {
             self.tolerance = tolerance;
             self.remove_points(now, tolerance);
@@ -163,8 +163,8 @@ mod tests {
         Duration::from_secs_f64(seconds)
     }
 
-    fn timeline(points: &[(f64, u64)]) -> Timeline {
-        let mut timeline = Timeline::default();
+    fn timeline(points: &[(f64, u64)]) -> PositionTimeline {
+        let mut timeline = PositionTimeline::default();
         for (seconds, position) in points {
             assert!(timeline.observe(*position, at(*seconds)));
         }
@@ -199,7 +199,7 @@ mod tests {
         }
         assert_eq!(timeline.lag(350, at(1.0)), exact(0.0), "from before");
         assert_eq!(
-            Timeline::default().lag(1, at(1.0)),
+            PositionTimeline::default().lag(1, at(1.0)),
             Lag::AtLeast(Duration::ZERO)
         );
     }
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn a_leader_that_goes_back_is_refused_and_a_late_observation_is_not() {
         let mut timeline = timeline(&[(1.0, 100), (2.0, 200)]);
-        let newest = |timeline: &Timeline| timeline.points.last().unwrap().position;
+        let newest = |timeline: &PositionTimeline| timeline.points.last().unwrap().position;
         assert!(!timeline.observe(199, at(3.0)));
         assert!(!timeline.observe(199, at(2.0)));
         assert!(timeline.observe(150, at(1.5)));
@@ -219,8 +219,8 @@ mod tests {
     }
 
     #[test]
-    fn it_stays_below_16_kib() {
-        let mut timeline = Timeline::default();
+    fn a_timeline_stays_below_16_kib() {
+        let mut timeline = PositionTimeline::default();
         timeline.observe(0, Duration::ZERO);
         let before = timeline.points.capacity();
         for step in 1..100_000_u64 {
@@ -229,7 +229,7 @@ mod tests {
         }
         assert_eq!(timeline.points.capacity(), before);
         let heap = before * size_of::<Point>();
-        assert!(heap + size_of::<Timeline>() <= 16 * 1024, "{heap}");
+        assert!(heap + size_of::<PositionTimeline>() <= 16 * 1024, "{heap}");
     }
 
     proptest! {
@@ -238,22 +238,22 @@ mod tests {
             steps in prop::collection::vec((1_u64..40_000_000, 0_u64..5_000, 0_u8..9), 2_000..6_000),
             scale in prop::sample::select(vec![1_u64, 30, 1_000]),
         ) {
-            let mut timeline = Timeline::default();
-            let mut seen = vec![(0_u64, 0_u64)];
+            let mut timeline = PositionTimeline::default();
+            let mut observed = vec![(0_u64, 0_u64)];
             timeline.observe(0, Duration::ZERO);
             let (mut time, mut position) = (0, 0);
             for (pause, grown, kind) in steps {
                 time += pause * scale;
                 position += if kind < 3 { 0 } else { grown };
                 timeline.observe(position, Duration::from_nanos(time));
-                seen.push((position, time));
+                observed.push((position, time));
             }
-            for (index, (applied, _)) in seen.iter().enumerate().step_by(37) {
+            for (index, (applied, _)) in observed.iter().enumerate().step_by(37) {
                 // The exact age: since the last time at which the leader was at that position.
-                let Some(next) = seen.iter().skip(index).find(|(it, _)| it > applied) else {
+                let Some(next) = observed.iter().skip(index).find(|(it, _)| it > applied) else {
                     continue;
                 };
-                let still = seen.iter().rev().find(|(it, _)| it <= applied).unwrap().1;
+                let still = observed.iter().rev().find(|(it, _)| it <= applied).unwrap().1;
                 prop_assert!(still <= next.1);
                 let truth = time - still;
                 let lag = timeline.lag(*applied, Duration::from_nanos(time)).duration();
@@ -267,7 +267,7 @@ mod tests {
         fn the_lag_never_exceeds_the_age_of_the_timeline(
             steps in prop::collection::vec((any::<u64>(), any::<u64>(), any::<u64>()), 1..200),
         ) {
-            let mut timeline = Timeline::default();
+            let mut timeline = PositionTimeline::default();
             for (position, at, applied) in steps {
                 let at = Duration::from_nanos(at);
                 let _ = timeline.observe(position, at);

@@ -9,7 +9,7 @@ use crate::breach::BreachPredictor;
 use crate::forecast::{Crossing, Trend};
 use crate::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::policy::LagPolicy;
-use crate::position::{Leader, Previous};
+use crate::position::{Leader, PreviousSample};
 use crate::rates::{RateMeter, Rates};
 use crate::sample::{Lag, Sample, SampleError};
 
@@ -32,7 +32,7 @@ pub(crate) enum Measurement {
 pub(crate) struct Changes {
     pub(crate) from: FollowerState,
     pub(crate) to: FollowerState,
-    /// By kind.
+    /// The event of each alert, in the order of [`AlertKind::ALL`].
     pub(crate) alerts: [Option<(AlertEvent, Level)>; AlertKind::ALL.len()],
 }
 
@@ -48,14 +48,14 @@ pub(crate) struct LastSample {
 }
 
 #[derive(Debug)]
-pub(crate) struct Tracker {
+pub(crate) struct FollowerTracker {
     pub(crate) last: Option<LastSample>,
     pub(crate) state: StateTracker,
     pub(crate) samples: u64,
     pub(crate) refused: u64,
     /// Why there has been no sample since the last one.
     pub(crate) source_error: Option<Arc<str>>,
-    previous: Option<Previous>,
+    previous: Option<PreviousSample>,
     rates: RateMeter,
     /// `None` while the lag is not known.
     trend: Option<Trend>,
@@ -63,7 +63,7 @@ pub(crate) struct Tracker {
     alerts: [AlertState; AlertKind::ALL.len()],
 }
 
-impl Tracker {
+impl FollowerTracker {
     pub(crate) fn new(now: Duration) -> Self {
         Self {
             last: None,
@@ -92,14 +92,15 @@ impl Tracker {
             return Err(SampleError::OutOfOrder(last.at.saturating_sub(at)));
         }
         let from = self.state.state();
-        let (seen, last) = match measurement {
+        let (observation, last) = match measurement {
             Measurement::Positions(sample) => self.observe_positions(at, sample, leader),
             Measurement::Lag { lag, entries } => self.observe_lag(at, *lag, *entries),
         };
-        self.state.observe(&seen, self.rates.interval(), policy);
-        self.observe_trend(&seen, policy);
+        self.state
+            .observe(&observation, self.rates.interval(), policy);
+        self.observe_trend(&observation, policy);
         self.breach
-            .observe(at, seen.lag.duration(), self.breach(policy), policy);
+            .observe(at, observation.lag.duration(), self.breach(policy), policy);
         self.last = Some(last);
         self.samples += 1;
         self.source_error = None;
@@ -112,19 +113,19 @@ impl Tracker {
         sample: &Sample,
         leader: &mut Leader,
     ) -> (Observation, LastSample) {
-        let located = leader.locate(&mut self.previous, sample, at);
-        let reset = located.reset || self.last.is_some_and(|last| !last.has_positions);
+        let measured = leader.measure(&mut self.previous, sample, at);
+        let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
             self.rates = RateMeter::default();
         }
         self.rates.observe(at, sample.leader, sample.applied);
-        let seen = Observation {
+        let observation = Observation {
             at,
-            lag: located.lag,
+            lag: measured.lag,
             applied: sample.applied,
             tolerance: 0,
             // A follower of an earlier history is behind at any position.
-            is_behind: sample.behind() > 0 || matches!(located.lag, Lag::AtLeast(_)),
+            is_behind: sample.behind() > 0 || matches!(measured.lag, Lag::AtLeast(_)),
             is_ahead: sample.applied > sample.leader,
             reset,
         };
@@ -132,11 +133,11 @@ impl Tracker {
             at,
             behind: sample.behind(),
             not_received: sample.received.map(|it| sample.leader.saturating_sub(it)),
-            lag: located.lag,
+            lag: measured.lag,
             applied: sample.applied,
             has_positions: true,
         };
-        (seen, last)
+        (observation, last)
     }
 
     /// Turns the lag into positions, as if the leader wrote one entry per microsecond.
@@ -151,7 +152,7 @@ impl Tracker {
         let leader = micros(at).saturating_add(1 << 50);
         let applied = leader.saturating_sub(micros(lag));
         self.rates.observe(at, leader, applied);
-        let seen = Observation {
+        let observation = Observation {
             at,
             lag: Lag::Exact(lag),
             applied,
@@ -164,23 +165,26 @@ impl Tracker {
             at,
             behind: entries,
             not_received: None,
-            lag: seen.lag,
+            lag: observation.lag,
             applied,
             has_positions: false,
         };
-        (seen, last)
+        (observation, last)
     }
 
-    fn observe_trend(&mut self, seen: &Observation, policy: &LagPolicy) {
-        let Lag::Exact(lag) = seen.lag else {
+    fn observe_trend(&mut self, observation: &Observation, policy: &LagPolicy) {
+        let Lag::Exact(lag) = observation.lag else {
             self.trend = None;
             return;
         };
-        let (time, lag) = (seen.at.as_secs_f64(), lag.as_secs_f64());
-        let is_still = seen.is_behind && self.last.is_some_and(|last| last.applied == seen.applied);
+        let (time, lag) = (observation.at.as_secs_f64(), lag.as_secs_f64());
+        let is_still = observation.is_behind
+            && self
+                .last
+                .is_some_and(|last| last.applied == observation.applied);
         match &mut self.trend {
-            _ if seen.is_ahead => self.trend = None,
-            Some(trend) if !seen.reset => trend.observe(time, lag, is_still),
+            _ if observation.is_ahead => self.trend = None,
+            Some(trend) if !observation.reset => trend.observe(time, lag, is_still),
             trend => *trend = Some(Trend::new(time, lag, policy.tolerance())),
         }
     }
@@ -220,7 +224,8 @@ impl Tracker {
         }
     }
 
-    /// The alerts that are pending or firing: the kind, since when, whether it fires, and how bad it is.
+    /// The alerts that are pending or firing: the kind, since when, whether it fires, and its
+    /// level.
     pub(crate) fn active_alerts(&self) -> impl Iterator<Item = (AlertKind, Duration, bool, Level)> {
         let alerts = AlertKind::ALL.into_iter().zip(&self.alerts);
         alerts.filter_map(|(kind, alert)| {
@@ -261,7 +266,7 @@ impl Tracker {
     }
 }
 
-/// How bad a follower is in one respect, or `None` if nothing is wrong.
+/// The level of the alert of this kind; `None` if its condition does not hold.
 fn condition(kind: AlertKind, state: FollowerState, is_breach_predicted: bool) -> Option<Level> {
     let has = |condition| state.conditions.has(condition);
     let level = match kind {

@@ -10,10 +10,10 @@ use crate::level::Level;
 use crate::policy::LagPolicy;
 
 /// A prediction that no longer holds is resolved after this time at the latest.
-const PREDICTION_RESOLVES: Duration = Duration::from_secs(1);
+const MAX_PREDICTION_RESOLVE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Phase {
+enum AlertPhase {
     #[default]
     Clear,
     /// The condition holds, but not yet for long enough.
@@ -27,24 +27,24 @@ enum Phase {
 /// The alert of one kind of one follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AlertState {
-    phase: Phase,
+    phase: AlertPhase,
     level: Level,
     /// Since when the condition holds.
     since: Duration,
-    /// The last report: when, and how bad. A report of a pending alert counts as normal.
+    /// The time and level of the last report. A report of a pending alert counts as normal.
     reported: Option<(Duration, Level)>,
 }
 
 impl AlertState {
-    /// How bad the condition is.
+    /// The severity of the condition.
     pub(crate) fn level(&self) -> Level {
         self.level
     }
 
     /// Since when the condition holds, and whether the alert fires; `None` if it is clear.
     pub(crate) fn active(&self) -> Option<(Duration, bool)> {
-        let is_firing = matches!(self.phase, Phase::Firing { .. });
-        (self.phase != Phase::Clear).then_some((self.since, is_firing))
+        let is_firing = matches!(self.phase, AlertPhase::Firing { .. });
+        (self.phase != AlertPhase::Clear).then_some((self.since, is_firing))
     }
 
     /// Updates the alert at `now`. `condition` is its level, or `None` if it does not hold. Returns
@@ -57,19 +57,19 @@ impl AlertState {
         policy: &LagPolicy,
     ) -> Option<AlertEvent> {
         match (self.phase, condition) {
-            (Phase::Clear, None) => None,
-            (Phase::Clear, Some(level)) => {
-                self.phase = Phase::Pending { is_reported: false };
+            (AlertPhase::Clear, None) => None,
+            (AlertPhase::Clear, Some(level)) => {
+                self.phase = AlertPhase::Pending { is_reported: false };
                 self.since = now;
                 self.confirm(kind, level, now, policy)
             }
-            (Phase::Pending { .. }, Some(level)) => self.confirm(kind, level, now, policy),
-            (Phase::Pending { .. }, None) => self.end(),
-            (Phase::Firing { .. }, Some(level)) => self.escalate(level, now, policy),
-            (Phase::Firing { clear_since }, None) => {
+            (AlertPhase::Pending { .. }, Some(level)) => self.confirm(kind, level, now, policy),
+            (AlertPhase::Pending { .. }, None) => self.end(),
+            (AlertPhase::Firing { .. }, Some(level)) => self.escalate(level, now, policy),
+            (AlertPhase::Firing { clear_since }, None) => {
                 let since = clear_since.unwrap_or(now);
                 let clear_since = Some(since);
-                self.phase = Phase::Firing { clear_since };
+                self.phase = AlertPhase::Firing { clear_since };
                 let is_over = now.saturating_sub(since) >= resolve_after(kind, policy);
                 if is_over { self.end() } else { None }
             }
@@ -87,22 +87,22 @@ impl AlertState {
         self.level = level;
         let has_held = now.saturating_sub(self.since) >= pending(kind, level, policy);
         if has_held && !self.is_suppressed(level, now, policy) {
-            self.phase = Phase::Firing { clear_since: None };
+            self.phase = AlertPhase::Firing { clear_since: None };
             self.reported = Some((now, level));
             return Some(AlertEvent::Firing);
         }
-        let is_reported = self.phase == Phase::Pending { is_reported: true };
+        let is_reported = self.phase == AlertPhase::Pending { is_reported: true };
         if is_reported || self.is_cooling_down(now, policy) {
             return None;
         }
-        self.phase = Phase::Pending { is_reported: true };
+        self.phase = AlertPhase::Pending { is_reported: true };
         self.reported = Some((now, Level::Normal));
         Some(AlertEvent::Pending)
     }
 
     /// Escalates a firing alert that became worse.
     fn escalate(&mut self, level: Level, now: Duration, policy: &LagPolicy) -> Option<AlertEvent> {
-        self.phase = Phase::Firing { clear_since: None };
+        self.phase = AlertPhase::Firing { clear_since: None };
         if level > self.level {
             self.level = level;
             self.reported = Some((now, level));
@@ -129,7 +129,10 @@ impl AlertState {
     /// Ends the alert, even if its condition still holds.
     pub(crate) fn end(&mut self) -> Option<AlertEvent> {
         let phase = std::mem::take(&mut self.phase);
-        let is_reported = !matches!(phase, Phase::Clear | Phase::Pending { is_reported: false });
+        let is_reported = !matches!(
+            phase,
+            AlertPhase::Clear | AlertPhase::Pending { is_reported: false }
+        );
         is_reported.then_some(AlertEvent::Resolved)
     }
 }
@@ -148,7 +151,7 @@ fn pending(kind: AlertKind, level: Level, policy: &LagPolicy) -> Duration {
 
 fn resolve_after(kind: AlertKind, policy: &LagPolicy) -> Duration {
     match kind {
-        AlertKind::PredictedBreach => policy.resolve_after.min(PREDICTION_RESOLVES),
+        AlertKind::PredictedBreach => policy.resolve_after.min(MAX_PREDICTION_RESOLVE_TIME),
         _ => policy.resolve_after,
     }
 }
@@ -241,7 +244,7 @@ mod tests {
         assert_eq!(
             reports(AlertKind::Lag, &held),
             "0:firing 6:resolved 60:firing",
-            "what still holds after the cooldown fires"
+            "a condition that still holds after the cooldown fires"
         );
     }
 

@@ -5,35 +5,36 @@ use std::time::{Duration, Instant};
 
 use crate::follower::{Follower, FollowerSpec, MAX_NAME, RegisterFollowerError, is_allowed};
 use crate::monitor::{LagMonitor, lock};
-use crate::position::Previous;
+use crate::position::PreviousSample;
 use crate::sample::Sample;
 use crate::source::{FollowerReading, LeaderReading, Readings, SourceError};
 
 /// A follower that has not been named for this time is unregistered.
 const FORGET_AFTER: Duration = Duration::from_hours(1);
-/// The most followers of one source. If there are more, those that are not named are unregistered first.
+/// The maximum number of followers of one source. If there are more, those that are not named are
+/// unregistered first.
 const MAX_FOLLOWERS: usize = 1_000;
 
 /// The followers of one source, by the names that it uses.
 #[derive(Debug)]
-pub(super) struct Followers {
+pub(super) struct PolledFollowers {
     pub(super) monitor: LagMonitor,
     pub(super) prefix: String,
     leader: String,
-    known: BTreeMap<String, Known>,
+    known: BTreeMap<String, PolledFollower>,
     /// The previous position of the leader itself.
-    previous: Option<Previous>,
+    previous: Option<PreviousSample>,
 }
 
 #[derive(Debug)]
-struct Known {
-    /// `None` if the monitor refused it.
+struct PolledFollower {
+    /// `None` if the monitor refused the follower.
     follower: Option<Follower>,
     is_expected: bool,
     last_named: Instant,
 }
 
-impl Followers {
+impl PolledFollowers {
     pub(super) fn new(monitor: LagMonitor, leader: &str) -> Self {
         Self {
             monitor,
@@ -48,13 +49,13 @@ impl Followers {
         &self.leader
     }
 
-    /// Registers a follower that stays.
+    /// Registers a follower that is never forgotten.
     pub(super) fn expect(
         &mut self,
         name: String,
         now: Instant,
     ) -> Result<(), RegisterFollowerError> {
-        let known = Known {
+        let known = PolledFollower {
             follower: Some(self.register(&name)?),
             is_expected: true,
             last_named: now,
@@ -125,7 +126,7 @@ impl Followers {
             if let Err(error) = &follower {
                 tracing::warn!(leader = %self.leader, "a follower is not monitored: {error}");
             }
-            let known = Known {
+            let known = PolledFollower {
                 follower: follower.ok(),
                 is_expected: false,
                 last_named: now,
@@ -142,11 +143,11 @@ impl Followers {
         true
     }
 
-    /// The position of the leader itself: that of a follower that has applied everything.
+    /// Records the position of the leader as the sample of a follower that has applied everything.
     fn push_leader(&mut self, reading: LeaderReading) {
         if let Some(leader) = self.monitor.leader(&self.leader) {
             let sample = Sample::new(reading.position, reading.position).epoch(reading.epoch);
-            lock(&leader).locate(&mut self.previous, &sample, self.monitor.now());
+            lock(&leader).measure(&mut self.previous, &sample, self.monitor.now());
         }
     }
 
@@ -211,7 +212,7 @@ mod tests {
     #[test]
     fn followers_are_registered_when_they_are_named_and_later_forgotten() {
         let monitor = LagMonitor::new();
-        let mut followers = Followers::new(monitor.clone(), "db1");
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let origin = crate::clock::instant();
         followers.expect("must".to_owned(), origin).unwrap();
         let names = || -> Vec<String> {
@@ -240,7 +241,7 @@ mod tests {
         assert!(twice["e"].sample.is_err());
         assert_eq!(status("e").samples, 0);
         // Another source of the same leader goes on with its followers.
-        let mut next = Followers::new(monitor.clone(), "db1");
+        let mut next = PolledFollowers::new(monitor.clone(), "db1");
         next.update(readings(&["c"]), origin);
         assert_eq!(status("c").samples, 2);
     }
@@ -248,7 +249,7 @@ mod tests {
     #[test]
     fn followers_are_bounded() {
         let monitor = LagMonitor::new();
-        let mut followers = Followers::new(monitor.clone(), "db1");
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let now = crate::clock::instant();
         let many = |from: usize| {
             let names: Vec<_> = (from..from + MAX_FOLLOWERS + 5)
@@ -263,11 +264,12 @@ mod tests {
         }
     }
 
-    /// The leader is known while it has no samples of followers: its pauses are not interpolated.
+    /// The position of the leader is recorded without samples of followers too, so that its pauses
+    /// are not interpolated.
     #[tokio::test(start_paused = true)]
     async fn the_position_of_the_leader_counts_without_followers() {
         let monitor = LagMonitor::new();
-        let mut followers = Followers::new(monitor.clone(), "db1");
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let reading = |leader, applied| FollowerReading::new("a", Ok(Sample::new(leader, applied)));
         let now = crate::clock::instant();
         followers.update(Readings::new().follower(reading(100, 100)), now);

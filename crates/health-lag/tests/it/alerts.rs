@@ -36,7 +36,7 @@ async fn a_slow_subscriber_loses_the_oldest_events_and_learns_how_many() {
     alarm(&monitor, 150);
     assert_eq!(events.next().await, Some(LagEvent::Missed { count: 44 }));
     let Some(LagEvent::Transition(first)) = events.next().await else {
-        panic!("the rest is there")
+        panic!("expected a transition")
     };
     assert_eq!(&*first.follower, "node-00022");
     assert_eq!(first.to.level, Level::Critical);
@@ -47,7 +47,7 @@ async fn a_slow_subscriber_loses_the_oldest_events_and_learns_how_many() {
             last = alert.sequence;
         }
     }
-    assert_eq!(last, 150, "all of them, and then the end");
+    assert_eq!(last, 150, "the stream ends after the last alert");
 }
 
 #[test]

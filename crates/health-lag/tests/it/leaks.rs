@@ -15,7 +15,7 @@ fn resources() -> (usize, u64) {
     (descriptors(), resident_bytes())
 }
 
-async fn holds_no_more_than(before: (usize, u64)) {
+async fn assert_no_growth(before: (usize, u64)) {
     let after = resident_bytes();
     // Descriptors may be closed a moment after a poll was dropped.
     eventually("the descriptors to be as many as before", || {
@@ -23,16 +23,16 @@ async fn holds_no_more_than(before: (usize, u64)) {
         (now > before.0).then_some((before.0, now))
     })
     .await;
-    let most = before.1 + SLACK_BYTES;
-    assert!(after <= most, "{} to {after} bytes", before.1);
+    let max = before.1 + SLACK_BYTES;
+    assert!(after <= max, "{} to {after} bytes", before.1);
 }
 
 /// Answers, fails and panics in turn, and names another follower each time.
 #[derive(Default)]
-struct Unsteady(AtomicU64);
+struct FlakySource(AtomicU64);
 
 #[async_trait]
-impl LagSource for Unsteady {
+impl LagSource for FlakySource {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let turn = self.0.fetch_add(1, Ordering::Relaxed);
         let name = |number: u64| format!("node-{}", number % 7);
@@ -64,14 +64,17 @@ fn polling_leaks_nothing() {
             .unwrap();
         runtime.block_on(async {
             let monitor = LagMonitor::new();
-            let polling = monitor.poll("leader", Unsteady::default()).start().unwrap();
+            let polling = monitor
+                .poll("leader", FlakySource::default())
+                .start()
+                .unwrap();
             let mut watch = polling.watch();
             let mut until = async |polls| while watch.next().await.unwrap().polls < polls {};
             until(WARM).await;
             let before = resources();
             let polls = u64::from(leak_runs());
             until(polls).await;
-            holds_no_more_than(before).await;
+            assert_no_growth(before).await;
             let state = polling.state();
             assert_eq!(state.failed, polls / 5);
             assert_eq!(monitor.followers().len(), state.followers.len());

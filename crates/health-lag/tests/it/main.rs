@@ -1,4 +1,4 @@
-//! The tests of `health-lag` over its public API. Real servers have their own modules.
+//! The tests of `health-lag` through its public API.
 #![allow(
     clippy::indexing_slicing,
     clippy::panic,
@@ -12,7 +12,7 @@
 
 mod alerts;
 mod check;
-mod cluster;
+mod followers;
 mod leaks;
 mod memory;
 #[cfg(feature = "prometheus")]
@@ -21,8 +21,6 @@ mod metrics;
 mod monitored;
 #[cfg(feature = "openraft")]
 mod openraft;
-#[allow(dead_code, reason = "which of it is used depends on the features")]
-mod polled;
 mod polling;
 mod recording;
 mod section;
@@ -39,13 +37,13 @@ fn secs(seconds: u64) -> Duration {
 }
 
 /// A monitor of one follower.
-fn one() -> (LagMonitor, Follower) {
+fn one_follower() -> (LagMonitor, Follower) {
     let monitor = LagMonitor::new();
     let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
     (monitor, follower)
 }
 
-/// A sample of (second, leader, applied).
+/// Pushes a sample at `second`.
 fn push(follower: &Follower, second: u64, leader: u64, applied: u64) {
     follower
         .push_at(secs(second), Sample::new(leader, applied))
@@ -56,13 +54,13 @@ fn status(follower: &Follower, second: u64) -> FollowerStatus {
     follower.status_at(secs(second)).unwrap()
 }
 
-/// Its conditions by name.
+/// The names of the conditions.
 fn conditions(status: &FollowerStatus) -> Vec<&'static str> {
     status.conditions.iter().map(Condition::name).collect()
 }
 
 /// The log of alerts, as `follower kind:event`.
-fn reports(monitor: &LagMonitor) -> Vec<String> {
+fn alert_log(monitor: &LagMonitor) -> Vec<String> {
     let alerts = monitor.alerts().since(1).alerts;
     let words = alerts
         .iter()

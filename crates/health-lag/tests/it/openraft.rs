@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use health_lag::openraft::OpenraftLeader;
 use health_lag::{Condition, Level};
+use health_testkit::harness::eventually;
+use health_testkit::lag::{NOT_NAMED, Polled};
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -19,20 +21,19 @@ use openraft::{Config, Raft, RaftNetwork, RaftNetworkFactory};
 use openraft_memstore::{ClientRequest, IntoMemClientRequest, MemStore, TypeConfig};
 
 use crate::monitored::{MonitoredFollower, has, is_normal};
-use crate::polled::PolledSource;
 
-type Node = Raft<TypeConfig>;
-type Refusal<E> = RPCError<u64, (), RaftError<u64, E>>;
+type RaftNode = Raft<TypeConfig>;
+type NetworkError<E> = RPCError<u64, (), RaftError<u64, E>>;
 
 /// The nodes, and the ids of those that are cut off from the others.
 #[derive(Clone, Default)]
 struct Router {
-    nodes: Arc<Mutex<BTreeMap<u64, Node>>>,
+    nodes: Arc<Mutex<BTreeMap<u64, RaftNode>>>,
     cut: Arc<Mutex<HashSet<u64>>>,
 }
 
 impl Router {
-    fn node(&self, id: u64) -> Node {
+    fn node(&self, id: u64) -> RaftNode {
         self.nodes.lock().unwrap().get(&id).unwrap().clone()
     }
 
@@ -40,17 +41,26 @@ impl Router {
         self.cut.lock().unwrap().insert(id);
     }
 
-    fn join(&self, id: u64) {
+    fn reconnect(&self, id: u64) {
         self.cut.lock().unwrap().remove(&id);
     }
 
-    /// Waits until one of the nodes that are not cut off leads, and returns its id. It stays the leader: on
-    /// a busy machine, or after a node was cut off, the nodes would elect another one at any time.
+    /// Waits until one of the nodes that are not cut off leads, and returns its id. It stays the
+    /// leader: elections are turned off afterwards, because a node that is cut off would start one.
     async fn elect(&self) -> u64 {
         self.allow_elections(true);
-        let leader = leader(self).await;
+        eventually("a leader", || self.leader().is_none().then_some(())).await;
         self.allow_elections(false);
-        leader
+        self.leader().unwrap()
+    }
+
+    /// The leader among the nodes that are not cut off.
+    fn leader(&self) -> Option<u64> {
+        (1..=3).find(|id| {
+            let metrics = self.node(*id).metrics().borrow().clone();
+            let leads = metrics.current_leader == Some(*id) && metrics.replication.is_some();
+            leads && !self.cut.lock().unwrap().contains(id)
+        })
     }
 
     fn allow_elections(&self, allowed: bool) {
@@ -61,16 +71,16 @@ impl Router {
 }
 
 /// Connects one node to the others.
-struct Links {
+struct ChannelFactory {
     from: u64,
     router: Router,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Links {
-    type Network = Link;
+impl RaftNetworkFactory<TypeConfig> for ChannelFactory {
+    type Network = Channel;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> Link {
-        Link {
+    async fn new_client(&mut self, target: u64, (): &()) -> Channel {
+        Channel {
             ends: [self.from, target],
             router: self.router.clone(),
         }
@@ -78,14 +88,14 @@ impl RaftNetworkFactory<TypeConfig> for Links {
 }
 
 /// The connection from one node to another.
-struct Link {
+struct Channel {
     ends: [u64; 2],
     router: Router,
 }
 
-impl Link {
-    #[expect(clippy::result_large_err, reason = "it is that of the trait")]
-    fn target<E: std::error::Error>(&self) -> Result<Node, Refusal<E>> {
+impl Channel {
+    #[expect(clippy::result_large_err, reason = "the trait requires this error")]
+    fn target<E: std::error::Error>(&self) -> Result<RaftNode, NetworkError<E>> {
         let cut = self.router.cut.lock().unwrap();
         if self.ends.iter().any(|end| cut.contains(end)) {
             let error = io::Error::from(io::ErrorKind::HostUnreachable);
@@ -95,19 +105,22 @@ impl Link {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is mapped over")]
-fn refused<E: std::error::Error>(error: RaftError<u64, E>) -> Refusal<E> {
+#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
+fn unreachable<E: std::error::Error>(error: RaftError<u64, E>) -> NetworkError<E> {
     let text = io::Error::other(error.to_string());
     RPCError::Unreachable(Unreachable::new(&text))
 }
 
-impl RaftNetwork<TypeConfig> for Link {
+impl RaftNetwork<TypeConfig> for Channel {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, (), RaftError<u64>>> {
-        self.target()?.append_entries(rpc).await.map_err(refused)
+        self.target()?
+            .append_entries(rpc)
+            .await
+            .map_err(unreachable)
     }
 
     async fn install_snapshot(
@@ -116,7 +129,10 @@ impl RaftNetwork<TypeConfig> for Link {
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, (), RaftError<u64, InstallSnapshotError>>>
     {
-        self.target()?.install_snapshot(rpc).await.map_err(refused)
+        self.target()?
+            .install_snapshot(rpc)
+            .await
+            .map_err(unreachable)
     }
 
     async fn vote(
@@ -124,7 +140,7 @@ impl RaftNetwork<TypeConfig> for Link {
         rpc: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, (), RaftError<u64>>> {
-        self.target()?.vote(rpc).await.map_err(refused)
+        self.target()?.vote(rpc).await.map_err(unreachable)
     }
 }
 
@@ -140,11 +156,11 @@ async fn cluster() -> Router {
     let router = Router::default();
     for id in 1..=3 {
         let (log, machine) = Adaptor::new(Arc::new(MemStore::new()));
-        let network = Links {
+        let network = ChannelFactory {
             from: id,
             router: router.clone(),
         };
-        let node = Node::new(id, config.clone(), network, log, machine)
+        let node = RaftNode::new(id, config.clone(), network, log, machine)
             .await
             .unwrap();
         router.nodes.lock().unwrap().insert(id, node);
@@ -154,23 +170,7 @@ async fn cluster() -> Router {
     router
 }
 
-/// Waits for a leader among the nodes that are not cut off, and returns its id.
-async fn leader(router: &Router) -> u64 {
-    loop {
-        for id in 1..=3 {
-            if router.cut.lock().unwrap().contains(&id) {
-                continue;
-            }
-            let metrics = router.node(id).metrics().borrow().clone();
-            if metrics.current_leader == Some(id) && metrics.replication.is_some() {
-                return id;
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-async fn write(node: &Node, entries: u64) {
+async fn write(node: &RaftNode, entries: u64) {
     for serial in 0..entries {
         let request = ClientRequest::make_request("test", serial);
         node.client_write(request).await.unwrap();
@@ -179,7 +179,7 @@ async fn write(node: &Node, entries: u64) {
 
 /// Writes to the leader, and waits until the follower has confirmed all entries. An entry that is
 /// in flight when the follower is cut off would count as lag.
-async fn replicate(leader: &Node, entries: u64, follower: u64) {
+async fn replicate(leader: &RaftNode, entries: u64, follower: u64) {
     write(leader, entries).await;
     let request = ClientRequest::make_request("test", entries);
     let last = leader.client_write(request).await.unwrap().log_id;
@@ -196,96 +196,81 @@ async fn replicate(leader: &Node, entries: u64, follower: u64) {
         .unwrap();
 }
 
-fn watch(router: &Router, id: u64, silence: Duration) -> PolledSource {
-    PolledSource::start(OpenraftLeader::new(router.node(id).metrics()).silence(silence))
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn followers_of_a_real_cluster() {
     let router = cluster().await;
     let first = router.elect().await;
     let [one, two] = [first % 3 + 1, (first + 1) % 3 + 1];
-    let mut views: Vec<PolledSource> = (1..=3)
-        .map(|id| watch(&router, id, Duration::from_secs(2)))
-        .collect();
-    let of = |id: u64| usize::try_from(id - 1).unwrap();
-    let led = router.node(first);
-    replicate(&led, 20, one).await;
+    // Polls a node for what it reports about a follower.
+    let poll = |node: u64, follower: u64| {
+        let source = OpenraftLeader::new(router.node(node).metrics());
+        Polled::new(follower.to_string(), source.silence(Duration::from_secs(2)))
+    };
+    let leader = router.node(first);
+    replicate(&leader, 20, one).await;
     for follower in [one, two] {
-        views[of(first)].caught_up(&follower.to_string()).await;
+        poll(first, follower).caught_up().await;
         // A follower reports no followers.
-        views[of(follower)]
-            .until("no follower", |state| {
-                state.error.is_none() && state.followers.is_empty()
-            })
-            .await;
+        poll(follower, first).unknown(NOT_NAMED).await;
     }
 
     router.cut(one);
-    write(&led, 50).await;
-    let sample = views[of(first)]
-        .sample(&one.to_string(), "a follower that is cut off", |sample| {
-            sample.behind() == 50
-        })
+    write(&leader, 50).await;
+    let sample = poll(first, one)
+        .sample("a follower that is cut off", |sample| sample.behind() == 50)
         .await;
-    write(&led, 50).await;
-    let later = views[of(first)]
-        .sample(&one.to_string(), "a larger lag", |sample| {
-            sample.behind() == 100
-        })
+    write(&leader, 50).await;
+    let later = poll(first, one)
+        .sample("a larger lag", |sample| sample.behind() == 100)
         .await;
     assert_eq!(later.applied, sample.applied);
-    views[of(first)].caught_up(&two.to_string()).await;
-    router.join(one);
-    let back = views[of(first)].caught_up(&one.to_string()).await;
+    poll(first, two).caught_up().await;
+    router.reconnect(one);
+    let back = poll(first, one).caught_up().await;
     assert!(back.applied > later.applied);
 
     // The leader is cut off, and another one is elected in a later term.
     router.cut(first);
-    views[of(first)].failed("no answer from a quorum").await;
+    poll(first, one).unknown("no answer from a quorum").await;
     let second = router.elect().await;
     assert_ne!(second, first);
     write(&router.node(second), 10).await;
     let other = 6 - first - second;
-    let sample = views[of(second)].caught_up(&other.to_string()).await;
+    let sample = poll(second, other).caught_up().await;
     assert!(sample.epoch > back.epoch);
     // A follower that has never answered this leader has no data.
-    views[of(second)]
-        .unknown(&first.to_string(), "has not answered this leader yet")
+    poll(second, first)
+        .unknown("has not answered this leader yet")
         .await;
-    router.join(first);
-    views[of(second)].caught_up(&first.to_string()).await;
-    views[of(first)]
-        .until("a deposed leader", |state| {
-            state.error.is_none() && state.followers.is_empty()
-        })
-        .await;
+    router.reconnect(first);
+    poll(second, first).caught_up().await;
+    poll(first, other).unknown(NOT_NAMED).await;
 
     router.node(second).shutdown().await.unwrap();
-    views[of(second)].failed("the raft node").await;
+    poll(second, other).unknown("the raft node").await;
     for id in [first, other] {
         router.node(id).shutdown().await.unwrap();
     }
 }
 
 /// A follower that is cut off is stalled. A leader that is cut off has no data about its followers.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn states_of_a_real_cluster() {
     let router = cluster().await;
     let first = router.elect().await;
     let one = first % 3 + 1;
-    let led = router.node(first);
+    let leader = router.node(first);
     let follower = MonitoredFollower::new(one.to_string());
     let source = |id: u64| {
         let leader = OpenraftLeader::new(router.node(id).metrics());
         leader.silence(Duration::from_secs(1))
     };
     let polling = follower.poll(source(first));
-    replicate(&led, 20, one).await;
+    replicate(&leader, 20, one).await;
     follower.becomes("a normal lag", is_normal).await;
 
     router.cut(one);
-    write(&led, 50).await;
+    write(&leader, 50).await;
     follower
         .becomes("a stall", |status| {
             has(Condition::Stalled)(status)
@@ -293,7 +278,7 @@ async fn states_of_a_real_cluster() {
                 && status.behind == Some(50)
         })
         .await;
-    router.join(one);
+    router.reconnect(one);
     follower.becomes("the end of the stall", is_normal).await;
 
     // The last known lag was zero. It no longer counts.

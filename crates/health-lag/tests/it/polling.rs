@@ -17,7 +17,7 @@ use crate::secs;
 
 /// What a poll does.
 #[derive(Clone, Debug)]
-enum Poll {
+enum PollBehaviour {
     /// Names these followers.
     Names(&'static [&'static str]),
     Fails,
@@ -31,21 +31,21 @@ enum Poll {
 
 /// A source that does `polls` in order, and repeats the last one.
 #[derive(Clone)]
-struct Script {
-    polls: Arc<Vec<Poll>>,
+struct ScriptedSource {
+    polls: Arc<Vec<PollBehaviour>>,
     begun: Arc<Mutex<Vec<Instant>>>,
-    /// How many polls run, and the most at the same time.
+    /// How many polls run, and the maximum at the same time.
     running: Arc<AtomicUsize>,
-    most_running: Arc<AtomicUsize>,
+    max_running: Arc<AtomicUsize>,
 }
 
-impl Script {
-    fn new(polls: &[Poll]) -> Self {
+impl ScriptedSource {
+    fn new(polls: &[PollBehaviour]) -> Self {
         Self {
             polls: Arc::new(polls.to_vec()),
             begun: Arc::default(),
             running: Arc::default(),
-            most_running: Arc::default(),
+            max_running: Arc::default(),
         }
     }
 }
@@ -58,7 +58,7 @@ impl Drop for Running<'_> {
     }
 }
 
-impl LagSource for Script {
+impl LagSource for ScriptedSource {
     fn poll<'a: 't, 't>(
         &'a self,
     ) -> Pin<Box<dyn Future<Output = Result<Readings, SourceError>> + Send + 't>>
@@ -70,23 +70,30 @@ impl LagSource for Script {
         let poll = poll.unwrap().clone();
         begun.push(Instant::now());
         drop(begun);
-        assert!(!matches!(poll, Poll::PanicsAtOnce), "before the future");
+        assert!(
+            !matches!(poll, PollBehaviour::PanicsAtOnce),
+            "before the future"
+        );
         Box::pin(async move {
             let running = self.running.fetch_add(1, Ordering::SeqCst) + 1;
-            self.most_running.fetch_max(running, Ordering::SeqCst);
+            self.max_running.fetch_max(running, Ordering::SeqCst);
             let _running = Running(&self.running);
             match poll {
-                Poll::Names(names) => Ok(names.iter().fold(Readings::new(), |readings, name| {
-                    readings.follower(FollowerReading::new(*name, Ok(Sample::new(9, 9))))
-                })),
-                Poll::Fails => Err(SourceError::new("no host in redis://:sw0rdfish@db/1; see")
-                    .with_error("as sw0rdfish")),
-                Poll::Hangs => std::future::pending().await,
-                Poll::Blocks(until) => {
+                PollBehaviour::Names(names) => {
+                    Ok(names.iter().fold(Readings::new(), |readings, name| {
+                        readings.follower(FollowerReading::new(*name, Ok(Sample::new(9, 9))))
+                    }))
+                }
+                PollBehaviour::Fails => {
+                    Err(SourceError::new("no host in redis://:sw0rdfish@db/1; see")
+                        .with_error("as sw0rdfish"))
+                }
+                PollBehaviour::Hangs => std::future::pending().await,
+                PollBehaviour::Blocks(until) => {
                     let _ = until.lock().unwrap().recv();
                     Ok(Readings::new())
                 }
-                Poll::Panics | Poll::PanicsAtOnce => panic!("no such table"),
+                PollBehaviour::Panics | PollBehaviour::PanicsAtOnce => panic!("no such table"),
             }
         })
     }
@@ -98,13 +105,13 @@ async fn next(watch: &mut PollWatch) -> Arc<PollState> {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_poll_is_an_error_and_adds_no_sample() {
-    let script = Script::new(&[
-        Poll::Names(&["a"]),
-        Poll::Fails,
-        Poll::Hangs,
-        Poll::Panics,
-        Poll::PanicsAtOnce,
-        Poll::Names(&["a"]),
+    let script = ScriptedSource::new(&[
+        PollBehaviour::Names(&["a"]),
+        PollBehaviour::Fails,
+        PollBehaviour::Hangs,
+        PollBehaviour::Panics,
+        PollBehaviour::PanicsAtOnce,
+        PollBehaviour::Names(&["a"]),
     ]);
     let monitor = LagMonitor::new();
     let polling = monitor.poll("db", script.clone()).start().unwrap();
@@ -138,13 +145,22 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
     assert_eq!((polling.state().polls, polling.state().failed), (6, 4));
     polling.stop().await;
     assert!(watch.next().await.is_none());
-    assert_eq!(script.most_running.load(Ordering::SeqCst), 1);
+    assert_eq!(script.max_running.load(Ordering::SeqCst), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn followers_of_a_source_without_an_answer_have_no_data() {
-    for silent in [Poll::Fails, Poll::Hangs, Poll::Panics, Poll::Names(&["b"])] {
-        let script = Script::new(&[Poll::Names(&["a"]), Poll::Names(&["a"]), silent.clone()]);
+    for silent in [
+        PollBehaviour::Fails,
+        PollBehaviour::Hangs,
+        PollBehaviour::Panics,
+        PollBehaviour::Names(&["b"]),
+    ] {
+        let script = ScriptedSource::new(&[
+            PollBehaviour::Names(&["a"]),
+            PollBehaviour::Names(&["a"]),
+            silent.clone(),
+        ]);
         let monitor = LagMonitor::new();
         let _polling = monitor.poll("db", script).expect("never").start().unwrap();
         sleep(Duration::from_millis(1_500)).await;
@@ -164,9 +180,9 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
     let (end, blocked) = channel();
-    let script = Script::new(&[
-        Poll::Blocks(Arc::new(Mutex::new(blocked))),
-        Poll::Names(&["a"]),
+    let script = ScriptedSource::new(&[
+        PollBehaviour::Blocks(Arc::new(Mutex::new(blocked))),
+        PollBehaviour::Names(&["a"]),
     ]);
     let monitor = LagMonitor::new();
     let polling = monitor
@@ -187,21 +203,21 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
     {}
     end.send(()).unwrap();
     while next(&mut watch).await.error.is_some() {}
-    assert_eq!(script.most_running.load(Ordering::SeqCst), 1);
+    assert_eq!(script.max_running.load(Ordering::SeqCst), 1);
     polling.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn after_failures_in_a_row_polls_are_less_frequent() {
-    let script = Script::new(&[
-        Poll::Names(&["a"]),
-        Poll::Fails,
-        Poll::Fails,
-        Poll::Fails,
-        Poll::Hangs,
-        Poll::Fails,
-        Poll::Names(&["a"]),
-        Poll::Names(&["a"]),
+    let script = ScriptedSource::new(&[
+        PollBehaviour::Names(&["a"]),
+        PollBehaviour::Fails,
+        PollBehaviour::Fails,
+        PollBehaviour::Fails,
+        PollBehaviour::Hangs,
+        PollBehaviour::Fails,
+        PollBehaviour::Names(&["a"]),
+        PollBehaviour::Names(&["a"]),
     ]);
     let monitor = LagMonitor::new();
     let polling = monitor
@@ -222,7 +238,7 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_handle_ends_a_running_poll() {
-    let script = Script::new(&[Poll::Hangs]);
+    let script = ScriptedSource::new(&[PollBehaviour::Hangs]);
     let polling = LagMonitor::new()
         .poll("db", script.clone())
         .start()
@@ -239,7 +255,7 @@ async fn a_dropped_handle_ends_a_running_poll() {
 #[test]
 fn an_invalid_poller_is_refused() {
     let monitor = LagMonitor::new();
-    let poller = || monitor.poll("db", Script::new(&[Poll::Fails]));
+    let poller = || monitor.poll("db", ScriptedSource::new(&[PollBehaviour::Fails]));
     for (poller, words) in [
         (poller().every(Duration::ZERO), "the interval is 0ns"),
         (poller().timeout(Duration::MAX), "the timeout is"),

@@ -9,17 +9,17 @@ const TRACE: &str = include_str!("../data/pg_replication_lag.csv");
 const STOPPED: f64 = 150.495;
 const RESUMED: f64 = 195.100;
 
-struct Row {
+struct TraceRow {
     time: f64,
     leader: u64,
     applied: u64,
     lag: f64,
 }
 
-fn rows() -> Vec<Row> {
+fn rows() -> Vec<TraceRow> {
     let row = |line: &str| {
         let fields: Vec<_> = line.split(',').collect();
-        Row {
+        TraceRow {
             time: fields[0].parse().unwrap(),
             leader: fields[1].parse().unwrap(),
             applied: fields[2].parse().unwrap(),

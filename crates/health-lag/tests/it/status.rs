@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use health_lag::{Crossing, Lag, LagMonitor, Level, Sample};
 
-use crate::{conditions, one, push, reports, secs, status};
+use crate::{alert_log, conditions, one_follower, push, secs, status};
 
 #[test]
-fn a_steady_backlog_is_no_stall_and_a_stop_is_one() {
-    let (_monitor, follower) = one();
+fn a_follower_stalls_when_it_stops_and_not_with_a_steady_backlog() {
+    let (_monitor, follower) = one_follower();
     for second in 0..120 {
         push(&follower, second, 10_000 * second + 500, 10_000 * second);
         assert!(status(&follower, second).conditions.is_empty(), "{second}");
@@ -23,18 +23,18 @@ fn a_steady_backlog_is_no_stall_and_a_stop_is_one() {
 
 #[test]
 fn one_sample_gives_no_rate_and_no_alert() {
-    let (monitor, follower) = one();
+    let (monitor, follower) = one_follower();
     let sample = Sample::new(101, 0).hint_seconds(0.2).unwrap();
     follower.push_at(secs(0), sample).unwrap();
     let status = status(&follower, 0);
     assert!(status.conditions.is_empty());
     assert_eq!((status.level, status.rates), (Level::Normal, None));
-    assert_eq!(reports(&monitor), [""; 0]);
+    assert_eq!(alert_log(&monitor), [""; 0]);
 }
 
 #[test]
 fn a_measured_lag_has_a_level_and_a_forecast() {
-    let (_monitor, follower) = one();
+    let (_monitor, follower) = one_follower();
     for second in 1..=20_u32 {
         let at = secs(second.into());
         follower.push_lag_at(at, f64::from(second), 4_200).unwrap();
@@ -52,7 +52,7 @@ fn a_measured_lag_has_a_level_and_a_forecast() {
 
 #[test]
 fn an_invalid_sample_is_refused_and_counted() {
-    let (monitor, follower) = one();
+    let (monitor, follower) = one_follower();
     follower.push_lag_at(secs(1), 2.0, 10).unwrap();
     for lag in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.1, 1e300] {
         let error = follower.push_lag_at(secs(2), lag, 10).unwrap_err();
@@ -70,7 +70,7 @@ fn an_invalid_sample_is_refused_and_counted() {
 
 #[test]
 fn a_follower_ahead_of_its_leader_has_no_lag_and_no_forecast() {
-    let (monitor, follower) = one();
+    let (monitor, follower) = one_follower();
     for second in 0..3 {
         push(&follower, second, 100, 150);
     }
@@ -84,23 +84,23 @@ fn a_follower_ahead_of_its_leader_has_no_lag_and_no_forecast() {
     assert!(follower.forecast(secs(10)).is_none());
     assert_eq!(monitor.statistics_at(secs(2)).unknown, 1);
     assert_eq!(
-        reports(&monitor),
+        alert_log(&monitor),
         ["b follower_ahead:pending", "b follower_ahead:firing"]
     );
 }
 
 #[test]
 fn a_follower_that_changes_its_level_at_each_sample_causes_few_alerts() {
-    let (monitor, follower) = one();
+    let (monitor, follower) = one_follower();
     for step in 1..=20_000_u32 {
         let lag = if step % 2 == 0 { 31.0 } else { 0.0 };
         let at = Duration::from_millis(10) * step;
         follower.push_lag_at(at, lag, 10).unwrap();
     }
-    let flaps = reports(&monitor);
+    let flaps = alert_log(&monitor);
     assert!(flaps.len() <= 10, "{flaps:?}");
     follower.unregister_at(secs(201));
-    assert_eq!(reports(&monitor).last().unwrap(), "b lag:resolved");
+    assert_eq!(alert_log(&monitor).last().unwrap(), "b lag:resolved");
     assert!(monitor.alerts().active_at(secs(201)).is_empty());
 }
 

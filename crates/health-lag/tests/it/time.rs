@@ -7,7 +7,7 @@ use health_lag::{LagMonitor, NoRuntime, Sample};
 use tokio::runtime::{Builder, Handle};
 use tokio::time::{advance, sleep};
 
-use crate::{reports, secs};
+use crate::{alert_log, secs};
 
 #[tokio::test(start_paused = true)]
 async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
@@ -19,24 +19,24 @@ async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
         sleep(secs(1)).await;
     }
     follower.push_lag(6.0, 3).unwrap();
-    assert_eq!(reports(&monitor), ["b lag:pending"]);
+    assert_eq!(alert_log(&monitor), ["b lag:pending"]);
     sleep(secs(3)).await;
-    assert_eq!(reports(&monitor), ["b lag:pending", "b lag:firing"]);
+    assert_eq!(alert_log(&monitor), ["b lag:pending", "b lag:firing"]);
     sleep(secs(6)).await;
-    assert_eq!(reports(&monitor).len(), 2);
+    assert_eq!(alert_log(&monitor).len(), 2);
     sleep(secs(2)).await;
-    assert_eq!(reports(&monitor).last().unwrap(), "b no_data:firing");
+    assert_eq!(alert_log(&monitor).last().unwrap(), "b no_data:firing");
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_task_they_are_noticed_when_the_status_is_read() {
+async fn without_the_task_missing_samples_are_noticed_when_the_status_is_read() {
     let monitor = LagMonitor::new();
     let follower = monitor.follower("b").unwrap();
     follower.push(Sample::new(1, 1)).unwrap();
     advance(secs(31)).await;
-    assert_eq!(reports(&monitor), [""; 0]);
+    assert_eq!(alert_log(&monitor), [""; 0]);
     assert_eq!(monitor.statistics().no_data, 1);
-    assert_eq!(reports(&monitor), ["b no_data:firing"]);
+    assert_eq!(alert_log(&monitor), ["b no_data:firing"]);
 }
 
 #[tokio::test(start_paused = true)]

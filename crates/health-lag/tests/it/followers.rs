@@ -6,7 +6,7 @@ use health_lag::{FollowerSpec, LagMonitor, RegisterFollowerError, Sample};
 
 use crate::{conditions, push, secs, status};
 
-fn two() -> (LagMonitor, [health_lag::Follower; 2]) {
+fn two_followers() -> (LagMonitor, [health_lag::Follower; 2]) {
     let monitor = LagMonitor::new();
     let followers = ["a", "b"].map(|name| {
         let spec = FollowerSpec::new(name).of("primary");
@@ -17,7 +17,7 @@ fn two() -> (LagMonitor, [health_lag::Follower; 2]) {
 
 #[test]
 fn the_lag_of_a_new_follower_is_known_from_the_samples_of_the_others() {
-    let (_monitor, [a, b]) = two();
+    let (_monitor, [a, b]) = two_followers();
     for second in 0..20 {
         push(&a, second, 100 * second, 100 * second);
     }
@@ -28,7 +28,7 @@ fn the_lag_of_a_new_follower_is_known_from_the_samples_of_the_others() {
 
 #[test]
 fn a_failover_resets_all_followers_for_three_samples() {
-    let (_monitor, [a, b]) = two();
+    let (_monitor, [a, b]) = two_followers();
     for second in 0..20 {
         push(&a, second, 1_000 + 100 * second, 1_000 + 100 * second);
         push(&b, second, 1_000 + 100 * second, 1_000);
@@ -52,7 +52,7 @@ fn a_failover_resets_all_followers_for_three_samples() {
 
 #[test]
 fn a_name_is_free_again_once_its_follower_is_unregistered() {
-    let (monitor, [a, _]) = two();
+    let (monitor, [a, _]) = two_followers();
     let taken = RegisterFollowerError::Taken("a".to_owned());
     assert_eq!(monitor.follower("a").unwrap_err(), taken);
     a.unregister();
