@@ -13,56 +13,58 @@ pub(crate) const UNDECIDED: &str = "stays ready while the other members run the 
 /// The members at one moment.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
-    /// When it began.
+    /// When the exchange began.
     pub(crate) begin: Duration,
     /// What this member published before it read the others.
     pub(crate) me: Member,
-    /// Those that the store or their own answers show, with this one.
+    /// All members that were read, including this one.
     pub(crate) members: Vec<Member>,
-    pub(crate) source: Source,
+    pub(crate) source: SnapshotSource,
 }
 
-/// Where the members were read. What was published in one place is not known in the other.
+/// Where the members were read. A failure that was published in one source is not known in the
+/// other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source {
+pub(crate) enum SnapshotSource {
     Store,
-    /// Each member was asked.
-    Members,
+    /// Each member was queried directly.
+    Peers,
 }
 
-/// What follows for a failing check.
+/// The effect of a failing check on readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// The others may not have seen the failure yet, nor found their own.
+    /// The other members need more time to read the failure and run the same check.
     Wait,
     /// This member becomes unready.
-    Leave,
+    BecomeUnready,
     /// This member stays ready, or becomes ready again, for this reason.
-    Stay(String),
+    StayReady(String),
 }
 
-/// The failures of this member, and when they were first published in each place.
+/// The failures of this member, and when they were first published in each source.
 #[derive(Debug)]
-pub(crate) struct Failures {
-    /// How long the others have to find that they fail too.
-    notice: Duration,
-    published: BTreeMap<(Source, String), Duration>,
+pub(crate) struct PublishedFailures {
+    /// How long the other members have to run the same check and publish the result.
+    grace_period: Duration,
+    published: BTreeMap<(SnapshotSource, String), Duration>,
 }
 
-impl Failures {
-    pub(crate) fn new(notice: Duration) -> Self {
+impl PublishedFailures {
+    pub(crate) fn new(grace_period: Duration) -> Self {
         Self {
-            notice,
+            grace_period,
             published: BTreeMap::new(),
         }
     }
 
-    /// The check passes.
+    /// Forgets the failure of a check that passes again.
     pub(crate) fn end(&mut self, check: &str) {
         self.published.retain(|(_, name), _| name != check);
     }
 
-    /// The check fails. `has_passed`: it has passed on this member before.
+    /// Decides on a failing check. `has_passed` is whether the check has passed on this member
+    /// before.
     pub(crate) fn decide(
         &mut self,
         check: &str,
@@ -74,14 +76,14 @@ impl Failures {
             return Decision::Wait;
         }
         let published = self.published.entry((snapshot.source, check.to_owned()));
-        if snapshot.begin < *published.or_insert(snapshot.begin) + self.notice {
+        if snapshot.begin < *published.or_insert(snapshot.begin) + self.grace_period {
             return Decision::Wait;
         }
-        match may_leave(check, budget, snapshot) {
-            Ok(()) => Decision::Leave,
+        match may_become_unready(check, budget, snapshot) {
+            Ok(()) => Decision::BecomeUnready,
             // Otherwise a faulty deployment would replace the members that work.
-            Err(_) if !has_passed && passes_elsewhere(check, snapshot) => Decision::Leave,
-            Err(reason) => Decision::Stay(reason),
+            Err(_) if !has_passed && passes_elsewhere(check, snapshot) => Decision::BecomeUnready,
+            Err(reason) => Decision::StayReady(reason),
         }
     }
 }
@@ -91,13 +93,13 @@ fn passes_elsewhere(check: &str, snapshot: &Snapshot) -> bool {
     members.any(|member| member.ready && !member.critical.iter().any(|name| name == check))
 }
 
-/// All members that see each other decide alike: if the failures are within the budget all that fail leave,
-/// otherwise none.
-fn may_leave(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), String> {
+/// Returns the reason to stay ready as an error. All members that reach each other decide alike:
+/// within the budget all failing members become unready; beyond it all stay ready.
+fn may_become_unready(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), String> {
     let present = || snapshot.members.iter().filter(|member| member.is_present());
     let others = || present().filter(|member| member.id != snapshot.me.id);
     let fails = |member: &&Member| member.critical.iter().any(|name| name == check);
-    // The share is one of those that can serve, also during a deployment.
+    // Members that start or stop do not count, so a deployment does not enlarge the budget.
     let is_running = |member: &&Member| {
         use CheckStatus::{Starting, Stopping};
         !matches!(member.status, Starting | Stopping)
@@ -106,7 +108,8 @@ fn may_leave(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), Str
     let (members, failing) = (count(running()), count(running().filter(fails)));
     let allowed = budget.of(members);
     if others().count() == 0 {
-        let needs_address = snapshot.source == Source::Members && snapshot.me.address.is_none();
+        let needs_address =
+            snapshot.source == SnapshotSource::Peers && snapshot.me.address.is_none();
         let remedy = if needs_address {
             "; set `ClusterBuilder::address` on each"
         } else {
@@ -150,12 +153,12 @@ mod tests {
             begin: SECOND * at,
             me: members[0].clone(),
             members,
-            source: Source::Store,
+            source: SnapshotSource::Store,
         }
     }
 
     #[test]
-    fn a_member_leaves_only_within_the_budget() {
+    fn a_member_becomes_unready_only_within_the_budget() {
         for (percent, members, expected) in [
             (30, "a:db b c", Ok(())),
             (
@@ -176,13 +179,13 @@ mod tests {
             ),
             (30, "a:db", Err("no other member can be reached")),
             (30, "a:db b:- c:-", Err("no other member can be reached")),
-            // A silent member is not one that fails.
+            // A silent member does not count as failing.
             (30, "a:db b:- c", Ok(())),
             // Failures of another check do not count, but one member has to stay ready.
             (30, "a:db b:queue c", Ok(())),
             (30, "a:db b:queue", Err("no other member is healthy")),
             (30, "a:db b:out", Err("no other member is healthy")),
-            // A deployment allows no more to leave.
+            // A deployment does not enlarge the budget.
             (
                 30,
                 "a:db b:db c d:new",
@@ -196,7 +199,7 @@ mod tests {
             ),
             (30, "a:db b:db b:db c d", Ok(())),
         ] {
-            let found = may_leave("db", Budget::percent(percent), &snapshot(0, members));
+            let found = may_become_unready("db", Budget::percent(percent), &snapshot(0, members));
             assert_eq!(
                 found,
                 expected.map_err(str::to_owned),
@@ -206,34 +209,34 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_published_before_the_member_leaves() {
-        use Decision::{Leave, Stay, Wait};
-        let mut failures = Failures::new(SECOND);
+    fn a_failure_is_published_before_the_member_becomes_unready() {
+        use Decision::{BecomeUnready, StayReady, Wait};
+        let mut failures = PublishedFailures::new(SECOND);
         let stay =
-            || Stay("2 of 3 members fail this check, and at most 1 may be unready".to_owned());
+            || StayReady("2 of 3 members fail this check, and at most 1 may be unready".to_owned());
         for (at, members, expected) in [
-            // It began after the member had published its health.
+            // The failure began after the member had published its health.
             (0, "a b c", Wait),
             (1, "a:db b c", Wait),
-            (2, "a:db b c", Leave),
+            (2, "a:db b c", BecomeUnready),
             (3, "a:db b:db c", stay()),
-            (4, "a:db b c", Leave),
+            (4, "a:db b c", BecomeUnready),
         ] {
             let found = failures.decide("db", true, Budget::percent(30), &snapshot(at, members));
             assert_eq!(found, expected, "{at}: {members}");
         }
-        let mut asked = snapshot(5, "a:db b:- c:-");
-        asked.source = Source::Members;
-        let next = failures.decide("db", true, Budget::percent(30), &asked);
-        assert_eq!(next, Wait, "the others have to see it there too");
+        let mut from_peers = snapshot(5, "a:db b:- c:-");
+        from_peers.source = SnapshotSource::Peers;
+        let next = failures.decide("db", true, Budget::percent(30), &from_peers);
+        assert_eq!(next, Wait, "each source has its own grace period");
         let next = failures.decide("db", true, Budget::percent(30), &snapshot(6, "a:db b c"));
-        assert_eq!(next, Leave, "the store still shows it");
-        asked.begin = SECOND * 7;
-        asked.members = snapshot(7, "a:db b c").members;
-        let next = failures.decide("db", true, Budget::percent(30), &asked);
+        assert_eq!(next, BecomeUnready, "the failure is still in the store");
+        from_peers.begin = SECOND * 7;
+        from_peers.members = snapshot(7, "a:db b c").members;
+        let next = failures.decide("db", true, Budget::percent(30), &from_peers);
         assert_eq!(
-            next, Leave,
-            "so a store that fails now and then delays nothing"
+            next, BecomeUnready,
+            "a flaky store does not delay the decision"
         );
         failures.end("db");
         let next = failures.decide("db", true, Budget::percent(30), &snapshot(20, "a:db b c"));
@@ -241,12 +244,16 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_has_never_passed_is_not_kept_ready_by_those_that_work() {
-        let mut failures = Failures::new(Duration::ZERO);
-        for (members, leaves) in [("a:db b:db c:db d e", true), ("a:db b:db c:db", false)] {
+    fn a_check_that_has_only_passed_elsewhere_makes_the_member_unready() {
+        let mut failures = PublishedFailures::new(Duration::ZERO);
+        for (members, is_unready) in [("a:db b:db c:db d e", true), ("a:db b:db c:db", false)] {
             let snapshot = snapshot(0, members);
             let found = failures.decide("db", false, Budget::percent(30), &snapshot);
-            assert_eq!(found == Decision::Leave, leaves, "{members}: {found:?}");
+            assert_eq!(
+                found == Decision::BecomeUnready,
+                is_unready,
+                "{members}: {found:?}"
+            );
         }
     }
 }

@@ -17,14 +17,14 @@ use tokio::sync::watch;
 
 use crate::cluster::{Cluster, Inner};
 use crate::election::MemberId;
-use crate::exchange::{self, next};
+use crate::exchange::{self, next_matching};
 use crate::leadership::TermPublisher;
-use crate::membership::{Membership, Request};
+use crate::membership::{ElectionCommand, Membership};
 use crate::store::Store;
 
 /// The name of the check and of the section.
 const NAME: &str = "cluster";
-/// A call of the store has a quarter of the lease.
+/// A call to the store times out after a quarter of the lease, so the lease needs a minimum.
 const MIN_LEASE: Duration = Duration::from_millis(100);
 
 /// The options of a membership.
@@ -35,17 +35,17 @@ pub struct ClusterBuilder {
     address: Option<String>,
     lease: Duration,
     interval: Duration,
-    on_acquired: Box<dyn FnMut(u64) -> Prepare + Send>,
+    on_acquired: Box<dyn FnMut(u64) -> PrepareFuture + Send>,
 }
 
-type Prepare = Pin<Box<dyn Future<Output = ()> + Send>>;
+type PrepareFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Why a node cannot join.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum JoinError {
     /// The lease is shorter than 100 ms.
-    #[error("a lease of {0:?} is too short; {MIN_LEASE:?} is the least")]
+    #[error("a lease of {0:?} is too short; the minimum is {MIN_LEASE:?}")]
     Lease(Duration),
     /// The interval is zero.
     #[error("the interval is zero; choose a few seconds")]
@@ -87,17 +87,19 @@ impl ClusterBuilder {
         self
     }
 
-    /// Where the other members can reach this one, as `HOST:PORT`; not `0.0.0.0`. While the store does not answer,
-    /// they ask at `/health/cluster`, without a token. `HealthService` and `HealthServer` of `health-http` serve that
-    /// path; `axum::router`, which has no details, does not.
+    /// Where the other members can reach this one, as `HOST:PORT`; not `0.0.0.0`. While the store
+    /// does not answer, they query `/health/cluster`, without a token. `HealthService` and
+    /// `HealthServer` of `health-http` serve that path; `axum::router`, which has no details, does
+    /// not.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
         self
     }
 
-    /// Runs this with the epoch whenever the member is elected, and before it leads: [`Cluster::is_leader`] is
-    /// `false` and [`Cluster::while_leader`] waits until it has completed. For example, to load what the former
-    /// leader has left. Like the work of a leader it is dropped when the lease ends.
+    /// Runs `prepare` with the epoch whenever the member is elected, and before it leads:
+    /// [`Cluster::is_leader`] is `false` and [`Cluster::while_leader`] waits until it has
+    /// completed. Use it to load the state of the former leader, for example. Like the work of a
+    /// leader it is dropped when the lease ends.
     pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
     where
         P: Future<Output = ()> + Send + 'static,
@@ -114,26 +116,27 @@ impl ClusterBuilder {
         self
     }
 
-    /// How often a member publishes its health; 1 s by default. After five intervals without it a member is
-    /// shown as unknown. It should be the same for all members; for 100 of them 5 s is enough.
+    /// How often a member publishes its health; 1 s by default. After five intervals without an
+    /// update a member is shown as unknown. All members should use the same interval; for 100
+    /// members 5 s is enough.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
     }
 
-    /// Joins the cluster that meets in `store`. Waits for the first answer, so that
-    /// [`members`](Cluster::members) is complete, but not longer than an interval for each call: a node
-    /// starts without its store too.
+    /// Joins the cluster in `store`. Waits for the first exchange, so that
+    /// [`members`](Cluster::members) is complete. Each call to the store times out after an
+    /// interval, so a node also starts while its store is down.
     pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
         let health = self.health.clone();
         let (cluster, run) = self.prepare(Box::new(store))?;
-        // If it fails, the check says so.
+        // The check `cluster` reports a store that keeps failing.
         let _ = cluster.inner.exchange().await;
         health.spawn(run);
         Ok(cluster)
     }
 
-    /// The handle, and what its task runs.
+    /// Returns the handle, and the future that runs the membership.
     pub(crate) fn prepare(
         self,
         store: Box<dyn Store>,
@@ -168,19 +171,19 @@ impl ClusterBuilder {
             }
         });
         let section = health.section(section)?;
-        let me = identity(self.name, &health);
+        let me = member_id(self.name, &health);
         let membership = Membership::new(me, self.lease, self.interval, store);
         let membership = Arc::new(membership);
         let terms = TermPublisher::new(Arc::clone(&membership.clock));
-        let (requests, requested) = watch::channel(Request::StepDown);
+        let (commands, command_receiver) = watch::channel(ElectionCommand::StepDown);
         let (ended, membership_ended) = watch::channel(());
         let events = [health.subscribe(), health.subscribe(), health.subscribe()];
-        // Not a sender of its own: the election ends when the last one is dropped.
+        // Holds no sender, because the election ends when the last sender is dropped.
         let step_down = {
             let handle = Arc::clone(&handle);
             move || {
                 if let Some(inner) = handle.get().and_then(Weak::upgrade) {
-                    inner.request(Request::StepDown);
+                    inner.send_command(ElectionCommand::StepDown);
                 }
             }
         };
@@ -189,7 +192,7 @@ impl ClusterBuilder {
             health,
             membership: Arc::clone(&membership),
             leadership,
-            requests,
+            commands,
             membership_ended,
             address: self.address,
             figures: Mutex::default(),
@@ -198,7 +201,7 @@ impl ClusterBuilder {
         let _ = handle.set(weak.clone());
         let run = async move {
             let [changes, checks, lifecycle] = events;
-            let on_end = MembershipEnd(weak.clone());
+            let guard = MembershipGuard(weak.clone());
             let others = async {
                 tokio::join!(
                     prepare,
@@ -209,33 +212,33 @@ impl ClusterBuilder {
                 std::future::pending::<()>().await;
             };
             tokio::select! {
-                () = membership.elect(&terms, requested, reporter) => {}
+                () = membership.elect(&terms, command_receiver, reporter) => {}
                 () = others => {}
             }
-            // If it fails, the others find this member silent.
+            // If this fails, the record stays and the other members list this member as unknown.
             let _ = membership.leave().await;
-            drop(on_end);
+            drop(guard);
             drop(ended);
         };
         Ok((Cluster { inner }, run))
     }
 }
 
-/// When the membership ends, each failure counts and no leader is known, also if its task panics.
-struct MembershipEnd(Weak<Inner>);
+/// Forgets the leader and stops applying budgets when the membership ends, even by a panic.
+struct MembershipGuard(Weak<Inner>);
 
-impl Drop for MembershipEnd {
+impl Drop for MembershipGuard {
     fn drop(&mut self) {
         if let Some(inner) = self.0.upgrade() {
             inner.membership.forget_leader();
-            exchange::count_failures(&inner.health);
+            exchange::clear_keep_ready(&inner.health);
         }
     }
 }
 
 /// The name that was chosen, or else the id of the node, or else a random one.
-fn identity(name: String, health: &Health) -> MemberId {
-    // Its keys are random in each process.
+fn member_id(name: String, health: &Health) -> MemberId {
+    // The keys of `RandomState` are random in each process.
     let incarnation = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
     let names = [name, health.report().node_id.to_string()];
     let name = names.into_iter().find(|name| !name.is_empty());
@@ -245,18 +248,18 @@ fn identity(name: String, health: &Health) -> MemberId {
     }
 }
 
-/// Steps down for good when the node begins its shutdown.
+/// Steps down permanently when the node begins its shutdown.
 async fn hand_over(cluster: &Weak<Inner>, mut events: Subscription) {
     loop {
         let Some(inner) = cluster.upgrade() else {
             return;
         };
         if inner.health.lifecycle() >= Lifecycle::Stopping {
-            return inner.request(Request::Retire);
+            return inner.send_command(ElectionCommand::Retire);
         }
         drop(inner);
         let is_lifecycle = |kind: &EventKind| matches!(kind, EventKind::Lifecycle { .. });
-        if next(&mut events, is_lifecycle).await.is_none() {
+        if next_matching(&mut events, is_lifecycle).await.is_none() {
             return;
         }
     }

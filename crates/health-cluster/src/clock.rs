@@ -1,13 +1,14 @@
-//! The clock of leases. No other file of this crate reads one.
+//! The clock of leases. No other file of this crate reads a clock.
 #![allow(clippy::disallowed_methods, reason = "the clock is read here")]
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-/// A monotonic clock that goes on while the machine is suspended (on Linux; elsewhere it stands still).
+/// A monotonic clock that keeps running while the machine is suspended (on Linux; elsewhere it
+/// stands still).
 ///
-/// `Instant` stands still, so a leader that wakes up would still believe in its lease. Within a tokio
-/// runtime whose clock is paused, this one is paused as well.
+/// `Instant` stands still, so a leader that wakes up would consider its expired lease valid. Within
+/// a tokio runtime whose clock is paused, this one is paused as well.
 #[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
@@ -31,7 +32,7 @@ impl Clock {
         instant().saturating_duration_since(self.origin) + suspended
     }
 
-    /// As if the machine had been suspended for a day longer than ever.
+    /// Simulates a suspension of one day.
     #[cfg(test)]
     pub(crate) fn suspend(&self) {
         const DAY: u64 = 86_400_000_000_000;
@@ -40,7 +41,7 @@ impl Clock {
     }
 }
 
-/// The wall time, which is only shown.
+/// The wall clock, for display only.
 pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }
@@ -49,8 +50,8 @@ fn instant() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// How long the machine was suspended since it booted. Never too long: if the thread is interrupted
-/// between the two clocks, it is too short.
+/// How long the machine was suspended since it booted. The result is a lower bound: it is too short
+/// if the thread is preempted between the two reads.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn suspended() -> Duration {
     use rustix::time::{ClockId, clock_gettime};

@@ -12,17 +12,17 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::budget::{Snapshot, Source};
+use crate::budget::{Snapshot, SnapshotSource};
 use crate::builder::{ClusterBuilder, JoinError};
-use crate::exchange::count_failures;
+use crate::exchange::clear_keep_ready;
 use crate::incident::Incident;
 use crate::leadership::Leadership;
 use crate::member::Member;
-use crate::membership::{Membership, Request};
+use crate::membership::{ElectionCommand, Membership};
 use crate::restart::RestartGuard;
 use crate::store::Store;
 
-/// The most figures that a member publishes.
+/// The maximum number of figures that a member publishes.
 const MAX_FIGURES: usize = 8;
 
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
@@ -42,7 +42,7 @@ pub(crate) struct Inner {
     pub(crate) health: Health,
     pub(crate) membership: Arc<Membership>,
     pub(crate) leadership: Leadership,
-    pub(crate) requests: watch::Sender<Request>,
+    pub(crate) commands: watch::Sender<ElectionCommand>,
     /// Closed when this member has left.
     pub(crate) membership_ended: watch::Receiver<()>,
     pub(crate) address: Option<String>,
@@ -59,7 +59,7 @@ pub struct ClusterState {
     pub leader: Option<String>,
     /// The epoch of the leader.
     pub epoch: Option<u64>,
-    /// Unhealthy while the store does not answer. The members are then as it last showed them.
+    /// Unhealthy while the store does not answer. `members` may then be out of date.
     pub store: Status,
     /// All members by name, this one included.
     pub members: Vec<Member>,
@@ -68,12 +68,12 @@ pub struct ClusterState {
 }
 
 impl Cluster {
-    /// Joins the cluster that meets in `store`, with the default options: see [`ClusterBuilder::join`].
+    /// Joins the cluster in `store`, with the default options: see [`ClusterBuilder::join`].
     pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
         Self::builder(health).join(store).await
     }
 
-    /// Sets up a membership.
+    /// Returns a builder for a membership with other options.
     pub fn builder(health: &Health) -> ClusterBuilder {
         ClusterBuilder::new(health.clone())
     }
@@ -100,7 +100,7 @@ impl Cluster {
         self.inner.health.spawn(self.lead(work));
     }
 
-    /// What the task of [`while_leader`](Self::while_leader) runs.
+    /// The future that the task of [`while_leader`](Self::while_leader) runs.
     pub(crate) fn lead<F, W>(&self, work: F) -> impl Future<Output = ()> + Send + use<F, W>
     where
         F: FnMut(u64) -> W + Send + 'static,
@@ -109,7 +109,7 @@ impl Cluster {
         let inner = Arc::downgrade(&self.inner);
         let step_down = move || {
             if let Some(inner) = inner.upgrade() {
-                inner.request(Request::StepDown);
+                inner.send_command(ElectionCommand::StepDown);
             }
         };
         self.inner.leadership.clone().run(work, step_down)
@@ -126,7 +126,7 @@ impl Cluster {
         self.inner.leadership.epoch()
     }
 
-    /// Changes whenever this member begins or ceases to lead. It may tell of the end a moment late;
+    /// Changes whenever this member begins or ceases to lead. It may report the end a moment late;
     /// [`epoch`](Self::epoch) does not.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
         self.inner.leadership.watch()
@@ -135,7 +135,7 @@ impl Cluster {
     /// Lets another member lead: stops the work of the leader, then gives up the lease. This member does not
     /// lead again within a lease.
     pub fn step_down(&self) {
-        self.inner.request(Request::StepDown);
+        self.inner.send_command(ElectionCommand::StepDown);
     }
 
     /// Ends the membership: stops the work of the leader, hands over, and removes this member from the list.
@@ -144,7 +144,7 @@ impl Cluster {
     /// A node hands over anyway when it begins its shutdown. Call this if the process may end right after, so
     /// that the others need not wait for the end of the lease.
     pub async fn leave(&self) {
-        self.inner.request(Request::Leave);
+        self.inner.send_command(ElectionCommand::Leave);
         // The task drops its end of the channel.
         let mut ended = self.inner.membership_ended.clone();
         let left = async { while ended.changed().await.is_ok() {} };
@@ -157,8 +157,8 @@ impl Cluster {
         self.inner.members()
     }
 
-    /// Sets the names of the members that should be there, instead of those before. One that never came is listed
-    /// as `unknown`.
+    /// Replaces the names of the expected members. An expected member that has never joined is
+    /// listed as `unknown`.
     pub fn expect_members(&self, names: impl IntoIterator<Item = impl Into<String>>) {
         let names = names.into_iter().map(Into::into).collect();
         self.inner.membership.expect(names);
@@ -196,9 +196,9 @@ impl Cluster {
     /// A check that has never passed on this member makes it unready as long as it passes on another one. So a faulty
     /// deployment does not replace the members that work.
     ///
-    /// **If the check is one of the database that also holds the cluster, set the
-    /// [address](ClusterBuilder::address) of each member.** While the database is down, the members ask each other
-    /// there. A member that reaches no other one stays ready.
+    /// **If the check tests the database that also holds the cluster, set the
+    /// [address](ClusterBuilder::address) of each member.** While the database is down, the members
+    /// query each other there. A member that reaches no other one stays ready.
     ///
     /// A budget works only with the default [aggregation](health_core::Aggregation).
     pub fn budget(&self, percent: u8) -> Budget {
@@ -230,7 +230,7 @@ impl fmt::Debug for Cluster {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        count_failures(&self.health);
+        clear_keep_ready(&self.health);
     }
 }
 
@@ -239,9 +239,9 @@ impl Inner {
         self.leadership.epoch().is_some()
     }
 
-    pub(crate) fn request(&self, request: Request) {
-        self.requests
-            .send_modify(|latest| *latest = request.max(*latest));
+    pub(crate) fn send_command(&self, command: ElectionCommand) {
+        self.commands
+            .send_modify(|latest| *latest = command.max(*latest));
     }
 
     fn figures(&self) -> MutexGuard<'_, BTreeMap<String, f64>> {
@@ -269,7 +269,7 @@ impl Inner {
             id: membership.me.name.clone(),
             leader,
             epoch,
-            store: if membership.has_store() {
+            store: if membership.is_store_available() {
                 Status::Healthy
             } else {
                 Status::Unhealthy
@@ -279,19 +279,20 @@ impl Inner {
         }
     }
 
-    /// Publishes the health of this node, and reads that of the others. If the store does not answer, the members
-    /// are asked. `None`: nothing was learned for a moment.
+    /// Publishes the health of this node, and reads that of the others. If the store does not
+    /// answer, queries the members directly. Returns `None` while neither answers, until this
+    /// member counts as isolated.
     pub(crate) fn exchange(&self) -> impl Future<Output = Option<Snapshot>> + Send + use<> {
         let (me, leads) = (self.member(), self.is_leader());
         let membership = Arc::clone(&self.membership);
         async move {
             let begin = membership.clock.now();
             let (members, source) = match membership.exchange(&me, leads).await {
-                Ok(()) => (membership.members(me.clone()), Source::Store),
+                Ok(()) => (membership.members(me.clone()), SnapshotSource::Store),
                 Err(error) => {
                     tracing::debug!(%error, "cannot exchange the health of the members");
-                    let members = membership.ask_members(me.clone()).await;
-                    (members?, Source::Members)
+                    let members = membership.query_peers(me.clone()).await;
+                    (members?, SnapshotSource::Peers)
                 }
             };
             Some(Snapshot {

@@ -21,41 +21,41 @@ pub(crate) struct MemberId {
     pub(crate) incarnation: String,
 }
 
-/// What the record says.
+/// The content of the leader record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Claim {
     /// Grows with each new leader.
     pub(crate) epoch: u64,
     /// `None`: the leader has stepped down.
     pub(crate) leader: Option<MemberId>,
-    /// Another one in each write, also in those whose answer was lost.
+    /// Increases with each write, so that a write whose response was lost can be recognized.
     pub(crate) beat: u64,
     /// How long the record must stay unchanged before another member may replace it.
     pub(crate) lease_ms: u64,
 }
 
-/// What happened.
+/// An input of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
-    /// The time of [`Action::Wait`] has come.
+pub(crate) enum ElectionEvent {
+    /// The time of [`ElectionAction::Wait`] has come.
     Due,
     /// The record was read.
     Read(Option<(Version, Claim)>),
-    /// The write was carried out.
+    /// The write was applied.
     Written(Version),
     /// Another write came first.
     Conflict,
-    /// The call failed, or its answer was lost. A write may have been carried out.
+    /// The call failed, or its answer was lost. A write may have been applied.
     Failed,
-    /// This member shall stop leading, and not stand again within a lease.
+    /// This member must stop leading, and must not campaign for one lease.
     StepDown,
-    /// The same, for good.
+    /// This member must stop leading, and must never campaign again.
     Retire,
 }
 
-/// What to do next. Its end is the next event.
+/// What to do next. The result of an action is the next event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum ElectionAction {
     /// Wait until this time.
     Wait(Duration),
     /// Read the record.
@@ -78,7 +78,7 @@ pub(crate) struct Election {
     lease: Duration,
     /// The record, and since when it is unchanged.
     record: Option<(Version, Claim, Duration)>,
-    /// The last write, and when it was sent, until it is known whether it was carried out.
+    /// The last write, and when it was sent, until it is known whether it was applied.
     sent: Option<(Claim, Duration)>,
     /// When the last call began.
     called: Duration,
@@ -123,28 +123,30 @@ impl Election {
         leads.then_some((leader, claim.epoch))
     }
 
-    pub(crate) fn step(&mut self, event: Event, now: Duration) -> Action {
+    pub(crate) fn step(&mut self, event: ElectionEvent, now: Duration) -> ElectionAction {
         match event {
-            Event::Due if self.sent.is_none() && self.term(now).is_some() => self.write(now),
-            Event::Due => self.read(now),
-            Event::Read(record) => {
+            ElectionEvent::Due if self.sent.is_none() && self.term(now).is_some() => {
+                self.write(now)
+            }
+            ElectionEvent::Due => self.read(now),
+            ElectionEvent::Read(record) => {
                 self.observe(record, now);
                 self.write(now)
             }
-            Event::Written(version) => {
+            ElectionEvent::Written(version) => {
                 self.confirm(version, now);
-                Action::Wait(self.called + self.lease / 4)
+                ElectionAction::Wait(self.called + self.lease / 4)
             }
-            Event::Conflict => {
+            ElectionEvent::Conflict => {
                 self.sent = None;
                 self.read(now)
             }
-            // At once after a timeout, but not if the store refuses immediately.
-            Event::Failed => Action::Wait(now.max(self.called + self.lease / 8)),
-            Event::StepDown | Event::Retire => {
+            // Retries at once after a timeout, and backs off after an immediate error.
+            ElectionEvent::Failed => ElectionAction::Wait(now.max(self.called + self.lease / 8)),
+            ElectionEvent::StepDown | ElectionEvent::Retire => {
                 self.end_term();
                 let until = match event {
-                    Event::Retire => Duration::MAX,
+                    ElectionEvent::Retire => Duration::MAX,
                     _ => now + self.lease,
                 };
                 self.stepped_down_until = self.stepped_down_until.max(until);
@@ -157,13 +159,13 @@ impl Election {
         }
     }
 
-    fn read(&mut self, now: Duration) -> Action {
+    fn read(&mut self, now: Duration) -> ElectionAction {
         self.called = now;
-        Action::Read
+        ElectionAction::Read
     }
 
-    /// Writes what the record should say; waits if that is not for this member to change.
-    fn write(&mut self, now: Duration) -> Action {
+    /// Writes the next claim, or waits if this member may not change the record.
+    fn write(&mut self, now: Duration) -> ElectionAction {
         let Some(claim) = self.next_claim(now) else {
             let next_read = now + self.lease / 4;
             let expiry = self
@@ -171,23 +173,23 @@ impl Election {
                 .as_ref()
                 .map(|(_, claim, since)| *since + claim.lease());
             let expiry = expiry.filter(|expiry| *expiry > now);
-            return Action::Wait(expiry.map_or(next_read, |expiry| expiry.min(next_read)));
+            return ElectionAction::Wait(expiry.map_or(next_read, |expiry| expiry.min(next_read)));
         };
         self.called = now;
         self.beat = claim.beat;
         self.sent = Some((claim.clone(), now));
-        Action::Write(self.record.as_ref().map(|(version, ..)| *version), claim)
+        ElectionAction::Write(self.record.as_ref().map(|(version, ..)| *version), claim)
     }
 
     fn next_claim(&self, now: Duration) -> Option<Claim> {
-        let may_stand = now >= self.stepped_down_until;
+        let may_campaign = now >= self.stepped_down_until;
         let claim = |epoch, leads: bool| Claim {
             epoch,
             leader: leads.then(|| self.me.clone()),
             beat: self.beat + 1,
             lease_ms: u64::try_from(self.lease.as_millis()).unwrap_or(u64::MAX),
         };
-        let next_term = || may_stand.then(|| claim(self.epoch + 1, true));
+        let next_term = || may_campaign.then(|| claim(self.epoch + 1, true));
         let Some((_, current, since)) = &self.record else {
             return next_term();
         };
@@ -195,7 +197,7 @@ impl Election {
             None => next_term(),
             Some(leader) if *leader == self.me => match self.term(now) {
                 Some(term) => Some(claim(term.epoch, true)),
-                None if may_stand => next_term(),
+                None if may_campaign => next_term(),
                 None => Some(claim(current.epoch, false)),
             },
             Some(_) if now >= *since + current.lease() => next_term(),
@@ -223,20 +225,20 @@ impl Election {
         if self
             .record
             .as_ref()
-            .is_none_or(|(seen, ..)| *seen != version)
+            .is_none_or(|(known, ..)| *known != version)
         {
             self.record = Some((version, claim, now));
         }
     }
 
-    /// Its epoch stays, so that a late answer does not continue it.
+    /// Ends the term. Keeps its epoch, so that a late response cannot extend the term.
     fn end_term(&mut self) {
         if let Some(term) = &mut self.term {
             term.until = Duration::ZERO;
         }
     }
 
-    /// The write that was sent last was carried out.
+    /// Records that the last write was applied.
     fn confirm(&mut self, version: Version, now: Duration) {
         let Some((claim, sent)) = self.sent.take() else {
             return;
@@ -245,7 +247,7 @@ impl Election {
         if claim.leader.is_some() && (is_new || self.term(now).is_some()) {
             self.term = Some(Term {
                 epoch: claim.epoch,
-                // The rest is for the work to stop in.
+                // The last tenth of the lease gives the work time to stop.
                 until: sent + self.lease * 9 / 10,
             });
         }
@@ -278,26 +280,23 @@ mod tests {
     }
 
     /// The record with the version `version`, as `leader` wrote it.
-    fn record(version: u64, leader: Option<&str>, epoch: u64) -> Event {
+    fn record(version: u64, leader: Option<&str>, epoch: u64) -> ElectionEvent {
         let claim = Claim {
             epoch,
             leader: leader.map(id),
             beat: version,
             lease_ms: LEASE,
         };
-        Event::Read(Some((Version(version), claim)))
+        ElectionEvent::Read(Some((Version(version), claim)))
     }
 
-    fn text(action: &Action) -> String {
+    fn text(action: &ElectionAction) -> String {
         match action {
-            Action::Wait(until) => format!("wait {}", until.as_millis()),
-            Action::Read => "read".to_owned(),
-            Action::Write(expected, claim) => {
+            ElectionAction::Wait(until) => format!("wait {}", until.as_millis()),
+            ElectionAction::Read => "read".to_owned(),
+            ElectionAction::Write(expected, claim) => {
                 let expected = expected.map_or(0, |version| version.0);
-                let leader = claim
-                    .leader
-                    .as_ref()
-                    .map_or("nobody", |leader| &leader.name);
+                let leader = claim.leader.as_ref().map_or("none", |leader| &leader.name);
                 format!(
                     "{expected} -> {leader} {}, beat {}",
                     claim.epoch, claim.beat
@@ -307,7 +306,7 @@ mod tests {
     }
 
     /// Member `a` sees events at times, and each leads to an action. Returns its epoch if it leads at the end.
-    fn play(steps: &[(u64, Event, &str)]) -> Option<u64> {
+    fn play(steps: &[(u64, ElectionEvent, &str)]) -> Option<u64> {
         let mut election = Election::new(id("a"), ms(LEASE));
         let mut last = Duration::ZERO;
         for (at, event, expected) in steps {
@@ -320,8 +319,8 @@ mod tests {
 
     #[test]
     fn a_member_takes_over_after_a_lease_without_a_change() {
-        use Event::{Conflict, Due, Written};
-        let led = play(&[
+        use ElectionEvent::{Conflict, Due, Written};
+        let epoch = play(&[
             (0, Due, "read"),
             (10, record(7, Some("b"), 4), "wait 260"),
             (900, Due, "read"),
@@ -334,32 +333,32 @@ mod tests {
             (1911, record(8, Some("b"), 4), "8 -> a 5, beat 9"),
             (1912, Written(Version(9)), "wait 2161"),
         ]);
-        assert_eq!(led, Some(5));
+        assert_eq!(epoch, Some(5));
         // Another member was faster.
-        let led = play(&[
+        let epoch = play(&[
             (0, Due, "read"),
-            (1, Event::Read(None), "0 -> a 1, beat 1"),
+            (1, ElectionEvent::Read(None), "0 -> a 1, beat 1"),
             (2, Conflict, "read"),
             (3, record(1, Some("b"), 1), "wait 253"),
         ]);
-        assert_eq!(led, None);
+        assert_eq!(epoch, None);
         // The leader has stepped down.
         let first = record(3, None, 6);
         play(&[(0, Due, "read"), (1, first, "3 -> a 7, beat 4")]);
     }
 
     /// The start of a leader: its renewals are due at 250, 500 and so on, and its term ends at 900.
-    fn leader() -> [(u64, Event, &'static str); 3] {
+    fn leader() -> [(u64, ElectionEvent, &'static str); 3] {
         [
-            (0, Event::Due, "read"),
-            (0, Event::Read(None), "0 -> a 1, beat 1"),
-            (0, Event::Written(Version(1)), "wait 250"),
+            (0, ElectionEvent::Due, "read"),
+            (0, ElectionEvent::Read(None), "0 -> a 1, beat 1"),
+            (0, ElectionEvent::Written(Version(1)), "wait 250"),
         ]
     }
 
     #[test]
     fn a_leader_whose_calls_fail_reads_again_before_it_decides() {
-        use Event::{Due, Failed, Read, Written};
+        use ElectionEvent::{Due, Failed, Read, Written};
         let sent = |beat| {
             let leader = Some(id("a"));
             Claim {
@@ -375,18 +374,18 @@ mod tests {
             (500, Due, "read"),
         ];
         let begin = [leader(), lost].concat();
-        for (next, led) in [
-            // The write was carried out.
+        for (next, epoch) in [
+            // The write was applied.
             (
                 vec![(899, Read(Some((Version(2), sent(2)))), "2 -> a 1, beat 3")],
                 Some(1),
             ),
-            // It was not, but may be later: the next one has another beat.
+            // The write may still be applied later, so the next one has another beat.
             (
                 vec![(899, Read(Some((Version(1), sent(1)))), "1 -> a 1, beat 3")],
                 Some(1),
             ),
-            // Nor in time: a new term, with the next epoch.
+            // The term has expired: a new term begins with the next epoch.
             (
                 vec![(900, Read(Some((Version(1), sent(1)))), "1 -> a 2, beat 3")],
                 None,
@@ -404,15 +403,15 @@ mod tests {
             // Another member leads. This happens only if the store lost the record.
             (vec![(760, record(9, Some("b"), 1), "wait 1010")], None),
         ] {
-            assert_eq!(play(&[&begin[..], &next].concat()), led, "{next:?}");
+            assert_eq!(play(&[&begin[..], &next].concat()), epoch, "{next:?}");
         }
     }
 
     #[test]
-    fn a_leader_steps_down_and_rests() {
-        use Event::{Due, StepDown, Written};
+    fn a_leader_that_steps_down_does_not_campaign_for_a_lease() {
+        use ElectionEvent::{Due, StepDown, Written};
         let end = [
-            (300, StepDown, "1 -> nobody 1, beat 2"),
+            (300, StepDown, "1 -> none 1, beat 2"),
             (310, Written(Version(2)), "wait 550"),
             (550, Due, "read"),
             (560, record(2, None, 1), "wait 810"),

@@ -10,11 +10,11 @@ use health_core::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::budget::{Decision, Failures, Snapshot, UNDECIDED};
+use crate::budget::{Decision, PublishedFailures, Snapshot, UNDECIDED};
 use crate::cluster::Inner;
 use crate::member::{fails, is_critical};
 
-/// Exchanges the health of the members once in an interval, and soon after this node has changed.
+/// Exchanges the health of the members once per interval, and soon after this node has changed.
 pub(crate) async fn run(cluster: &Weak<Inner>, section: Section, mut events: Subscription) {
     let Some(interval) = cluster.upgrade().map(|inner| inner.membership.interval) else {
         return;
@@ -36,13 +36,13 @@ pub(crate) async fn run(cluster: &Weak<Inner>, section: Section, mut events: Sub
         sleep(interval / 4).await;
         if !is_undecided {
             let is_change = |kind: &EventKind| matches!(kind, EventKind::Probe { .. });
-            let _ = timeout(interval * 3 / 4, next(&mut events, is_change)).await;
+            let _ = timeout(interval * 3 / 4, next_matching(&mut events, is_change)).await;
         }
     }
 }
 
-/// Keeps the node ready for each check with a budget. This begins while the check passes: when it fails, the other
-/// members are asked before the node becomes unready.
+/// Keeps the node ready for each check with a budget. This is set while the check still passes, so
+/// that a failure cannot make the node unready before the budget is evaluated.
 pub(crate) async fn keep_ready(cluster: &Weak<Inner>, mut events: Subscription) {
     while let Some(inner) = cluster.upgrade() {
         for (check, _) in checks(&inner.health) {
@@ -58,21 +58,21 @@ pub(crate) async fn keep_ready(cluster: &Weak<Inner>, mut events: Subscription) 
                 EventKind::Transition { .. } | EventKind::Registered { .. }
             )
         };
-        if next(&mut events, is_check).await.is_none() {
+        if next_matching(&mut events, is_check).await.is_none() {
             return;
         }
     }
 }
 
-/// Without the cluster each failure counts.
-pub(crate) fn count_failures(health: &Health) {
+/// Stops applying budgets: each critical failure makes the node unready again.
+pub(crate) fn clear_keep_ready(health: &Health) {
     for check in &health.report().checks {
         health.keep_ready(check.name(), None);
     }
 }
 
 /// Waits for an event of this kind, or for lost events; `None` if the node is gone.
-pub(crate) async fn next(
+pub(crate) async fn next_matching(
     events: &mut Subscription,
     is_wanted: impl Fn(&EventKind) -> bool,
 ) -> Option<()> {
@@ -95,28 +95,28 @@ fn checks(health: &Health) -> Vec<(CheckState, Budget)> {
 
 /// Applies the budgets of the checks of this node.
 struct Budgets {
-    failures: Failures,
+    failures: PublishedFailures,
     /// The checks that fail elsewhere, and were run here because of that.
-    repeated: BTreeSet<String>,
+    failing_elsewhere: BTreeSet<String>,
 }
 
 impl Budgets {
     fn new(interval: Duration) -> Self {
         Self {
             // Within an interval the others see the failure and run the same check, and then they publish it.
-            failures: Failures::new(interval * 3 / 2),
-            repeated: BTreeSet::new(),
+            failures: PublishedFailures::new(interval * 3 / 2),
+            failing_elsewhere: BTreeSet::new(),
         }
     }
 
-    /// Returns whether a failure is still to be decided on.
+    /// Returns whether a decision is still pending.
     fn apply(&mut self, health: &Health, snapshot: &Snapshot) -> bool {
         let mut is_undecided = false;
         for (check, budget) in checks(health) {
             let name = check.name();
             if !fails(&check) {
                 self.failures.end(name);
-                self.repeat(health, name, snapshot);
+                self.run_if_failing_elsewhere(health, name, snapshot);
                 continue;
             }
             let has_passed = check.last_success.is_some();
@@ -127,8 +127,8 @@ impl Budgets {
                     continue;
                 }
                 // The node logs that readiness fails.
-                Decision::Leave => None,
-                Decision::Stay(reason) => Some(format!("stays ready: {reason}")),
+                Decision::BecomeUnready => None,
+                Decision::StayReady(reason) => Some(format!("stays ready: {reason}")),
             };
             let is_new = check
                 .kept_ready
@@ -142,15 +142,15 @@ impl Budgets {
         is_undecided
     }
 
-    /// Runs a check that fails on another member, so that an outage that they share is known soon.
-    fn repeat(&mut self, health: &Health, check: &str, snapshot: &Snapshot) {
+    /// Runs a check that fails on another member, so that a shared outage is detected soon.
+    fn run_if_failing_elsewhere(&mut self, health: &Health, check: &str, snapshot: &Snapshot) {
         let fails = snapshot
             .members
             .iter()
             .any(|member| member.is_present() && member.critical.iter().any(|name| name == check));
         if !fails {
-            self.repeated.remove(check);
-        } else if self.repeated.insert(check.to_owned()) {
+            self.failing_elsewhere.remove(check);
+        } else if self.failing_elsewhere.insert(check.to_owned()) {
             let (health, check) = (health.clone(), check.to_owned());
             let node = health.clone();
             node.spawn(async move {

@@ -1,4 +1,4 @@
-//! The members, as their records and their answers show them: a pure state machine.
+//! Tracks the members from their records and their direct responses. A pure state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -11,35 +11,35 @@ use crate::member::Member;
 use crate::restart;
 use crate::store::{Records, Version};
 
-/// Before the name and the incarnation of a member.
+/// The key of a member is this prefix, its name and its incarnation.
 const PREFIX: &str = "member/";
-/// After how many intervals without a new record or an answer a member is silent.
-const SILENT: u32 = 5;
-/// After which silence the record of a member is deleted.
-const GONE: Duration = Duration::from_mins(10);
+/// A member is silent after this many intervals without a new record or a response.
+const SILENT_INTERVALS: u32 = 5;
+/// The record of a member is deleted after this much silence.
+const GONE_AFTER: Duration = Duration::from_mins(10);
 
-/// The members by their records. All times are by the clock of this member.
+/// The known members. All times are by the clock of this member.
 #[derive(Debug)]
 pub(crate) struct Fleet {
     me: MemberId,
     interval: Duration,
-    /// When the others were seen or asked last.
+    /// When the store or another member last answered.
     updated: Duration,
-    members: BTreeMap<MemberId, Seen>,
+    members: BTreeMap<MemberId, TrackedMember>,
     expected: BTreeSet<String>,
     /// The record of the members that restart, and since when it is unchanged.
     restarts: Option<(Version, Duration)>,
 }
 
 #[derive(Debug)]
-struct Seen {
+struct TrackedMember {
     version: Version,
-    /// When its record last changed, or it last answered.
+    /// When the record last changed, or the member last answered.
     since: Duration,
-    /// How long there was none, while the store or the members could be asked.
+    /// How long the member has been silent. Time in which this node was isolated does not count.
     silence: Duration,
     /// Whether the record has changed since this member joined.
-    changes: bool,
+    has_changed: bool,
     member: Member,
 }
 
@@ -47,7 +47,7 @@ struct Seen {
 enum Presence {
     Present,
     Silent,
-    /// It stopped, was restarted, or has been silent for long.
+    /// The member stopped, was restarted, or has been silent for long.
     Gone,
 }
 
@@ -68,7 +68,7 @@ impl Fleet {
         }
     }
 
-    /// Sets the names of the members that should be there.
+    /// Sets the names of the expected members.
     pub(crate) fn expect(&mut self, names: BTreeSet<String>) {
         self.expected = names;
     }
@@ -90,29 +90,29 @@ impl Fleet {
                 name: name.to_owned(),
                 incarnation: incarnation.to_owned(),
             };
-            let seen = match before.remove(&id) {
-                Some(seen) if seen.version == record.version => Seen {
-                    silence: seen.silence + elapsed,
-                    ..seen
+            let tracked = match before.remove(&id) {
+                Some(tracked) if tracked.version == record.version => TrackedMember {
+                    silence: tracked.silence + elapsed,
+                    ..tracked
                 },
                 other => match serde_json::from_slice(&record.value) {
-                    Ok(member) => Seen {
+                    Ok(member) => TrackedMember {
                         version: record.version,
                         since: now,
                         silence: Duration::ZERO,
-                        changes: other.is_some(),
+                        has_changed: other.is_some(),
                         member,
                     },
                     Err(_) => continue,
                 },
             };
-            self.members.insert(id, seen);
+            self.members.insert(id, tracked);
         }
     }
 
     /// The members that restart. A record that is unchanged for long does not count.
     pub(crate) fn restarting(&self, records: &Records, now: Duration) -> BTreeSet<String> {
-        let is_old = |(_, since)| now.saturating_sub(since) > GONE;
+        let is_old = |(_, since)| now.saturating_sub(since) > GONE_AFTER;
         let record = records
             .get(restart::KEY)
             .filter(|_| !self.restarts.is_some_and(is_old));
@@ -122,17 +122,16 @@ impl Fleet {
 
     /// The version of the record of this member, as far as is known.
     pub(crate) fn own_version(&self) -> Option<Version> {
-        self.members.get(&self.me).map(|seen| seen.version)
+        self.members.get(&self.me).map(|tracked| tracked.version)
     }
 
-    /// The other members that say where they can be asked.
+    /// The addresses that the other members have published.
     pub(crate) fn addresses(&self) -> Vec<(MemberId, String)> {
-        let others = self
-            .members
-            .iter()
-            .filter(|(id, seen)| **id != self.me && self.presence(id, seen) != Presence::Gone);
-        let addresses = others.filter_map(|(id, seen)| {
-            let address = seen.member.address.clone()?;
+        let others = self.members.iter().filter(|(id, tracked)| {
+            **id != self.me && self.presence(id, tracked) != Presence::Gone
+        });
+        let addresses = others.filter_map(|(id, tracked)| {
+            let address = tracked.member.address.clone()?;
             Some((id.clone(), address))
         });
         addresses.collect()
@@ -146,39 +145,41 @@ impl Fleet {
     ) {
         let elapsed = self.advance(now);
         for (id, answer) in answers {
-            let Some(seen) = self.members.get_mut(&id) else {
+            let Some(tracked) = self.members.get_mut(&id) else {
                 continue;
             };
             match answer {
                 Some(member) => {
-                    (seen.member, seen.since, seen.silence) = (member, now, Duration::ZERO);
+                    (tracked.member, tracked.since, tracked.silence) =
+                        (member, now, Duration::ZERO);
                 }
-                None => seen.silence += elapsed,
+                None => tracked.silence += elapsed,
             }
         }
     }
 
     /// Whether neither the store nor a member has answered for long.
     pub(crate) fn is_isolated(&self, now: Duration) -> bool {
-        now.saturating_sub(self.updated) > self.interval * SILENT
+        now.saturating_sub(self.updated) > self.interval * SILENT_INTERVALS
     }
 
-    /// The time since the last update. The time in which nothing could be asked does not count.
+    /// Returns the time since the last update. It is capped, so that an isolation of this member is
+    /// not mistaken for silence of the others.
     fn advance(&mut self, now: Duration) -> Duration {
         let elapsed = now.saturating_sub(self.updated).min(self.interval * 2);
         self.updated = now;
         elapsed
     }
 
-    /// All members by name, with `me` as it is now; without those that are gone. Of several with the name of `me` it
-    /// is the first, as the other members take it for the answer of this one.
+    /// All members that are not gone, sorted by name. `me` comes first among members of the same
+    /// name, because a peer that queries this member uses the first match.
     pub(crate) fn members(&self, me: Member, now: Duration) -> Vec<Member> {
         let others = self.members.iter().filter(|(id, _)| **id != self.me);
-        let others = others.filter_map(|(id, seen)| {
-            let mut member = seen.member.clone();
+        let others = others.filter_map(|(id, tracked)| {
+            let mut member = tracked.member.clone();
             member.id.clone_from(&id.name);
-            member.seen = Some(now.saturating_sub(seen.since));
-            match self.presence(id, seen) {
+            member.seen = Some(now.saturating_sub(tracked.since));
+            match self.presence(id, tracked) {
                 Presence::Present => {}
                 Presence::Silent => {
                     (member.status, member.ready) = (CheckStatus::Unknown, false);
@@ -188,8 +189,8 @@ impl Fleet {
             Some(member)
         });
         let mut members: Vec<_> = iter::once(me).chain(others).collect();
-        let is_there = |name: &&String| members.iter().any(|member| member.id == **name);
-        let missing = self.expected.iter().filter(|name| !is_there(name));
+        let is_listed = |name: &&String| members.iter().any(|member| member.id == **name);
+        let missing = self.expected.iter().filter(|name| !is_listed(name));
         let missing: Vec<_> = missing.cloned().map(Member::missing).collect();
         members.extend(missing);
         members.sort_by(|a, b| a.id.cmp(&b.id));
@@ -199,50 +200,51 @@ impl Fleet {
     /// The records of the members that are gone.
     pub(crate) fn gone(&self) -> Vec<(String, Version)> {
         let members = self.members.iter();
-        let gone = members.filter(|(id, seen)| self.presence(id, seen) == Presence::Gone);
-        gone.map(|(id, seen)| (key(id), seen.version)).collect()
+        let gone = members.filter(|(id, tracked)| self.presence(id, tracked) == Presence::Gone);
+        gone.map(|(id, tracked)| (key(id), tracked.version))
+            .collect()
     }
 
-    /// How many members are before this one to follow the `leader`. Those that stop do not count, nor those that have
-    /// probably crashed.
+    /// The position of this member among the candidates to succeed `leader`. Members that are
+    /// stopping or have probably crashed are not candidates.
     pub(crate) fn rank(&self, leader: &str) -> usize {
-        let may_lead = |seen: &Seen| {
-            seen.member.status != CheckStatus::Stopping && seen.silence <= self.interval * 2
+        let may_lead = |tracked: &TrackedMember| {
+            tracked.member.status != CheckStatus::Stopping && tracked.silence <= self.interval * 2
         };
         let before = self.members.range(..&self.me);
-        let before = before.filter(|(id, seen)| id.name != leader && may_lead(seen));
+        let before = before.filter(|(id, tracked)| id.name != leader && may_lead(tracked));
         before.count()
     }
 
     /// Whether another process uses the name of this member. One that was restarted does not count: its
     /// old record does not change any more.
     pub(crate) fn has_duplicate(&self) -> bool {
-        self.namesakes(&self.me)
-            .any(|seen| seen.changes && !self.is_silent(seen))
+        self.same_name(&self.me)
+            .any(|tracked| tracked.has_changed && !self.is_silent(tracked))
     }
 
-    fn presence(&self, id: &MemberId, seen: &Seen) -> Presence {
-        if !self.is_silent(seen) {
+    fn presence(&self, id: &MemberId, tracked: &TrackedMember) -> Presence {
+        if !self.is_silent(tracked) {
             return Presence::Present;
         }
-        let stopped = seen.member.status == CheckStatus::Stopping;
-        let restarted = || self.namesakes(id).any(|other| !self.is_silent(other));
-        if stopped || seen.silence > GONE || restarted() {
+        let stopped = tracked.member.status == CheckStatus::Stopping;
+        let restarted = || self.same_name(id).any(|other| !self.is_silent(other));
+        if stopped || tracked.silence > GONE_AFTER || restarted() {
             Presence::Gone
         } else {
             Presence::Silent
         }
     }
 
-    fn is_silent(&self, seen: &Seen) -> bool {
-        seen.silence > self.interval * SILENT
+    fn is_silent(&self, tracked: &TrackedMember) -> bool {
+        tracked.silence > self.interval * SILENT_INTERVALS
     }
 
     /// Other processes of the same name.
-    fn namesakes<'a>(&'a self, id: &'a MemberId) -> impl Iterator<Item = &'a Seen> {
+    fn same_name<'a>(&'a self, id: &'a MemberId) -> impl Iterator<Item = &'a TrackedMember> {
         let members = self.members.iter();
-        let namesakes = members.filter(move |(other, _)| other.name == id.name && *other != id);
-        namesakes.map(|(_, seen)| seen)
+        let same_name = members.filter(move |(other, _)| other.name == id.name && *other != id);
+        same_name.map(|(_, tracked)| tracked)
     }
 }
 
@@ -277,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_stop_or_crash_do_not_follow_the_leader() {
+    fn members_that_stop_or_crash_are_not_candidates() {
         let mut fleet = fleet();
         fleet.me.name = "z".to_owned();
         let record = |status| format!(r#"{{"status": "{status}"}}"#);

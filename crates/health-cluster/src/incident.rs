@@ -7,8 +7,8 @@ use serde::{Serialize, Serializer};
 
 use crate::member::{Member, count};
 
-/// On how many members a check must fail.
-const LEAST: usize = 2;
+/// A check that fails on this many members is an incident.
+const MIN_MEMBERS: usize = 2;
 
 /// A check that fails on several members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -18,43 +18,43 @@ pub struct Incident {
     pub check: String,
     /// The members on which it fails.
     pub members: Vec<String>,
-    /// The number of all members that run.
+    /// The number of running members.
     pub of: usize,
-    /// Since when this member has seen it; in JSON as RFC 3339.
+    /// When this member first observed the incident; in JSON as RFC 3339.
     #[serde(serialize_with = "rfc3339")]
     pub since: SystemTime,
 }
 
-/// What is logged of incidents.
+/// A change to log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum IncidentChange {
     Begun(Incident),
     Ended(String),
 }
 
-/// The incidents that go on.
+/// The open incidents.
 #[derive(Debug)]
 pub(crate) struct Incidents {
-    /// How long an incident lasts before it is logged: until then more members find that they fail too.
-    settling: Duration,
-    /// How long after that the other members rely on the one that logs it.
-    takeover: Duration,
-    begun: BTreeMap<String, Begun>,
+    /// How long an incident lasts before it is logged, so that the line names all affected members.
+    log_delay: Duration,
+    /// A member that becomes the logger within this time after the delay still logs the incident.
+    takeover_window: Duration,
+    open: BTreeMap<String, OpenIncident>,
 }
 
 #[derive(Debug)]
-struct Begun {
+struct OpenIncident {
     at: Duration,
     since: SystemTime,
     logged: bool,
 }
 
 impl Incidents {
-    pub(crate) fn new(settling: Duration, takeover: Duration) -> Self {
+    pub(crate) fn new(log_delay: Duration, takeover_window: Duration) -> Self {
         Self {
-            settling,
-            takeover,
-            begun: BTreeMap::new(),
+            log_delay,
+            takeover_window,
+            open: BTreeMap::new(),
         }
     }
 
@@ -67,48 +67,50 @@ impl Incidents {
                 failing.entry(check).or_default().insert(&member.id);
             }
         }
-        let several = failing.into_iter().filter(|(_, on)| on.len() >= LEAST);
-        let incidents = several.map(|(check, on)| Incident {
+        let several = failing
+            .into_iter()
+            .filter(|(_, names)| names.len() >= MIN_MEMBERS);
+        let incidents = several.map(|(check, names)| Incident {
             check: check.clone(),
-            members: on.into_iter().cloned().collect(),
+            members: names.into_iter().cloned().collect(),
             of: count(present()),
-            since: self.begun.get(check).map_or(wall, |begun| begun.since),
+            since: self.open.get(check).map_or(wall, |open| open.since),
         });
         incidents.collect()
     }
 
-    /// Takes in the incidents of `members`, and returns what is to be logged by the member that `logs`. If that one
-    /// crashes before it has logged an incident, the next one does.
+    /// Updates the incidents from `members`. Returns the changes to log if this member `is_logger`.
+    /// If the logger crashes before it has logged an incident, its successor logs it.
     pub(crate) fn observe(
         &mut self,
         members: &[Member],
-        logs: bool,
+        is_logger: bool,
         now: Duration,
         wall: SystemTime,
-    ) -> Vec<Change> {
+    ) -> Vec<IncidentChange> {
         let incidents = self.list(members, wall);
         let mut changes = Vec::new();
-        self.begun.retain(|check, begun| {
-            let goes_on = incidents.iter().any(|incident| incident.check == *check);
-            if !goes_on && begun.logged && logs {
-                changes.push(Change::Ended(check.clone()));
+        self.open.retain(|check, open| {
+            let is_open = incidents.iter().any(|incident| incident.check == *check);
+            if !is_open && open.logged && is_logger {
+                changes.push(IncidentChange::Ended(check.clone()));
             }
-            goes_on
+            is_open
         });
         for incident in incidents {
-            let begun = self.begun.entry(incident.check.clone());
-            let begun = begun.or_insert(Begun {
+            let open = self.open.entry(incident.check.clone());
+            let open = open.or_insert(OpenIncident {
                 at: now,
                 since: wall,
                 logged: false,
             });
-            let settled = begun.at + self.settling;
-            if begun.logged || now < settled {
+            let due = open.at + self.log_delay;
+            if open.logged || now < due {
                 continue;
             }
-            begun.logged = logs || now >= settled + self.takeover;
-            if logs {
-                changes.push(Change::Begun(incident));
+            open.logged = is_logger || now >= due + self.takeover_window;
+            if is_logger {
+                changes.push(IncidentChange::Begun(incident));
             }
         }
         changes
@@ -124,10 +126,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_incident_is_logged_once_when_it_has_settled() {
+    fn an_incident_is_logged_once_after_a_delay() {
         let wall = SystemTime::UNIX_EPOCH;
-        let settling = Duration::from_secs(2);
-        let mut incidents = Incidents::new(settling, settling * 2);
+        let log_delay = Duration::from_secs(2);
+        let mut incidents = Incidents::new(log_delay, log_delay * 2);
         let members = |failing: usize| {
             let members = (0..5).map(|number| {
                 let mut member = Member::missing(number.to_string());
@@ -151,8 +153,10 @@ mod tests {
         ] {
             let changes = incidents.observe(&members(failing), true, Duration::from_secs(at), wall);
             let changes = changes.into_iter().map(|change| match change {
-                Change::Begun(it) => format!("{} on {} of {}", it.check, it.members.len(), it.of),
-                Change::Ended(check) => format!("{check} has ended"),
+                IncidentChange::Begun(it) => {
+                    format!("{} on {} of {}", it.check, it.members.len(), it.of)
+                }
+                IncidentChange::Ended(check) => format!("{check} has ended"),
             });
             assert_eq!(changes.collect::<String>(), expected, "at {at}");
         }
@@ -171,7 +175,11 @@ mod tests {
             let logged = (0..20).flat_map(|at| {
                 incidents.observe(&failing, at >= leads_from, Duration::from_secs(at), wall)
             });
-            assert_eq!(logged.count(), expected, "it leads from {leads_from} s on");
+            assert_eq!(
+                logged.count(),
+                expected,
+                "the member leads from {leads_from} s on"
+            );
         }
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Leadership {
 struct Lease {
     clock: Arc<Clock>,
     term: Mutex<Option<Term>>,
-    /// Read by all work that runs.
+    /// Running work holds a read lock. The write lock waits until all work has stopped.
     working: RwLock<()>,
 }
 
@@ -72,11 +72,12 @@ impl TermPublisher {
         }
     }
 
-    /// The same terms, each from the moment at which `prepare` has completed in it. The future has to run.
+    /// Returns a leadership whose terms begin only after `prepare` has completed, and the future
+    /// that drives it.
     pub(crate) fn prepared<F, P, D>(
         &self,
         mut prepare: F,
-        panicked: D,
+        on_panic: D,
     ) -> (Leadership, impl Future<Output = ()> + use<F, P, D>)
     where
         F: FnMut(u64) -> P,
@@ -91,11 +92,11 @@ impl TermPublisher {
                 async move {
                     prepare.await;
                     sender.send_replace(Some(epoch));
-                    let _end = EndOfTerm(sender);
+                    let _end = TermGuard(sender);
                     pending::<()>().await;
                 }
             },
-            panicked,
+            on_panic,
         );
         (Leadership { epoch, lease }, run)
     }
@@ -107,9 +108,9 @@ impl TermPublisher {
 }
 
 /// Publishes the end of a term when it is dropped.
-struct EndOfTerm(watch::Sender<Option<u64>>);
+struct TermGuard(watch::Sender<Option<u64>>);
 
-impl Drop for EndOfTerm {
+impl Drop for TermGuard {
     fn drop(&mut self) {
         self.0.send_replace(None);
     }
@@ -119,7 +120,7 @@ impl Leadership {
     /// The epoch, while this member leads.
     pub(crate) fn epoch(&self) -> Option<u64> {
         let epoch = *self.epoch.borrow();
-        epoch.filter(|epoch| !self.left(*epoch).is_zero())
+        epoch.filter(|epoch| !self.remaining(*epoch).is_zero())
     }
 
     /// Changes with each term.
@@ -127,8 +128,8 @@ impl Leadership {
         self.epoch.clone()
     }
 
-    /// What is left of the term `epoch`.
-    fn left(&self, epoch: u64) -> Duration {
+    /// The remaining time of the term `epoch`.
+    fn remaining(&self, epoch: u64) -> Duration {
         let term = *self
             .lease
             .term
@@ -142,8 +143,9 @@ impl Leadership {
             .saturating_sub(self.lease.clock.now())
     }
 
-    /// Runs `work` once in each term, and drops it before the term ends. Calls `panicked` if it panics.
-    pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, panicked: impl Fn())
+    /// Runs `work` once in each term, and drops it before the term ends. Calls `on_panic` if it
+    /// panics.
+    pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, on_panic: impl Fn())
     where
         W: Future<Output = ()>,
     {
@@ -163,12 +165,13 @@ impl Leadership {
             drop(working);
             if let Err(error) = &result {
                 tracing::error!(epoch, error, "the leader's work panicked; stepping down");
-                // As long as after a crash, so that work that always panics does not run on all members in a row.
-                sleep(self.left(epoch)).await;
-                panicked();
+                // Waits as long as a failover takes, so that work that always panics does not spin
+                // through all members.
+                sleep(self.remaining(epoch)).await;
+                on_panic();
             }
             if result != Ok(false) {
-                // An error is found by `next_term`.
+                // `next_term` handles a closed channel.
                 let _ = self.epoch.wait_for(|now| *now != Some(epoch)).await;
             }
             // Work that was stopped runs again if the term was extended at the last moment.
@@ -179,7 +182,7 @@ impl Leadership {
     async fn next_term(&mut self) -> Option<u64> {
         loop {
             let epoch = *self.epoch.wait_for(Option::is_some).await.ok()?;
-            if !self.left(epoch?).is_zero() {
+            if !self.remaining(epoch?).is_zero() {
                 return epoch;
             }
             // The election is about to notice that the term is over.
@@ -195,8 +198,8 @@ impl Leadership {
             loop {
                 tokio::select! {
                     _ = epochs.wait_for(|now| *now != Some(epoch)) => return,
-                    () = sleep(self.left(epoch)) => {
-                        if self.left(epoch).is_zero() {
+                    () = sleep(self.remaining(epoch)) => {
+                        if self.remaining(epoch).is_zero() {
                             return;
                         }
                     }
@@ -204,7 +207,7 @@ impl Leadership {
             }
         });
         poll_fn(|cx| {
-            if self.left(epoch).is_zero() {
+            if self.remaining(epoch).is_zero() {
                 return Poll::Ready(());
             }
             noticed.as_mut().poll(cx)
@@ -241,7 +244,7 @@ mod tests {
             clock.suspend();
         };
         let (run, ()) = tokio::join!(run, suspend);
-        assert!(run.is_err(), "it waits for the next term");
+        assert!(run.is_err(), "the work waits for the next term");
         assert_eq!(acted.load(Ordering::Relaxed), 1);
         assert_eq!(terms.leadership().epoch(), None);
     }

@@ -1,5 +1,5 @@
 //! The replicas of a service choose a leader, know each other's health, and do not all become unready at once.
-//! They meet in a database that the service already has.
+//! They coordinate through a database that the service already has.
 //!
 //! - **One replica does a job**, such as a scheduler or a nightly import: [`Cluster::while_leader`]. If it
 //!   crashes, another one takes over after a lease, by default 3 s; if it shuts down, usually within 100 ms.
@@ -31,7 +31,7 @@
 //! **A lease is not mutual exclusion.** A leader stops before its lease ends, by its own clock. But a request
 //! that it has sent may still arrive when another member leads, and work that blocks its thread cannot be
 //! stopped. So each leader has an [epoch](Cluster::epoch), and epochs only grow. Use it as a fencing token: write it
-//! along with the data, and refuse a write whose epoch is lower than the one that is there:
+//! along with the data, and refuse a write whose epoch is lower than the stored one:
 //!
 //! ```sql
 //! UPDATE report SET total = $1, epoch = $2 WHERE id = $3 AND epoch <= $2
@@ -45,7 +45,7 @@
 //! # If the store does not answer
 //!
 //! The leader stops before its lease ends, and no other member takes over. The check `cluster` fails, so the nodes
-//! are degraded, but they stay ready. The members ask each other
+//! are degraded, but they stay ready. The members query each other
 //! for their health, if they have an [address](ClusterBuilder::address).
 //!
 //! # Features

@@ -1,4 +1,4 @@
-//! What a member publishes of itself.
+//! The state that a member publishes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,39 +12,43 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::election::MemberId;
 
-/// The most failing checks that a member names.
+/// The maximum number of failing checks that a member names.
 const MAX_FAILING: usize = 16;
 
-/// A member of the cluster, as it was seen last.
+/// The last known state of a member of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 // Members of other releases may have fewer fields.
 #[serde(default)]
 #[non_exhaustive]
 pub struct Member {
-    /// Its name. If two processes have the same one, both are listed.
+    /// The name of the member. If two processes have the same one, both are listed.
     pub id: String,
     /// Identifies the process: it changes at each restart.
     pub incarnation: String,
-    /// The status of the node; `unknown` if the member is silent, or was never there.
+    /// The status of the node; `unknown` if the member is silent, or has never joined.
     #[serde(deserialize_with = "read_status")]
     pub status: CheckStatus,
-    /// Whether it is ready. A silent member is not.
+    /// Whether the member is ready. A silent member is not.
     pub ready: bool,
-    /// Its failing checks; of more than 16 the first ones.
+    /// The names of up to 16 failing checks.
     pub failing: Vec<String>,
-    /// Its critical checks whose latest result is a failure, also if a threshold is not reached yet.
+    /// The critical checks whose latest result is a failure, even if a threshold is not reached
+    /// yet.
     pub critical: Vec<String>,
     /// The version of the service.
     pub version: String,
-    /// Where it answers `/health/cluster`: see [`ClusterBuilder::address`](crate::ClusterBuilder::address).
+    /// Where the member serves `/health/cluster`: see
+    /// [`ClusterBuilder::address`](crate::ClusterBuilder::address).
     pub address: Option<String>,
-    /// The greatest replication lag that it monitors, in seconds; needs `LagMonitor::section` of `health-lag`.
+    /// The greatest replication lag that the member monitors, in seconds; needs
+    /// `LagMonitor::section` of `health-lag`.
     pub lag: Option<f64>,
     /// The phase of its shutdown; needs `ShutdownBuilder::section` of `health-shutdown`, and a plan.
     pub phase: Option<String>,
     /// Figures of the application: see [`Cluster::set_figure`](crate::Cluster::set_figure).
     pub figures: BTreeMap<String, f64>,
-    /// How long ago it was seen last; `None`: never. In JSON in seconds.
+    /// The time since the last update from the member, in seconds in JSON; `None` if it has never
+    /// joined.
     #[serde(serialize_with = "seconds", skip_deserializing)]
     pub seen: Option<Duration>,
 }
@@ -84,7 +88,7 @@ impl Member {
         }
     }
 
-    /// A member that is expected, and was never there.
+    /// A member that is expected, and has never joined.
     pub(crate) fn missing(id: String) -> Self {
         Self {
             id,
@@ -102,13 +106,13 @@ impl Member {
         }
     }
 
-    /// Whether it runs, as far as is known.
+    /// Whether the member runs, as far as is known.
     pub(crate) fn is_present(&self) -> bool {
         self.status != CheckStatus::Unknown
     }
 }
 
-/// The number of members by their names: one that was restarted has two records for a moment.
+/// Counts distinct names, because a member that was restarted has two records for a moment.
 pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
     members
         .map(|member| &member.id)
@@ -116,14 +120,15 @@ pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
         .len()
 }
 
-/// Whether a check fails or gives no results. One that has yet to give its first does not.
+/// Whether a check fails or gives no results. A check that waits for its first result does not
+/// fail.
 pub(crate) fn fails(check: &CheckState) -> bool {
     use CheckStatus::{Panicked, Stopped, Unhealthy, Unknown};
     let fails = matches!(check.status, Unhealthy | Unknown | Panicked | Stopped);
     fails && check.enabled && check.cause != Cause::Pending
 }
 
-/// Whether its failure makes the node unready, unless a budget keeps it ready.
+/// Whether a failure of the check makes the node unready, unless a budget keeps it ready.
 pub(crate) fn is_critical(check: &CheckState) -> bool {
     check.spec.impact_for(Probe::Ready) == Some(Impact::Critical)
 }
@@ -138,7 +143,7 @@ fn lag(section: &SectionState) -> Option<f64> {
     lags.reduce(f64::max)
 }
 
-/// The present phase in the section of `health-shutdown`.
+/// The current phase in the section of `health-shutdown`.
 fn phase(section: &SectionState) -> Option<String> {
     let mut rows = section.rows.iter();
     let row = rows
@@ -146,7 +151,7 @@ fn phase(section: &SectionState) -> Option<String> {
     row.name.strip_prefix("phase ").map(str::to_owned)
 }
 
-/// The status of this name; a later version may have others.
+/// Parses a status. A status that only a later release has becomes `Unknown`.
 fn status(name: &str) -> CheckStatus {
     let found = CheckStatus::ALL
         .iter()
@@ -158,7 +163,7 @@ fn read_status<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CheckStatus
     Ok(status(&String::deserialize(deserializer)?))
 }
 
-#[allow(clippy::ref_option, reason = "serde gives it like this")]
+#[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
 fn seconds<S: Serializer>(time: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
     time.map(|time| time.as_secs_f64()).serialize(serializer)
 }

@@ -1,4 +1,5 @@
-//! The task of a member: carries out what the election decides, and exchanges summaries with the others.
+//! The task of a member: performs the actions of the election, and exchanges health with the other
+//! members.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,21 +10,21 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::clock::{self, Clock};
-use crate::election::{self, Action, Claim, Election, Event, MemberId};
+use crate::election::{self, Claim, Election, ElectionAction, ElectionEvent, MemberId};
 use crate::fleet::{self, Fleet};
-use crate::incident::{Change, Incident, Incidents};
+use crate::incident::{Incident, IncidentChange, Incidents};
 use crate::leadership::TermPublisher;
 use crate::member::Member;
 use crate::store::{Record, Records, Store, StoreError, Version};
 use crate::{peers, restart};
 
-/// The shortest time between two reads of the member that follows the leader. It reads often, so that it takes over soon
-/// when the leader stops.
+/// The shortest time between two reads by the first candidate. That member reads often, so that it
+/// takes over soon when the leader stops.
 const MIN_READ_INTERVAL: Duration = Duration::from_millis(40);
 
-/// What a handle wants of the election. A later one includes the earlier ones.
+/// A command from a handle to the election. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Request {
+pub(crate) enum ElectionCommand {
     /// Let another member lead.
     StepDown,
     /// Let another member lead, and do not lead again.
@@ -41,17 +42,17 @@ pub(crate) struct Membership {
     store: Box<dyn Store>,
     /// The record of the leader, as the exchange has read it, and when that read began.
     leader_record: watch::Sender<(Duration, Option<Record>)>,
-    view: Mutex<View>,
+    view: Mutex<ClusterView>,
 }
 
 /// The cluster as this member sees it.
-struct View {
+struct ClusterView {
     /// The name of the leader, and its epoch.
     leader: Option<(String, u64)>,
     /// When this member last knew a leader.
-    leader_seen: Duration,
+    leader_known_at: Duration,
     /// When the store answered last.
-    store_answered: Duration,
+    store_answered_at: Duration,
     fleet: Fleet,
     incidents: Incidents,
 }
@@ -64,10 +65,10 @@ impl Membership {
         store: Box<dyn Store>,
     ) -> Self {
         let clock = Arc::new(Clock::new());
-        let view = View {
+        let view = ClusterView {
             leader: None,
-            leader_seen: clock.now(),
-            store_answered: clock.now(),
+            leader_known_at: clock.now(),
+            store_answered_at: clock.now(),
             fleet: Fleet::new(me.clone(), interval),
             incidents: Incidents::new(interval * 2, lease * 2),
         };
@@ -82,7 +83,7 @@ impl Membership {
         }
     }
 
-    fn view(&self) -> MutexGuard<'_, View> {
+    fn view(&self) -> MutexGuard<'_, ClusterView> {
         self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -101,7 +102,7 @@ impl Membership {
         self.view().fleet.members(me, self.clock.now())
     }
 
-    /// Sets the names of the members that should be there.
+    /// Sets the names of the expected members.
     pub(crate) fn expect(&self, names: BTreeSet<String>) {
         self.view().fleet.expect(names);
     }
@@ -111,24 +112,24 @@ impl Membership {
         self.view().incidents.list(members, clock::wall())
     }
 
-    /// Takes in the incidents of `members`. The leader logs them, so each is logged once; without a leader the
-    /// first member does.
+    /// Updates the incidents from `members`. The leader logs them, so each is logged once; without
+    /// a leader the first member does.
     pub(crate) fn observe_incidents(&self, members: &[Member]) {
         let leader = self.leader().map(|(leader, _)| leader);
         let present = members.iter().filter(|member| member.is_present());
-        let logs = leader.or_else(|| present.map(|member| member.id.clone()).min());
-        let logs = logs.is_some_and(|name| name == self.me.name);
+        let logger = leader.or_else(|| present.map(|member| member.id.clone()).min());
+        let is_logger = logger.is_some_and(|name| name == self.me.name);
         let (now, wall) = (self.clock.now(), clock::wall());
-        let changes = self.view().incidents.observe(members, logs, now, wall);
+        let changes = self.view().incidents.observe(members, is_logger, now, wall);
         for change in changes {
             match change {
-                Change::Begun(Incident {
+                IncidentChange::Begun(Incident {
                     check, members, of, ..
                 }) => {
                     let (count, members) = (members.len(), members.join(", "));
                     tracing::warn!(check, members, "`{check}` fails on {count} of {of} members");
                 }
-                Change::Ended(check) => {
+                IncidentChange::Ended(check) => {
                     tracing::info!(check, "`{check}` does not fail on several members any more");
                 }
             }
@@ -137,7 +138,7 @@ impl Membership {
 
     /// Whether there has been no leader for longer than a change of leaders takes.
     fn has_no_leader(&self) -> bool {
-        self.clock.now().saturating_sub(self.view().leader_seen) > self.lease * 2
+        self.clock.now().saturating_sub(self.view().leader_known_at) > self.lease * 2
     }
 
     fn has_duplicate(&self) -> bool {
@@ -145,15 +146,19 @@ impl Membership {
     }
 
     /// Whether the store has answered within a lease.
-    pub(crate) fn has_store(&self) -> bool {
-        self.clock.now().saturating_sub(self.view().store_answered) < self.lease
+    pub(crate) fn is_store_available(&self) -> bool {
+        self.clock
+            .now()
+            .saturating_sub(self.view().store_answered_at)
+            < self.lease
     }
 
-    /// Takes part in the election until it is requested to leave, or the sender of requests is dropped.
+    /// Takes part in the election until the command to leave arrives, or the sender of commands is
+    /// dropped.
     pub(crate) async fn elect(
         &self,
         terms: &TermPublisher,
-        mut requests: watch::Receiver<Request>,
+        mut commands: watch::Receiver<ElectionCommand>,
         reporter: Reporter,
     ) {
         let mut election = Election::new(self.me.clone(), self.lease);
@@ -163,10 +168,10 @@ impl Membership {
             reported: None,
             beat: Duration::ZERO,
         };
-        // The election may begin long after this member was made.
-        self.view().leader_seen = self.clock.now();
+        // The election may begin long after this member was created.
+        self.view().leader_known_at = self.clock.now();
         let mut leader_record = self.leader_record.subscribe();
-        let mut event = Event::Due;
+        let mut event = ElectionEvent::Due;
         let mut leaving = false;
         loop {
             let now = self.clock.now();
@@ -175,22 +180,23 @@ impl Membership {
             terms.publish(term);
             self.view().observe_leader(election.leader(now), now);
             check.report(self, now);
-            // A leader needs time for another call. The others have time to connect to a slow store.
+            // A leader must have time left for a retry. Other members can wait longer for a slow
+            // store.
             let limit = match term {
                 Some(term) => term.until.saturating_sub(now).min(self.lease / 4),
                 None => self.lease / 2,
             };
             event = match action {
-                Action::Wait(_) if leaving => return,
-                Action::Wait(until) => tokio::select! {
-                    () = sleep(self.pause(until.saturating_sub(now))) => Event::Due,
-                    changed = requests.changed() => {
-                        let request = *requests.borrow_and_update();
-                        leaving = changed.is_err() || request == Request::Leave;
-                        if leaving || request == Request::Retire {
-                            Event::Retire
+                ElectionAction::Wait(_) if leaving => return,
+                ElectionAction::Wait(until) => tokio::select! {
+                    () = sleep(self.pause(until.saturating_sub(now))) => ElectionEvent::Due,
+                    changed = commands.changed() => {
+                        let command = *commands.borrow_and_update();
+                        leaving = changed.is_err() || command == ElectionCommand::Leave;
+                        if leaving || command == ElectionCommand::Retire {
+                            ElectionEvent::Retire
                         } else {
-                            Event::StepDown
+                            ElectionEvent::StepDown
                         }
                     }
                     // A follower reuses the record that the exchange has read.
@@ -198,27 +204,27 @@ impl Membership {
                         let (began, record) = leader_record.borrow_and_update().clone();
                         match parse(record) {
                             // A read that began earlier may be older than what the election knows.
-                            Ok(claim) if began > now => Event::Read(claim),
-                            _ => Event::Due,
+                            Ok(claim) if began > now => ElectionEvent::Read(claim),
+                            _ => ElectionEvent::Due,
                         }
                     }
                 },
-                Action::Read => {
+                ElectionAction::Read => {
                     let read = async { parse(self.store.read_one(election::KEY).await?) };
                     match self.call(limit, read).await {
-                        Ok(claim) => Event::Read(claim),
+                        Ok(claim) => ElectionEvent::Read(claim),
                         Err(error) => check.failed(&error),
                     }
                 }
-                Action::Write(expected, claim) => {
+                ElectionAction::Write(expected, claim) => {
                     if claim.leader.is_none() {
                         terms.wait_for_work_to_stop(self.lease).await;
                     }
                     let value = serde_json::to_vec(&claim).unwrap_or_default();
                     let write = self.store.write(election::KEY, expected, Some(&value));
                     match self.call(limit, write).await {
-                        Ok(version) => Event::Written(version),
-                        Err(StoreError::Conflict) => Event::Conflict,
+                        Ok(version) => ElectionEvent::Written(version),
+                        Err(StoreError::Conflict) => ElectionEvent::Conflict,
                         Err(error) => check.failed(&error),
                     }
                 }
@@ -269,7 +275,8 @@ impl Membership {
                 }
                 Ok(())
             };
-            // With one deadline for all, so that a slow store does not keep the leader from publishing its health.
+            // All deletes share one timeout, so that a slow store does not keep the leader from
+            // publishing its health.
             if let Err(error) = self.call(self.interval, delete).await {
                 tracing::debug!(%error, "cannot delete the records of members that are gone");
             }
@@ -277,11 +284,11 @@ impl Membership {
         Ok(())
     }
 
-    /// Asks the other members for their health, and returns those that answer, with `me`. `None`: none answers, but
-    /// others were seen a moment ago.
-    pub(crate) async fn ask_members(&self, me: Member) -> Option<Vec<Member>> {
+    /// Queries the other members directly, and returns `me` and those that answer. Returns `None`
+    /// if no member answers and this member does not count as isolated yet.
+    pub(crate) async fn query_peers(&self, me: Member) -> Option<Vec<Member>> {
         let addresses = self.view().fleet.addresses();
-        let answers = peers::ask_all(addresses, self.interval).await;
+        let answers = peers::query_all(addresses, self.interval).await;
         let mut members: Vec<_> = answers.iter().filter_map(|it| it.1.clone()).collect();
         let (mut view, now) = (self.view(), self.clock.now());
         if !members.is_empty() {
@@ -294,7 +301,7 @@ impl Membership {
     }
 
     /// Adds this member to the list of restarting members, because `check` fails. The inner error is the reason to wait.
-    pub(crate) async fn enter_restarts(
+    pub(crate) async fn reserve_restart(
         &self,
         me: Member,
         check: &str,
@@ -305,7 +312,7 @@ impl Membership {
         let before = self.view().fleet.restarting(&records, self.clock.now());
         let members = self.members(me);
         let restarting =
-            match restart::enter(&self.me.name, check, before.clone(), &members, budget) {
+            match restart::reserve(&self.me.name, check, before.clone(), &members, budget) {
                 // Not written again: a member that repeats this would keep the record from expiring.
                 Ok(restarting) if restarting == before => return Ok(Ok(())),
                 Ok(restarting) => restarting,
@@ -332,7 +339,7 @@ impl Membership {
         while let Some(record) = self.call(self.interval, self.store.read_one(&key)).await? {
             let delete = self.store.write(&key, Some(record.version), None);
             match self.call(self.interval, delete).await {
-                // The write of an exchange that was dropped has come later.
+                // The write of a cancelled exchange arrived after the read.
                 Err(StoreError::Conflict) => {}
                 result => return result.map(drop),
             }
@@ -351,7 +358,7 @@ impl Membership {
             ));
         };
         if matches!(result, Ok(_) | Err(StoreError::Conflict)) {
-            self.view().store_answered = self.clock.now();
+            self.view().store_answered_at = self.clock.now();
         }
         result
     }
@@ -368,7 +375,7 @@ fn parse(record: Option<Record>) -> Result<Option<(Version, Claim)>, StoreError>
         .map_err(|error| StoreError::Unavailable(error.into()))
 }
 
-impl View {
+impl ClusterView {
     /// How many members come before `me` when the leader stops. `None`: there is no other leader.
     fn rank(&self, me: &MemberId) -> Option<usize> {
         let (leader, _) = self.leader.as_ref()?;
@@ -378,7 +385,7 @@ impl View {
     fn observe_leader(&mut self, leader: Option<(&MemberId, u64)>, now: Duration) {
         self.leader = leader.map(|(leader, epoch)| (leader.name.clone(), epoch));
         if leader.is_some() {
-            self.leader_seen = now;
+            self.leader_known_at = now;
         }
     }
 }
@@ -389,21 +396,21 @@ struct ElectionCheck {
     /// The last error of the store.
     error: String,
     reported: Option<(Status, Option<(String, u64)>)>,
-    /// When it was reported.
+    /// The time of the last report or heartbeat.
     beat: Duration,
 }
 
 impl ElectionCheck {
-    fn failed(&mut self, error: &StoreError) -> Event {
+    fn failed(&mut self, error: &StoreError) -> ElectionEvent {
         self.error = error.to_string();
-        Event::Failed
+        ElectionEvent::Failed
     }
 
-    /// Reports what has changed, and once in a lease that the election goes on.
+    /// Reports each change, and sends a heartbeat once per lease.
     fn report(&mut self, membership: &Membership, now: Duration) {
         let leader = membership.leader();
         let outcome = if membership.has_no_leader() {
-            let cause = if membership.has_store() {
+            let cause = if membership.is_store_available() {
                 "no member leads, though the store answers"
             } else {
                 "this member sees no leader: the store does not answer"

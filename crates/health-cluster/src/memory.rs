@@ -1,4 +1,4 @@
-//! The store of one process.
+//! An in-memory store.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 ///
 /// | metric | type | meaning |
 /// |---|---|---|
-/// | `health_cluster_members{status}` | gauge | members by status; `unknown` are silent or never came |
+/// | `health_cluster_members{status}` | gauge | members by status; `unknown` are silent or have never joined |
 /// | `health_cluster_ready_members` | gauge | members that are ready |
 /// | `health_cluster_is_leader` | gauge | 1 on the member that leads |
 /// | `health_cluster_epoch` | gauge | the epoch of the leader; 0 without one |

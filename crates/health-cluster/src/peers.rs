@@ -1,4 +1,4 @@
-//! Asks the members directly, while the store does not answer.
+//! Queries the members directly, while the store does not answer.
 
 use std::error::Error;
 use std::time::Duration;
@@ -17,23 +17,24 @@ use tokio::time::timeout;
 use crate::election::MemberId;
 use crate::member::Member;
 
-/// The path at which a member describes the cluster, and itself with it.
+/// The path at which a member serves the state of the cluster, including its own.
 const PATH: &str = "/health/cluster";
-/// The longest answer, in bytes: that of some thousand members.
-const MAX_ANSWER: usize = 4 << 20;
+/// The maximum size of a response in bytes, enough for a few thousand members.
+const MAX_RESPONSE: usize = 4 << 20;
 
-/// Asks all members at the same time; `None`: one did not answer within `limit`.
-pub(crate) async fn ask_all(
+/// Queries all members concurrently. The result is `None` for a member that does not answer within
+/// `limit`.
+pub(crate) async fn query_all(
     members: Vec<(MemberId, String)>,
     limit: Duration,
 ) -> Vec<(MemberId, Option<Member>)> {
     let answers = members.into_iter().map(async |(id, address)| {
-        let answer = match timeout(limit, ask(&address)).await {
+        let answer = match timeout(limit, query(&address)).await {
             // Another process may have taken over the address.
             Ok(Ok(member)) => Some(member)
                 .filter(|member| member.id == id.name && member.incarnation == id.incarnation),
             Ok(Err(error)) => {
-                tracing::debug!(member = id.name, address, error, "cannot ask the member");
+                tracing::debug!(member = id.name, address, error, "cannot query the member");
                 None
             }
             Err(_) => None,
@@ -44,9 +45,9 @@ pub(crate) async fn ask_all(
 }
 
 /// The member that answers at `address`, as it describes itself.
-async fn ask(address: &str) -> Result<Member, Box<dyn Error + Send + Sync>> {
+async fn query(address: &str) -> Result<Member, Box<dyn Error + Send + Sync>> {
     #[derive(Deserialize)]
-    struct Answer {
+    struct ClusterResponse {
         id: String,
         members: Vec<Member>,
     }
@@ -62,13 +63,13 @@ async fn ask(address: &str) -> Result<Member, Box<dyn Error + Send + Sync>> {
         if status != StatusCode::OK {
             return Err(format!("{PATH} answers {status}").into());
         }
-        let body = Limited::new(response.into_body(), MAX_ANSWER).collect();
-        let answer: Answer = serde_json::from_slice(&body.await?.to_bytes())?;
+        let body = Limited::new(response.into_body(), MAX_RESPONSE).collect();
+        let answer: ClusterResponse = serde_json::from_slice(&body.await?.to_bytes())?;
         let mut members = answer.members.into_iter();
         let member = members.find(|member| member.id == answer.id);
         member.ok_or_else(|| "the member does not list itself".into())
     };
-    // The connection ends with the answer. Its error, if any, is that of the answer.
+    // The connection ends after the response. An error of the connection also fails the request.
     let (answer, _) = tokio::join!(answer, connection);
     answer
 }
@@ -119,8 +120,13 @@ mod tests {
                 incarnation: String::new(),
             };
             let address = format!("127.0.0.1:{port}");
-            let answer = ask_all(vec![(id, address.clone())], Duration::from_secs(30)).await;
-            assert_eq!(answer[0].1.is_some(), answers, "{:?}", ask(&address).await);
+            let answer = query_all(vec![(id, address.clone())], Duration::from_secs(30)).await;
+            assert_eq!(
+                answer[0].1.is_some(),
+                answers,
+                "{:?}",
+                query(&address).await
+            );
         }
     }
 }

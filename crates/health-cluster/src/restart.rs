@@ -31,19 +31,19 @@ impl Guard for RestartGuard {
         for _ in 0..ATTEMPTS {
             match inner
                 .membership
-                .enter_restarts(inner.member(), &failure.check, budget)
+                .reserve_restart(inner.member(), &failure.check, budget)
                 .await
             {
                 Ok(permitted) => return permitted.map_err(Veto::new),
                 Err(StoreError::Conflict) => {}
                 Err(error) => {
                     let me = inner.member();
-                    let answers = inner.membership.ask_members(me.clone()).await;
+                    let answers = inner.membership.query_peers(me.clone()).await;
                     if answers.is_none_or(|answers| answers.len() == 1) {
                         return Err(Veto::new(format!("cannot see the other members: {error}")));
                     }
                     let members = inner.membership.members(me.clone());
-                    let permitted = enter_without_store(&me.id, &failure.check, &members, budget);
+                    let permitted = reserve_without_store(&me.id, &failure.check, &members, budget);
                     return permitted.map_err(Veto::new);
                 }
             }
@@ -52,9 +52,10 @@ impl Guard for RestartGuard {
     }
 }
 
-/// Adds `me` to the names of the members that restart because of `check`, or says why it must wait. A member restarts
-/// until it is ready again, and neither `check` nor a critical one fails.
-pub(crate) fn enter(
+/// Adds `me` to the names of the members that restart because of `check`, or returns the reason to
+/// wait. A member counts as restarting until it is ready again, and neither `check` nor a critical
+/// one fails.
+pub(crate) fn reserve(
     me: &str,
     check: &str,
     mut restarting: BTreeSet<String>,
@@ -89,17 +90,17 @@ pub(crate) fn enter(
     Ok(restarting)
 }
 
-/// The same while the store does not answer. The members cannot agree on a list, so those that fail restart in the order
-/// of their names.
-fn enter_without_store(
+/// Like [`reserve`], while the store does not answer. The members cannot agree on a list, so those
+/// that fail restart in the order of their names.
+fn reserve_without_store(
     me: &str,
     check: &str,
     members: &[Member],
     budget: Option<Budget>,
 ) -> Result<(), String> {
     let is_away = |member: &&Member| {
-        let changes = matches!(member.status, CheckStatus::Starting | CheckStatus::Stopping);
-        changes || !member.is_present()
+        let is_restarting = matches!(member.status, CheckStatus::Starting | CheckStatus::Stopping);
+        is_restarting || !member.is_present()
     };
     let fails = |member: &&Member| member.failing.iter().any(|name| name == check);
     let mut before = members.iter().filter(|member| *member.id < *me);
@@ -109,7 +110,7 @@ fn enter_without_store(
     }
     let away = members.iter().filter(is_away);
     let away = away.map(|member| member.id.clone()).collect();
-    enter(me, check, away, members, budget).map(drop)
+    reserve(me, check, away, members, budget).map(drop)
 }
 
 #[cfg(test)]
@@ -121,7 +122,7 @@ mod tests {
         let members = ["a", "b", "c", "d", "e"].map(|name| {
             let mut member = Member::missing(name.to_owned());
             member.status = health_core::CheckStatus::Healthy;
-            // `d` and `e` are well, the others have the critical failure.
+            // `d` and `e` are healthy, the others have the critical failure.
             member.ready = matches!(name, "d" | "e");
             member
         });
@@ -138,7 +139,7 @@ mod tests {
                 Err("2 of 5 members are restarting; at most 2 may restart at a time"),
             ),
             (Some(0), "", Ok("a")),
-            // It has a new name, or is not back yet.
+            // The member has a new name, or is not back yet.
             (
                 None,
                 "old",
@@ -146,7 +147,7 @@ mod tests {
             ),
         ] {
             let names = restarting.split_whitespace().map(str::to_owned).collect();
-            let found = enter("a", "db", names, &members, budget.map(Budget::percent));
+            let found = reserve("a", "db", names, &members, budget.map(Budget::percent));
             let found = found.map(|names| names.into_iter().collect::<Vec<_>>().join(" "));
             let expected = expected.map(str::to_owned).map_err(str::to_owned);
             assert_eq!(found, expected, "{budget:?} {restarting}");
@@ -174,7 +175,7 @@ mod tests {
                 member
             });
             let members: Vec<_> = members.collect();
-            let found = enter_without_store("b", "db", &members, None);
+            let found = reserve_without_store("b", "db", &members, None);
             assert_eq!(found.is_ok(), permitted, "{members:?}: {found:?}");
         }
     }

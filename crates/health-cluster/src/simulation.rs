@@ -35,9 +35,9 @@ impl Random {
         (z ^ (z >> 31)) % bound
     }
 
-    fn up_to(&mut self, most: Duration) -> Duration {
-        let most = u64::try_from(most.as_millis()).unwrap();
-        Duration::from_millis(self.below(most + 1))
+    fn up_to(&mut self, max: Duration) -> Duration {
+        let max = u64::try_from(max.as_millis()).unwrap();
+        Duration::from_millis(self.below(max + 1))
     }
 
     /// Some periods of up to 3 leases.
@@ -51,7 +51,7 @@ impl Random {
     }
 }
 
-/// The store as one member reaches it.
+/// One member's unreliable connection to the store.
 struct FaultyStore {
     store: MemoryStore,
     random: Mutex<Random>,
@@ -60,7 +60,7 @@ struct FaultyStore {
 }
 
 impl FaultyStore {
-    /// Carries a message: at once, after a while, or not at all.
+    /// Delivers a message: at once, after a while, or not at all.
     async fn transfer(&self) -> Result<(), StoreError> {
         let now = Instant::now();
         if self
@@ -141,15 +141,15 @@ async fn process(suspensions: Vec<Range<Instant>>, run: impl Future<Output = ()>
     .await;
 }
 
-/// What the leaders work on. It has seen the highest epoch, and which member had it.
+/// A fenced resource that leaders act on. It records the highest epoch and its member.
 #[derive(Clone, Default)]
-struct Resource(Arc<Mutex<Actions>>);
+struct Resource(Arc<Mutex<ResourceState>>);
 
 #[derive(Default)]
-struct Actions {
+struct ResourceState {
     epoch: u64,
     member: u64,
-    /// Actions that a newer leader, or another one of the same epoch, came before.
+    /// Actions that came after one of a newer leader, or of another leader of the same epoch.
     stale: Vec<String>,
 }
 

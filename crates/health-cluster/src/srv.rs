@@ -1,4 +1,4 @@
-//! The names of the members, as SRV records have them.
+//! Reads the names of the expected members from SRV records.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

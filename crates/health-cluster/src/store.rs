@@ -1,4 +1,4 @@
-//! Where the members of a cluster meet: small records that can be read together, and compared and set.
+//! The store that the members share: small records with snapshot reads and compare-and-set.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -9,27 +9,27 @@ use thiserror::Error;
 /// All records of a cluster by their keys.
 pub type Records = BTreeMap<String, Record>;
 
-/// A value, and the write that it is from.
+/// A value and its version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The write that set the value.
     pub version: Version,
-    /// At most some hundred bytes.
+    /// The value: at most a few hundred bytes.
     pub value: Vec<u8>,
 }
 
-/// A write of a record. Each write of a store has a version of its own, also after the record was deleted.
+/// Identifies a write. A store never reuses a version, even after the record was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub u64);
 
-/// Why a call of a store failed.
+/// Why a call to a store failed.
 #[derive(Debug, Error)]
 pub enum StoreError {
     /// The record is not as expected: another member wrote first. Nothing was written.
     #[error("another member wrote first")]
     Conflict,
-    /// The store cannot be used, or the answer was lost. A write may have been carried out: read again before
-    /// deciding.
+    /// The store cannot be used, or the answer was lost. A write may have been applied: read again
+    /// before deciding.
     #[error("the store failed: {0}")]
     Unavailable(#[source] Box<dyn Error + Send + Sync>),
 }
@@ -37,8 +37,8 @@ pub enum StoreError {
 /// A database in which a few hundred small records can be read together, and compared and set. Its
 /// operations must be linearizable.
 ///
-/// A call is dropped at its timeout, at any await, and may then have been carried out. The store sets no
-/// time to live: members see by their own clocks whether a record still changes.
+/// A call is dropped at its timeout, at any await, and may then have been applied. The store sets
+/// no time to live: members see by their own clocks whether a record still changes.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Reads all records of the cluster, as they were at one moment after the call began.
@@ -59,8 +59,9 @@ pub trait Store: Send + Sync + 'static {
         value: Option<&[u8]>,
     ) -> Result<Version, StoreError>;
 
-    /// Sets the record of `key` as [`write`](Self::write) does, then reads all records. Each member calls this once in an
-    /// interval. By default it makes two calls; override it if the store can do both in one.
+    /// Sets the record of `key` as [`write`](Self::write) does, then reads all records. Each member
+    /// calls this once per interval. By default it makes two calls; override it if the store can do
+    /// both in one.
     async fn write_and_read(
         &self,
         key: &str,

@@ -26,9 +26,9 @@
 //! To give a gRPC service a status of its own, name a group after it, such as `shop.v1.Orders`. A group takes
 //! precedence over a probe of the same name.
 //!
-//! `Watch` sends the present status at once, and each change within 250 ms. A client that reads slowly gets the
-//! latest status. `List` has all services of the table. If there is no group of a name, `Check` answers
-//! `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.
+//! `Watch` sends the current status at once, and each change within 250 ms. A client that reads
+//! slowly gets the latest status. `List` has all services of the table. For an unknown service,
+//! `Check` answers `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.
 //!
 //! # Shutdown
 //!

@@ -1,4 +1,4 @@
-//! What `Check`, `List` and `Watch` answer.
+//! The methods `Check`, `List` and `Watch`.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ const PROBES: [(&str, Probe); 4] = [
     ("startup", Probe::Startup),
 ];
 
-/// How often `Watch` reads the verdict, which takes no lock. Events would not do: there is none for a group
-/// that is added, nor for evidence that expires while the scheduler is dead.
+/// How often `Watch` reads the verdict, which takes no lock. Events are not enough: there is none
+/// for a group that is added, nor for evidence that expires while the scheduler is dead.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 fn status(health: &Health, service: &str) -> ServingStatus {
@@ -52,7 +52,7 @@ pub(crate) fn list(health: &Health) -> HealthListResponse {
     }
 }
 
-/// The present status, and then each change, until [`Health::close_streams`].
+/// The current status, and then each change, until [`Health::close_streams`].
 pub(crate) fn watch(
     health: Health,
     service: String,

@@ -1,4 +1,4 @@
-//! The tonic service: finds the method of a request.
+//! The tonic service: routes each request to its method.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -16,7 +16,7 @@ use tower::{Service, service_fn};
 use crate::messages::{HealthCheckRequest, HealthListRequest};
 use crate::methods::{check, list, watch};
 
-/// The most bytes of a request. A group has a short name, and `Watch` keeps the name that it was given.
+/// The maximum size of a request in bytes. It bounds the service name that each `Watch` keeps.
 const MAX_REQUEST: usize = 4096;
 
 /// `grpc.health.v1.Health`, made by [`service`](crate::service).
@@ -66,10 +66,10 @@ impl Service<http::Request<Body>> for HealthService {
     }
 }
 
-fn grpc<Reply, Asked>() -> Grpc<ProstCodec<Reply, Asked>>
+fn grpc<Encoded, Decoded>() -> Grpc<ProstCodec<Encoded, Decoded>>
 where
-    Reply: Message + 'static,
-    Asked: Message + Default + 'static,
+    Encoded: Message + 'static,
+    Decoded: Message + Default + 'static,
 {
     Grpc::new(ProstCodec::default()).max_decoding_message_size(MAX_REQUEST)
 }

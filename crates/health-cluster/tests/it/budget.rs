@@ -15,10 +15,10 @@ use tokio::time::sleep;
 use tracing::Level;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::{leads, node};
+use super::{node, wait_for_leadership};
 
 /// Long enough for a failure to be found, published and decided on.
-const SETTLED: Duration = Duration::from_secs(5);
+const DECISION_TIME: Duration = Duration::from_secs(5);
 
 /// A member with the critical check `db`.
 struct Replica {
@@ -69,21 +69,25 @@ fn ready(replicas: &[Replica]) -> Vec<bool> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_replica_that_fails_leaves_and_all_of_them_stay() {
+async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     let replicas = Replica::three(&FaultyStore::default()).await;
     let [a, b, c] = &replicas;
     a.set_fails(true);
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert_eq!(ready(&replicas), [false, true, true]);
 
     // `c` has yet to run its check.
     b.set_fails(true);
     c.set_fails(true);
     b.health.run_now("db").await.unwrap();
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [true, true, true]);
     let check = c.health.check("db").unwrap();
-    assert_eq!(check.status, CheckStatus::Unhealthy, "its true state");
+    assert_eq!(
+        check.status,
+        CheckStatus::Unhealthy,
+        "the check still fails"
+    );
     let reason =
         "check failed; stays ready: 3 of 3 members fail this check, and at most 1 may be unready";
     assert_eq!(check.reason(), reason);
@@ -99,7 +103,7 @@ async fn one_replica_that_fails_leaves_and_all_of_them_stay() {
     // The first ones recover: `c` fails alone.
     a.set_fails(false);
     b.set_fails(false);
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert_eq!(ready(&replicas), [true, true, false]);
     assert!(a.cluster.state().incidents.is_empty());
 
@@ -108,12 +112,12 @@ async fn one_replica_that_fails_leaves_and_all_of_them_stay() {
     a.health.run_now("db").await.unwrap();
     let reason = "check failed; stays ready while the other members run the same check";
     assert_eq!(a.health.check("db").unwrap().reason(), reason);
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     assert_eq!(log.lines_with("but this member stays ready").len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_sees_nobody_stays_in_service() {
+async fn an_isolated_replica_stays_ready() {
     let store = FaultyStore::default();
     let replicas = Replica::three(&store).await;
     let [a, ..] = &replicas;
@@ -129,7 +133,7 @@ async fn a_replica_that_sees_nobody_stays_in_service() {
         "{reason}"
     );
     store.set(Fault::None);
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [false, true, true]);
     // A short outage of the store does not make an unready replica ready.
     store.set(Fault::Unavailable);
@@ -145,12 +149,12 @@ async fn without_a_membership_each_failure_counts() {
     for replica in [&a, &b, &c] {
         replica.set_fails(true);
     }
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert!(a.is_ready() && b.is_ready() && c.is_ready());
     a.cluster.leave().await;
     assert!(!a.is_ready());
     drop(b.cluster);
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     assert!(!b.health.verdict(Probe::Ready).passing);
 }
 
@@ -161,7 +165,7 @@ async fn a_replica_that_starts_in_an_outage_joins_the_others() {
     for replica in &replicas {
         replica.set_fails(true);
     }
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let health = node("d");
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
@@ -169,9 +173,9 @@ async fn a_replica_that_starts_in_an_outage_joins_the_others() {
     health.run_now("db").await.unwrap();
     assert!(
         !health.verdict(Probe::Ready).passing,
-        "it does not know the others yet"
+        "the member has not read the others yet"
     );
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     assert!(health.verdict(Probe::Ready).passing);
 }
 
@@ -180,7 +184,7 @@ fn failure(check: &str) -> CriticalFailure {
         node_id: String::new(),
         check: check.to_owned(),
         runs: 3,
-        lasted: SETTLED,
+        lasted: DECISION_TIME,
         message: String::new(),
     }
 }
@@ -192,7 +196,7 @@ async fn replicas_restart_one_after_the_other() {
     for replica in &replicas {
         replica.set_fails(true);
     }
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let permit = async |replica: &Replica| {
         let permitted = replica.cluster.restart_guard().permit(&failure("db")).await;
         permitted.map_err(|veto| veto.to_string())
@@ -206,9 +210,9 @@ async fn replicas_restart_one_after_the_other() {
     a.health.stop().await;
     assert_eq!(permit(b).await, Err(waits));
     let _restarted = Replica::join("a", &store, 30).await;
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     for _ in 0..11 {
-        // Another guard vetoes, or a restart is no remedy.
+        // Another guard vetoes, or the restart does not help.
         assert_eq!(permit(b).await, Ok(()));
         sleep(Duration::from_mins(1)).await;
     }
@@ -238,12 +242,12 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
         .unwrap();
     sleep(LOADING / 2).await;
     assert!(!cluster.is_leader());
-    assert_eq!(leads(&cluster).await, 1);
+    assert_eq!(wait_for_leadership(&cluster).await, 1);
     assert!(is_loaded.load(Ordering::Relaxed) && cluster.is_leader());
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_that_never_came_are_listed() {
+async fn expected_members_that_never_joined_are_listed() {
     let health = node("a");
     let cluster = Cluster::join(&health, MemoryStore::new()).await.unwrap();
     cluster.expect_members(["a", "b"]);
@@ -262,7 +266,7 @@ async fn members_that_never_came_are_listed() {
 async fn each_failing_check_is_decided_on() {
     let [a, _b, _c] = Replica::three(&FaultyStore::default()).await;
     let critical = |name: String| ReporterSpec::new(name).critical();
-    // More than a member names.
+    // More than the 16 checks that `Member::failing` lists.
     let specs = (0..20).map(|number| critical(format!("part-{number}")));
     let live = critical("loop".to_owned()).probes(Probes::NONE.with(Probe::Live));
     let parts = specs.chain([live]).map(|spec| {
@@ -271,11 +275,11 @@ async fn each_failing_check_is_decided_on() {
     });
     let parts: Vec<_> = parts.collect();
     parts.iter().for_each(Reporter::set_healthy);
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     for part in &parts {
         part.set_unhealthy("stuck");
     }
-    sleep(SETTLED).await;
+    sleep(DECISION_TIME).await;
     let report = a.health.report();
     let failing = report.checks.iter().filter(|check| !check.healthy());
     let reasons: BTreeSet<_> = failing.map(|check| check.reason()).collect();
@@ -299,7 +303,7 @@ async fn a_check_that_is_replaced_in_an_outage_does_not_take_the_member_out() {
     for replica in &replicas {
         replica.set_fails(true);
     }
-    sleep(Duration::from_secs(30) + SETTLED).await;
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let [a, ..] = &replicas;
     let check = check_fn("db", |_| async { false }).critical();
     let check = check.within(a.cluster.budget(30));
@@ -317,7 +321,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
         let live = spec.probes(Probes::NONE.with(Probe::Live));
         let live = replica.health.reporter(live).unwrap();
         live.set_unhealthy("stuck");
-        sleep(SETTLED).await;
+        sleep(DECISION_TIME).await;
         let permitted = replica
             .cluster
             .restart_guard()

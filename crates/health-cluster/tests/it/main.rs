@@ -37,7 +37,7 @@ async fn join(name: &str, store: &MemoryStore) -> (Health, Cluster) {
     (health, cluster)
 }
 
-async fn leads(cluster: &Cluster) -> u64 {
+async fn wait_for_leadership(cluster: &Cluster) -> u64 {
     cluster
         .watch_leadership()
         .wait_for(Option::is_some)
@@ -57,20 +57,23 @@ fn list(cluster: &Cluster) -> Vec<(String, CheckStatus, bool)> {
 async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down() {
     let store = MemoryStore::new();
     let (_first_node, first) = join("a", &store).await;
-    assert_eq!(leads(&first).await, 1);
+    assert_eq!(wait_for_leadership(&first).await, 1);
     let (second_node, second) = join("b", &store).await;
     first.while_leader(|epoch| async move { assert_ne!(epoch, 1, "a bug") });
-    assert_eq!(leads(&second).await, 2);
+    assert_eq!(wait_for_leadership(&second).await, 2);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;
     assert_eq!(second.epoch(), Some(2));
     second_node.begin_shutdown();
-    assert_eq!(leads(&first).await, 3);
+    assert_eq!(wait_for_leadership(&first).await, 3);
     assert!(!second.is_leader());
     first.leave().await;
     assert!(!first.is_leader());
     let state = serde_json::to_value(first.state()).unwrap();
-    assert!(state["leader"].is_null(), "it does not look any more");
+    assert!(
+        state["leader"].is_null(),
+        "a member that has left knows no leader"
+    );
     let records = store.read().await.unwrap();
     assert_eq!(records.len(), 2, "the leader and the second member");
     sleep(LEASE * 2).await;
@@ -80,8 +83,8 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
         "a node that stops does not lead again"
     );
     let (_third_node, third) = join("c", &store).await;
-    let next = timeout(LEASE / 10, leads(&third)).await;
-    assert_eq!(next, Ok(4), "it need not wait for the end of a lease");
+    let next = timeout(LEASE / 10, wait_for_leadership(&third)).await;
+    assert_eq!(next, Ok(4), "the lease was released");
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,10 +109,13 @@ async fn work_that_always_panics_runs_about_once_in_a_lease() {
 async fn dropping_the_last_handle_hands_over_and_the_node_can_join_again() {
     let store = MemoryStore::new();
     let (first_node, first) = join("a", &store).await;
-    assert_eq!(leads(&first).await, 1);
+    assert_eq!(wait_for_leadership(&first).await, 1);
     let (_second_node, second) = join("b", &store).await;
     drop(first);
-    assert_eq!(timeout(LEASE / 2, leads(&second)).await, Ok(2));
+    assert_eq!(
+        timeout(LEASE / 2, wait_for_leadership(&second)).await,
+        Ok(2)
+    );
     sleep(LEASE).await;
     assert!(Cluster::join(&first_node, store).await.is_ok());
 }
@@ -145,14 +151,14 @@ async fn members_show_their_health_until_they_are_gone() {
         "the page shows it too"
     );
 
-    // It crashes.
+    // `b` crashes.
     failing.stop().await;
     sleep(Duration::from_mins(1)).await;
     let healthy = ("a".to_owned(), CheckStatus::Healthy, true);
     let silent = ("b".to_owned(), CheckStatus::Unknown, false);
     assert_eq!(list(&cluster), [healthy.clone(), silent]);
 
-    // It is restarted, and then stops.
+    // `b` is restarted, and then stops.
     let (restarted, _member) = join("b", &store).await;
     sleep(Duration::from_secs(5)).await;
     let back = ("b".to_owned(), CheckStatus::Healthy, true);
@@ -184,11 +190,11 @@ async fn two_processes_with_one_name_are_noticed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_election_that_panics_is_seen() {
+async fn a_panic_of_the_election_fails_the_check() {
     let store = FaultyStore::default();
     let health = node("a");
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
-    leads(&cluster).await;
+    wait_for_leadership(&cluster).await;
     store.set(Fault::Panics);
     sleep(LEASE * 2).await;
     assert!(!cluster.is_leader());
@@ -198,11 +204,11 @@ async fn an_election_that_panics_is_seen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_store_nobody_leads_and_everybody_is_ready() {
+async fn without_the_store_members_stay_ready_without_a_leader() {
     let store = FaultyStore::default();
     let health = node("a");
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
-    leads(&cluster).await;
+    wait_for_leadership(&cluster).await;
     store.set(Fault::Unavailable);
     sleep(LEASE).await;
     assert!(!cluster.is_leader());
@@ -216,10 +222,10 @@ async fn without_the_store_nobody_leads_and_everybody_is_ready() {
     assert!(health.verdict(Probe::Ready).passing);
     assert!(
         cluster.members()[0].ready,
-        "an outage of the store says nothing of the members"
+        "an outage of the store does not affect readiness"
     );
     store.set(Fault::None);
-    assert_eq!(leads(&cluster).await, 2);
+    assert_eq!(wait_for_leadership(&cluster).await, 2);
 }
 
 #[tokio::test(start_paused = true)]

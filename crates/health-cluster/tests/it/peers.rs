@@ -1,4 +1,4 @@
-//! Members that ask each other, because their store does not answer.
+//! Members that query each other, because their store does not answer.
 
 use std::io::Write;
 use std::time::Duration;
@@ -75,7 +75,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     })
     .await;
     a.db.set_unhealthy("connection refused");
-    wait("one that leaves", &|| !a.is_ready()).await;
+    wait("`a` to become unready", &|| !a.is_ready()).await;
     let failure = CriticalFailure {
         node_id: String::new(),
         check: "db".to_owned(),
@@ -88,7 +88,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     b.db.set_unhealthy("connection refused");
     c.db.set_unhealthy("connection refused");
     let all_are_ready = || replicas.iter().all(Replica::is_ready);
-    wait("its return", &all_are_ready).await;
+    wait("all members to be ready", &all_are_ready).await;
     let is_logged = || !log.lines_with("`db` fails on 3 of 3 members").is_empty();
     wait("the incident", &is_logged).await;
 }

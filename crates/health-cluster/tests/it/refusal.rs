@@ -30,7 +30,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         db.set_healthy();
         store.set(fault);
         crashed.stop().await;
-        // After this time the leader deletes its record.
+        // After this time the leader deletes the record of the crashed member.
         sleep(Duration::from_mins(11)).await;
         db.set_unhealthy("no route");
         sleep(Duration::from_secs(5)).await;

@@ -25,7 +25,7 @@ use orders::Orders;
 /// How many calls are in progress when the server stops.
 const CALLS: usize = 100;
 
-/// Serves health beside another service, until the sender is used or dropped.
+/// Serves health and another service, until the sender is used or dropped.
 fn serve(
     health: &Health,
     orders: &Orders,
@@ -78,7 +78,7 @@ async fn watch_follows_a_service_that_is_unknown_at_first() {
     assert_eq!(watch.next().unwrap(), "SERVICE_UNKNOWN");
     let db = health.reporter(ReporterSpec::new("db").tag("db")).unwrap();
     health.group(Group::tagged("shop.v1.Orders", "db")).unwrap();
-    assert_eq!(watch.next().unwrap(), "NOT_SERVING", "it is starting");
+    assert_eq!(watch.next().unwrap(), "NOT_SERVING", "the node is starting");
     db.set_healthy();
     health.start().unwrap();
     assert_eq!(watch.next().unwrap(), "SERVING");
@@ -110,7 +110,11 @@ async fn a_shutdown_under_load_loses_no_call_and_waits_for_no_watch() {
     queue.set_unhealthy("full");
     queue.set_healthy();
     health.close_streams();
-    assert_eq!(watch.next().unwrap(), "end", "it does not serve again");
+    assert_eq!(
+        watch.next().unwrap(),
+        "end",
+        "a stopping node never serves again"
+    );
     let mut late = Client::start(address, "watch", &[""]);
     assert_eq!(late.next().unwrap(), "UNAVAILABLE");
     stop.send(()).unwrap();

@@ -1,4 +1,4 @@
-//! A service of the user's own, whose calls complete when the test says so.
+//! An application service whose calls wait until the test completes them.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -61,7 +61,7 @@ impl Service<http::Request<Body>> for Orders {
     }
 }
 
-/// Calls it.
+/// Calls `Orders.Place`.
 pub(crate) async fn place(channel: Channel) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.unwrap();
