@@ -35,13 +35,14 @@ pub struct Transition {
 pub enum LagEvent {
     /// A follower changed its state.
     Transition(Arc<Transition>),
-    /// An alert changed.
-    Alert(Arc<Alert>),
     /// The subscriber was too slow, and has lost the oldest events.
     Missed {
         /// The number of lost events.
         count: u64,
     },
+    /// An alert changed. In JSON, `event` is that of the alert, such as `firing`.
+    #[serde(untagged)]
+    Alert(Arc<Alert>),
 }
 
 /// A stream of events, from [`LagMonitor::subscribe`](crate::LagMonitor::subscribe).

@@ -72,3 +72,12 @@ fn the_keys_in_json_name_the_units() {
     let policy = serde_json::to_value(monitor.policy()).unwrap();
     assert_eq!(policy["critical_seconds"], 30.0);
 }
+
+#[test]
+fn the_json_of_an_alert_event_has_no_duplicate_key() {
+    let monitor = LagMonitor::new();
+    alarm(&monitor, 1);
+    let alert = monitor.alerts().since(1).alerts.remove(0);
+    let json = serde_json::to_string(&LagEvent::Alert(alert)).unwrap();
+    assert_eq!(json.matches(r#""event":"#).count(), 1, "{json}");
+}
