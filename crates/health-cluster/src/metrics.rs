@@ -1,5 +1,7 @@
 //! The metrics of a cluster, for the crate `prometheus`.
 
+use std::sync::{Mutex, PoisonError};
+
 use health_core::CheckStatus;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -33,6 +35,8 @@ pub struct ClusterCollector {
     is_leader: IntGauge,
     epoch: IntGauge,
     incidents: IntGaugeVec,
+    /// Held during a scrape, which clears and sets all series.
+    scraping: Mutex<()>,
 }
 
 impl ClusterCollector {
@@ -48,6 +52,7 @@ impl ClusterCollector {
             is_leader: gauge("is_leader", "1 on the member that leads.")?,
             epoch: gauge("epoch", "The epoch of the leader.")?,
             incidents: IntGaugeVec::new(incidents, &["check"])?,
+            scraping: Mutex::default(),
         })
     }
 
@@ -69,6 +74,7 @@ impl Collector for ClusterCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
+        let _scraping = self.scraping.lock().unwrap_or_else(PoisonError::into_inner);
         let state = self.cluster.state();
         let count = |is_counted: &dyn Fn(CheckStatus, bool) -> bool| {
             let members = state.members.iter();

@@ -1,5 +1,7 @@
 //! The metrics of a shutdown, for the crate `prometheus`.
 
+use std::sync::{Mutex, PoisonError};
+
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, GaugeVec, IntCounter, IntGauge, Opts};
@@ -37,6 +39,8 @@ pub struct ShutdownCollector {
     critical_failures: IntCounter,
     dry_runs: IntCounter,
     vetoes: IntCounter,
+    /// Held during a scrape. Concurrent scrapes would add the same increase to a counter twice.
+    scraping: Mutex<()>,
 }
 
 impl ShutdownCollector {
@@ -57,6 +61,7 @@ impl ShutdownCollector {
             )?,
             dry_runs: counter("dry_runs_total", "Critical failures that were only logged.")?,
             vetoes: counter("vetoes_total", "Vetoes of guards.")?,
+            scraping: Mutex::default(),
         })
     }
 
@@ -79,6 +84,7 @@ impl Collector for ShutdownCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
+        let _scraping = self.scraping.lock().unwrap_or_else(PoisonError::into_inner);
         let report = self.shutdown.report();
         let current = report.as_ref().and_then(|report| report.phase);
         for phase in Phase::ALL {

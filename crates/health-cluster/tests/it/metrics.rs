@@ -40,3 +40,21 @@ async fn the_metrics_show_the_whole_cluster() {
         ]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_scrapes_lose_no_series() {
+    let cluster = Cluster::join(&node("a"), MemoryStore::new()).await.unwrap();
+    let registry = Registry::new();
+    let collector = ClusterCollector::new(&cluster).unwrap();
+    registry.register(Box::new(collector)).unwrap();
+    let expected = registry.gather();
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                for _ in 0..1_000 {
+                    assert_eq!(registry.gather(), expected);
+                }
+            });
+        }
+    });
+}
