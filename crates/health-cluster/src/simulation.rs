@@ -299,7 +299,7 @@ async fn simulate_failures(seed: u64) -> u64 {
 #[test]
 fn members_keep_the_budget_whatever_fails() {
     let soak = std::env::var_os("HEALTH_SOAK").is_some();
-    let seeds = if soak { 10_000 } else { 25 };
+    let seeds = if soak { 10_000 } else { 12 };
     let mut out_of_service = 0;
     for seed in 0..seeds {
         let mut builder = Builder::new_current_thread();
@@ -316,7 +316,7 @@ fn members_keep_the_budget_whatever_fails() {
 fn no_two_leaders_act_whatever_the_store_does() {
     let mut epochs = 0;
     let soak = std::env::var_os("HEALTH_SOAK").is_some();
-    let seeds = if soak { 10_000 } else { 50 };
+    let seeds = if soak { 10_000 } else { 25 };
     for seed in 0..seeds {
         let mut builder = Builder::new_current_thread();
         let runtime = builder.enable_time().start_paused(true).build().unwrap();

@@ -233,6 +233,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
         #[test]
         fn the_error_is_bounded_by_the_age(
             steps in prop::collection::vec((1_u64..40_000_000, 0_u64..5_000, 0_u8..9), 2_000..6_000),

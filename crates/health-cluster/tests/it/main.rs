@@ -235,7 +235,7 @@ async fn a_hundred_members_agree_on_one_leader() {
     for number in 0..100 {
         members.push(join(&format!("node-{number}"), &store).await);
     }
-    sleep(Duration::from_secs(10)).await;
+    sleep(LEASE + Duration::from_secs(1)).await;
     for (_, cluster) in &members {
         let state = cluster.state();
         assert_eq!(

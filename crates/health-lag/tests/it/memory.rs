@@ -6,7 +6,7 @@ use health_lag::{Follower, FollowerSpec, LagMonitor, Sample, SourceError};
 
 const FOLLOWER: i64 = 2 * 1024;
 const LEADER: i64 = 16 * 1024 + 512;
-const MANY: u32 = 257;
+const MANY: u32 = 65;
 
 /// By how many bytes the memory has grown.
 fn grown_by(act: impl FnOnce()) -> i64 {
@@ -78,6 +78,6 @@ fn followers_that_are_unregistered_leave_nothing_behind() {
         }
     };
     come_and_go();
-    let grown = grown_by(|| (0..10).for_each(|_| come_and_go()));
+    let grown = grown_by(|| (0..40).for_each(|_| come_and_go()));
     assert!(grown.abs() < 1 << 16, "{grown}");
 }

@@ -71,6 +71,8 @@ fn a_response_that_is_being_read_is_activity() {
     reader.socket.read_exact(&mut part).unwrap();
     let _new = idle_client(&server);
     idle.assert_closed();
+    // Otherwise closing waits for the rest of the response.
+    drop(reader);
     server.close();
 }
 
