@@ -1,5 +1,4 @@
-//! Reads the clocks, which no other file of this crate does, and finds moments shortly before a deadline, so
-//! that a check can report what it waited for.
+//! Reads the clocks, and computes deadlines that leave a check time to report what it waited for.
 #![allow(clippy::disallowed_methods, reason = "the clocks are read here")]
 
 use std::time::{Duration, Instant, SystemTime};
@@ -21,10 +20,10 @@ pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }
 
-/// The usual `parts` of [`before`].
+/// The usual `divisor` of [`before`].
 pub(crate) const ONE_TWENTIETH: u32 = 20;
 
-/// `deadline`, minus the remaining time divided by `parts`.
+/// `deadline`, minus the remaining time divided by `divisor`.
 pub(crate) fn before(now: Instant, deadline: Instant, parts: u32) -> Instant {
     let left = deadline.saturating_duration_since(now);
     deadline

@@ -30,7 +30,7 @@ impl Endpoint {
         })
     }
 
-    /// The same; `None` if it is invalid.
+    /// Like [`parse`](Self::parse), but returns `None` if `text` is invalid.
     pub(crate) fn read(text: &str) -> Option<Self> {
         let (host, digits) = text.rsplit_once(':')?;
         let is_number = digits.bytes().all(|b| b.is_ascii_digit());
@@ -38,7 +38,7 @@ impl Endpoint {
         Self::new(host, port)
     }
 
-    /// `host` as it stands in a URL, with an IPv6 address in brackets.
+    /// `host` is written as in a URL, with an IPv6 address in brackets.
     pub(crate) fn new(host: &str, port: u16) -> Option<Self> {
         let host = match host.strip_prefix('[') {
             Some(rest) => rest.strip_suffix(']').filter(|host| is_ipv6(host))?,
@@ -97,7 +97,7 @@ fn is_ipv6(host: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_'))
 }
 
-/// Displays text of the user only if it cannot contain a credential.
+/// Displays user input in backticks, unless it may contain a credential.
 pub(crate) struct Quoted<'a>(pub(crate) &'a str);
 
 impl fmt::Display for Quoted<'_> {

@@ -274,7 +274,7 @@ impl<N: Number> Rules<N> {
     note = "`?` converts any other error: write `Ok(function()?)` in place of `function()`"
 )]
 pub trait Reading {
-    /// The number in it.
+    /// The type of the number.
     type Number: Number;
 
     /// The number, `None` if there is none, or why it cannot be read.
@@ -314,7 +314,7 @@ pub trait Number: Copy + PartialOrd + Send + Sync + 'static {
     #[doc(hidden)]
     fn is_finite(self) -> bool;
 
-    /// For people.
+    /// Formats the number for a message.
     #[doc(hidden)]
     fn text(self) -> String;
 

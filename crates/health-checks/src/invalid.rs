@@ -2,7 +2,6 @@
 
 use thiserror::Error;
 
-/// In bytes.
 const LONGEST: usize = 512;
 
 /// Why the options of a check are invalid, and the remedy. It contains no credentials, and is one line of

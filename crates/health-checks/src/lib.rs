@@ -56,7 +56,7 @@
 //!
 //! Percentages are rounded down, so that 99.99 % does not read as 100 %.
 
-// Modules use different parts of the shared ones.
+// With only some of the features, parts of the shared modules are unused.
 #![cfg_attr(
     not(all(
         feature = "distributed",

@@ -1,4 +1,4 @@
-//! Two limits on a number: where it is degraded, and where it is unhealthy. And how numbers are displayed.
+//! Maps a number to a status by two limits, and formats numbers for messages.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -7,7 +7,7 @@ use health_core::Status;
 
 use crate::invalid::InvalidCheck;
 
-/// Where a number is degraded, and where it is unhealthy.
+/// The values at which a check becomes degraded and unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
     degraded: f64,
@@ -108,10 +108,10 @@ impl fmt::Display for Figure {
     }
 }
 
-/// Converts a count.
+/// Converts a count to `f64`.
 #[expect(
     clippy::cast_precision_loss,
-    reason = "a part in 10^15 decides nothing"
+    reason = "an error of one part in 10^15 does not matter"
 )]
 pub fn figure(count: u64) -> f64 {
     count as f64
@@ -127,7 +127,7 @@ pub fn percent(fraction: f64) -> f64 {
     down(fraction, 10.0)
 }
 
-/// The same with two decimals, for error rates and quantiles.
+/// Like [`percent`] with two decimals, for error rates and quantiles.
 pub(crate) fn fine_percent(fraction: f64) -> f64 {
     down(fraction, 100.0)
 }

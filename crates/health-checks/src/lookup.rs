@@ -1,4 +1,4 @@
-//! The addresses of a name, from the system's resolver, without the runtime's blocking pool.
+//! Resolves names with the system's resolver, outside the runtime's blocking pool.
 //!
 //! If the resolver hangs, each run would take one more thread of that pool, and the runtime could
 //! not shut down.

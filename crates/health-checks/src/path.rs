@@ -22,7 +22,7 @@ impl WatchedPath {
     }
 }
 
-/// A relative path starts from the present working directory.
+/// Makes `path` absolute, relative to the current working directory.
 pub(crate) fn absolute(
     check: &'static str,
     path: impl Into<PathBuf>,

@@ -1,4 +1,4 @@
-//! How late the tokio runtime runs its tasks.
+//! Measures how late the tokio runtime runs its tasks.
 //!
 //! Other numbers of the runtime need no check of their own, see [`gauge`](crate::gauge()):
 //!

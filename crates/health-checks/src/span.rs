@@ -1,4 +1,4 @@
-//! Durations for messages and details, and their valid ranges.
+//! Formats and validates durations.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use crate::invalid::InvalidCheck;
 
-/// The shortest and the longest duration that a user may set, if there is no other limit: what a
-/// clock can measure, and a century.
+/// The default range of a duration option: from a nanosecond to a century.
 pub(crate) const SHORTEST: Duration = Duration::from_nanos(1);
 pub(crate) const LONGEST: Duration = Duration::from_hours(100 * 365 * 24);
 
-/// For messages: `2.5 s`, `350 ms`, `0.12 ms`.
+/// Displays a duration in a message: `2.5 s`, `350 ms`, `0.12 ms`.
 pub(crate) struct Span(pub(crate) Duration);
 
 impl Span {
@@ -36,7 +35,7 @@ impl fmt::Display for Span {
     }
 }
 
-/// `span`, if it is in `range`. `what`, such as `a latency`, names it in the error.
+/// Returns `duration` if it is in `range`. `subject`, such as `a latency`, names it in the error.
 pub(crate) fn checked(
     check: &'static str,
     what: &str,
@@ -66,7 +65,7 @@ pub(crate) fn checked(
     ))
 }
 
-/// For details: milliseconds, rounded to microseconds.
+/// Converts to milliseconds for a detail, rounded to microseconds.
 pub(crate) fn millis(span: Duration) -> f64 {
     (span.as_secs_f64() * 1e6).round() / 1e3
 }

@@ -27,7 +27,7 @@ use crate::clock;
 use crate::invalid::InvalidCheck;
 use crate::span::{Span, millis};
 
-/// Wrappers around a check. The name, schedule and other options of its registration stay.
+/// Wrappers around a check. They keep the name, schedule and other options of its registration.
 ///
 /// A check that panics or times out has proven nothing: it stays unhealthy in any wrapper.
 ///
@@ -120,9 +120,8 @@ impl<F: Fn(Outcome, Duration) -> Outcome + Send + Sync + 'static> Check for Mapp
 
 /// A check with the status of its worst part.
 ///
-/// The parts run at the same time. Of each part its name, check and timeout are used; its
-/// schedule, thresholds and impact are not. A part that panics or times out is unhealthy, and does
-/// not affect the others.
+/// The parts run concurrently. Each part keeps its name and timeout; its schedule, thresholds and impact are
+/// ignored. A part that panics or times out is unhealthy, and does not affect the others.
 ///
 /// It runs every 10 s. Its details are `parts`, `healthy_parts`, `needed_parts`, and `part:NAME`
 /// with `status`, `cause` and `message` of each.

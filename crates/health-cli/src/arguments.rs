@@ -14,9 +14,9 @@ Usage: health probe TARGET [--timeout 1s] [--wait 60s]
        health watch TARGET...
        health lint FILE...
 
-  probe   asks once; exit code 0 if the service passes, 1 if it does not
-            --timeout TIME  how long an answer may take [default: 1s]
-            --wait TIME     ask again until it passes, for this long
+  probe   sends one request; exit code 0 if the service passes, 1 if not
+            --timeout TIME  how long a response may take [default: 1s]
+            --wait TIME     retry for this long, until the service passes
   watch   shows nodes, and the checks that fail, until Ctrl-C; a line for each
           change if the output is not a terminal
   lint    reviews the probes and the shutdown in Kubernetes manifests; FILE may
@@ -24,7 +24,7 @@ Usage: health probe TARGET [--timeout 1s] [--wait 60s]
 
 TARGET is one of
   http://HOST:PORT/PATH   or https://, whose certificate is not verified;
-                          without a path, /health is asked
+                          the default path is /health
   unix:SOCKET[:/PATH]     HTTP over a Unix socket
   grpc:HOST:PORT[/NAME]   grpc.health.v1.Health, without TLS
 
@@ -46,9 +46,9 @@ pub(crate) enum Command {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Probe {
     pub(crate) target: Target,
-    /// How long one answer may take.
+    /// The timeout of one attempt.
     pub(crate) timeout: Duration,
-    /// How long new attempts are made.
+    /// How long failed attempts are retried.
     pub(crate) wait: Duration,
 }
 
@@ -98,7 +98,7 @@ fn duration(parser: &mut lexopt::Parser) -> Result<Duration, lexopt::Error> {
     parser.value()?.parse_with(parse_duration)
 }
 
-/// `5s`, or `5` for seconds.
+/// Parses a duration such as `5s`. A plain number means seconds.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, Failure> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::try_from_secs_f64(seconds)?),

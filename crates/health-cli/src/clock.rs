@@ -1,8 +1,5 @@
 //! Reads the clock. No other file of this crate may do so.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "this is the file the ban points to"
-)]
+#![allow(clippy::disallowed_methods, reason = "the clocks are read here")]
 
 use std::time::{Instant, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Asks a gRPC server for its health, by the protocol `grpc.health.v1`.
+//! A client of the protocol `grpc.health.v1`.
 
 use http::{Request, StatusCode, Uri};
 use http_body_util::Full;
@@ -9,7 +9,7 @@ use prost::Message;
 use crate::http_client::{Failure, Response, post_http2};
 use crate::verdict::Verdict;
 
-/// The flag that says whether the message is compressed, and its length.
+/// Each gRPC message starts with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;
 const SERVING: i32 = 1;
 
@@ -26,7 +26,7 @@ pub(crate) async fn check(url: &Uri, service: &str) -> Result<Verdict, Failure> 
         .body(Full::new(Bytes::from(body)))?;
     match post_http2(request).await {
         Ok(response) => Ok(judge(&response)),
-        // The error of hyper would be `frame with invalid size`, for a server with TLS and for one with HTTP/1.
+        // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which does not help.
         Err(failure) if failure.is::<hyper::Error>() => {
             Err("no gRPC without TLS at this port".into())
         }

@@ -17,10 +17,9 @@ use tokio::task::JoinSet;
 use crate::stream::{ResponseStream, Stream};
 use crate::tls;
 
-/// Why there is no answer.
 pub(crate) type Failure = Box<dyn Error + Send + Sync>;
 
-/// The report of a node with thousands of checks is this long. What follows is not read.
+/// Enough for the report of a node with thousands of checks. The rest of a body is not read.
 const MAX_BODY_BYTES: usize = 4 << 20;
 /// The limit of curl.
 const MAX_HEADERS: usize = 5000;
@@ -34,8 +33,8 @@ pub(crate) struct Response {
     pub(crate) trailers: HeaderMap,
 }
 
-/// The response to `GET url`. As kubelet does, it follows redirects to the same host only: one to another
-/// host is the response.
+/// Sends `GET url`. Like the kubelet, follows redirects only to the same host, and returns any other redirect
+/// as the response.
 pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure> {
     let mut url = url.clone();
     for _ in 0..=MAX_REDIRECTS {
@@ -50,7 +49,7 @@ pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<Response, Fa
 
 async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure> {
     let authority = url.authority().map_or("", |it| it.as_str());
-    // Written with a `/`, also if the URL has a query alone.
+    // Unlike `as_str`, `to_string` adds the `/` if the URL has a query but no path.
     let path = url.path_and_query().map_or("/".into(), ToString::to_string);
     let request = Request::get(path)
         .header(HOST, authority)
@@ -61,21 +60,21 @@ async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure>
     let stream = open(url, socket).await?;
     let stream = TokioIo::new(ResponseStream::new(stream));
     let mut http = http1::Builder::new();
-    // There are servers that know `Host`, but not `host`.
+    // Some servers accept `Host`, but not `host`.
     http.title_case_headers(true);
-    // What curl accepts.
+    // As tolerant as curl.
     http.max_headers(MAX_HEADERS)
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true);
     let (mut sender, connection) = http.handshake(stream).await?;
     let response = sender.send_request(request);
-    // Aborted at the end of this function.
+    // Dropping the set aborts the connection task.
     let mut tasks = JoinSet::new();
     tasks.spawn(connection);
     read(response.await?).await
 }
 
-/// The response to `request`, by HTTP/2 without TLS.
+/// Sends `request` over HTTP/2 without TLS.
 pub(crate) async fn post_http2(request: Request<Full<Bytes>>) -> Result<Response, Failure> {
     let stream = TokioIo::new(connect(request.uri(), 80).await?);
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
@@ -99,7 +98,7 @@ async fn connect(url: &Uri, default_port: u16) -> Result<TcpStream, Failure> {
     let host = url.host().unwrap_or_default();
     let port = url.port_u16().unwrap_or(default_port);
     if host.eq_ignore_ascii_case("localhost") {
-        // Both, whatever the image has in /etc/hosts: the service may listen on one of them.
+        // The service may listen on either address, and `/etc/hosts` may list only the other.
         let both: [SocketAddr; 2] = [
             (Ipv4Addr::LOCALHOST, port).into(),
             (Ipv6Addr::LOCALHOST, port).into(),
@@ -130,7 +129,7 @@ async fn read(response: http::Response<Incoming>) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// Where `response` leads, if it is a redirect.
+/// Returns the target of a redirect; `None` for other responses.
 fn redirect(url: &Uri, response: &Response) -> Result<Option<Uri>, Failure> {
     let Some(location) = response.headers.get(LOCATION) else {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! `health lint`: reviews the probes and the shutdown of Kubernetes workloads.
 #![allow(
     clippy::indexing_slicing,
-    reason = "what a JSON value does not have is null"
+    reason = "indexing a JSON value returns null instead of panicking"
 )]
 
 mod container;
@@ -17,13 +17,13 @@ use serde_saphyr::options::DuplicateKeyPolicy;
 use container::Container;
 use rules::RULES;
 
-/// What was found in all files.
+/// The result of reviewing all files.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Review {
     pub(crate) text: String,
     pub(crate) workloads: usize,
     pub(crate) findings: usize,
-    /// Why files cannot be read.
+    /// One message for each file that cannot be read.
     pub(crate) errors: Vec<String>,
 }
 
@@ -53,7 +53,7 @@ fn read(file: &str) -> io::Result<String> {
 impl Review {
     fn add(&mut self, file: &str, text: &str) -> Result<(), String> {
         let options = serde_saphyr::options! {
-            // The definitions of large operators have more than the default.
+            // The custom resource definitions of large operators exceed the default budget.
             budget: serde_saphyr::budget! {
                 max_nodes: usize::MAX,
                 max_events: usize::MAX,
@@ -81,7 +81,7 @@ impl Review {
     }
 
     fn add_object(&mut self, file: &str, object: &Value) {
-        // Of the kind `List`, `DeploymentList` and so on.
+        // Kinds such as `List` and `DeploymentList` contain other objects.
         for item in object["items"].as_array().into_iter().flatten() {
             self.add_object(file, item);
         }

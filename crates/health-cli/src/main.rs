@@ -43,7 +43,7 @@ fn run() -> Result<ExitCode, String> {
             (verdict.passing, one_line(&line, usize::MAX) + "\n")
         }
         Command::Watch(nodes) => {
-            // It ends when nobody reads any more, which is no failure.
+            // A closed output, as with `| head`, ends the command normally.
             let _ = block_on(watch::run(&nodes))?;
             (true, String::new())
         }
@@ -62,7 +62,7 @@ fn run() -> Result<ExitCode, String> {
 }
 
 fn print(text: &str) {
-    // A reader that has gone does not change the verdict.
+    // A closed pipe does not change the exit code.
     let _ = io::stdout().write_all(text.as_bytes());
 }
 

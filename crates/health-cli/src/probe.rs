@@ -1,4 +1,4 @@
-//! `health probe`: one verdict, at once or as soon as the service passes.
+//! `health probe`: probes a service once, or until it passes.
 
 use std::time::Duration;
 
@@ -9,7 +9,6 @@ use crate::target::Target;
 use crate::verdict::Verdict;
 use crate::{clock, grpc, http_client};
 
-/// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
 pub(crate) async fn run(probe: &Probe) -> Verdict {

@@ -1,5 +1,5 @@
-//! Reads the report of a health endpoint: those of `health-http` in any of its formats, which other servers
-//! use too, such as those with Spring Boot.
+//! Parses health reports in the JSON formats of `health-http`. Other servers, such as Spring Boot, use some
+//! of these formats too.
 
 use serde_json::Value;
 
@@ -15,12 +15,12 @@ pub(crate) struct Check {
     pub(crate) name: String,
     pub(crate) status: String,
     pub(crate) message: Option<String>,
-    /// Whether it is about a replica that follows another.
+    /// Whether the check reports replication lag.
     pub(crate) is_lag: bool,
 }
 
 impl Report {
-    /// The report in a body; `None` if it is none.
+    /// Returns `None` if `body` is not a report.
     pub(crate) fn read(body: &[u8]) -> Option<Self> {
         let report: Value = serde_json::from_slice(body).ok()?;
         Some(Self {
@@ -49,7 +49,7 @@ fn checks(report: &Value) -> Vec<Check> {
 }
 
 impl Check {
-    /// The check; or those below it, named `NAME/CHECK` as in the paths of Spring Boot.
+    /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in the paths of Spring Boot.
     fn read(name: &str, check: &Value) -> Vec<Self> {
         let mut below = checks(check);
         if !below.is_empty() {

@@ -1,4 +1,4 @@
-//! What to probe, as it is written on the command line.
+//! Parses the targets on the command line.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,15 +6,15 @@ use std::str::FromStr;
 
 use http::Uri;
 
-/// The path of a URL without one. `/` would be the application, which may answer 200 whatever its health.
+/// Used if a URL has no path. `/` belongs to the application, which may answer 200 whatever its health.
 const DEFAULT_PATH: &str = "/health";
 
-/// An endpoint that tells the health of a service.
+/// The health endpoint of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     /// HTTP over TCP, or over a Unix socket.
     Http { url: Uri, socket: Option<PathBuf> },
-    /// `grpc.health.v1.Health`, asked about one service; the empty name is the whole server.
+    /// A service of `grpc.health.v1.Health`. The empty name means the whole server.
     Grpc { url: Uri, service: String },
 }
 
@@ -75,14 +75,14 @@ fn url(url: &str, written: &str) -> Result<Uri, String> {
                 .to_owned(),
         );
     }
-    // `http` reads port 80800 as none, and port 80 may belong to another service.
+    // The crate `http` ignores an invalid port such as 80800, so the probe would go to port 80.
     if authority.port().is_none() && authority.as_str() != authority.host() {
         return Err(format!("`{written}` has no valid port"));
     }
     Ok(url)
 }
 
-/// Without the query, which may contain secrets.
+/// Omits the query, which may contain secrets.
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Http { url, .. } | Self::Grpc { url, .. }) = self;

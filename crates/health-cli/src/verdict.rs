@@ -1,4 +1,4 @@
-//! Judges an answer, and gives the reason in one line.
+//! Decides whether a response passes, and gives the reason in one line.
 
 use std::error::Error;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use http::StatusCode;
 
 use crate::report::Report;
 
-/// How much of a text is shown.
+/// Longer texts are truncated.
 const MAX_REASON_CHARS: usize = 1000;
 const MAX_CHECK_CHARS: usize = 100;
 
@@ -43,7 +43,7 @@ impl Verdict {
         Self::failing(causes.join(": "))
     }
 
-    /// Passing from 200 to 399, as for Kubernetes.
+    /// Statuses from 200 to 399 pass, as in Kubernetes.
     pub(crate) fn of_http(status: StatusCode, body: &[u8]) -> Self {
         let passing = (200..400).contains(&status.as_u16());
         let reason = match describe(body) {
@@ -57,11 +57,11 @@ impl Verdict {
     }
 }
 
-/// What a body says: the checks that fail, else its message, else its text.
+/// Summarizes a body by its failing checks, or else by its message or its text.
 fn describe(body: &[u8]) -> Option<String> {
     let Some(report) = Report::read(body) else {
         let text = String::from_utf8_lossy(body);
-        // In the text of Kubernetes' servers.
+        // The Kubernetes text format marks failing checks with `[-]`.
         let failing: Vec<&str> = text.lines().filter(|it| it.starts_with("[-]")).collect();
         if !failing.is_empty() {
             return Some(failing.join(", "));
@@ -82,8 +82,7 @@ fn describe(body: &[u8]) -> Option<String> {
     Some(format!("{}: {}", report.status, failing.join(", ")))
 }
 
-/// `text` without line breaks, control characters and what else a terminal does not print, cut at `most`
-/// characters.
+/// Removes line breaks and unprintable characters from `text`, and truncates it to `max_chars`.
 pub(crate) fn one_line(text: &str, most: usize) -> String {
     let printable = |c: &char| matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1;
     let words = text.split_whitespace();

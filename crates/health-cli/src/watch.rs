@@ -18,11 +18,11 @@ use crate::target::Target;
 use crate::verdict::Verdict;
 use table::{Row, Table};
 
-/// The time between an answer of a node and the next request.
+/// The time between a response of a node and the next request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The other screen of the terminal, without cursor and without line breaks of its own; and back.
+/// Switches to the alternate screen, hides the cursor and disables line wrapping.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
@@ -47,7 +47,7 @@ impl Node {
     }
 }
 
-/// Shows the nodes until a signal comes, or nobody reads the output.
+/// Shows the nodes until a signal arrives or the output is closed.
 pub(crate) async fn run(nodes: &[Node]) -> io::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -69,7 +69,7 @@ pub(crate) async fn run(nodes: &[Node]) -> io::Result<()> {
 async fn show(nodes: &[Node], is_terminal: bool) -> io::Result<()> {
     let has_colors = std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
     let mut table = Table::new(nodes.len());
-    // Each node at its own pace: one that hangs does not delay the others.
+    // Each node is polled independently, so one that hangs does not delay the others.
     let mut updates = stream::select_all(nodes.iter().enumerate().map(|(index, node)| {
         Box::pin(stream::unfold(Duration::ZERO, move |pause| async move {
             sleep(pause).await;
@@ -86,7 +86,7 @@ async fn show(nodes: &[Node], is_terminal: bool) -> io::Result<()> {
                 (0, _) | (_, 0) => (80, 24),
                 (columns, lines) => (columns.into(), lines.into()),
             };
-            // Line by line over the last one, which does not flicker.
+            // Overwrites the previous frame line by line, because clearing the screen would flicker.
             let frame = table.draw(size, has_colors, now).join("\x1b[K\r\n");
             print(&format!("\x1b[H{frame}\x1b[K\x1b[J"))?;
         } else {
@@ -114,7 +114,7 @@ async fn fetch_rows(node: &Node) -> Vec<Row> {
         let response = http_client::get(url, socket.as_deref()).await?;
         let mut rows = rows(&node.label, &response);
         if rows.first().is_some_and(|row| row.status == "stopping") {
-            // Only the data of the page has the phase. Without it, the status must do.
+            // Only the status page has the shutdown phase. If the page is disabled, the row is left out.
             let page = http_client::get(&page_url(url)?, socket.as_deref()).await;
             rows.extend(page.ok().and_then(|page| phase(&node.label, &page.body)));
         }
@@ -140,7 +140,7 @@ fn rows(node: &str, response: &Response) -> Vec<Row> {
     std::iter::once(own).chain(checks).collect()
 }
 
-/// Where `health-http` has the data of its page.
+/// The URL at which `health-http` serves the data of its status page.
 fn page_url(url: &Uri) -> Result<Uri, Failure> {
     let mut parts = url.clone().into_parts();
     let path = format!("{}/ui/state", url.path().trim_end_matches('/'));
@@ -148,7 +148,7 @@ fn page_url(url: &Uri) -> Result<Uri, Failure> {
     Ok(Uri::from_parts(parts)?)
 }
 
-/// The phase of the shutdown, by the section that `health-shutdown` has on the page.
+/// Reads the shutdown phase from the section that `health-shutdown` adds to the status page.
 fn phase(node: &str, page: &[u8]) -> Option<Row> {
     let page: Value = serde_json::from_slice(page).ok()?;
     let sections = page.get("sections")?.as_array()?;

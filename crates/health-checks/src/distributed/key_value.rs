@@ -39,7 +39,7 @@ pub trait KeyValue: Send + Sync + 'static {
     /// The value of `key`; `None` if the key does not exist.
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError>;
 
-    /// Deletes `key`. It is no error if the key does not exist.
+    /// Deletes `key`. Deleting a key that does not exist succeeds.
     async fn delete(&self, key: &str) -> Result<(), AdapterError>;
 }
 
@@ -164,7 +164,7 @@ impl KeyValueCheck {
                 Step::Clear
             )),
             Err(Failure::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
-            // Only subscriptions end.
+            // `Ended` occurs only for subscriptions.
             Err(Failure::Changed | Failure::Ended) => {
                 Outcome::unhealthy("integrity violation: the value came back changed")
             }

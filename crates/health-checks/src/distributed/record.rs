@@ -75,7 +75,6 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// When it began.
     pub(super) fn started(&self) -> Instant {
         self.started
     }

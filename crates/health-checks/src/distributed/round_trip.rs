@@ -8,7 +8,7 @@ use tokio::time::timeout_at;
 
 use super::AdapterError;
 
-/// When a round trip is given up.
+/// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline {
     pub(super) began: Instant,
@@ -36,7 +36,7 @@ impl Deadline {
 /// Why a round trip failed.
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// The step had not ended when the run had taken this long.
+    /// The step timed out after this time.
     Late(Step, Duration),
     /// The step ended with an error.
     Failed(Step, AdapterError),

@@ -10,7 +10,7 @@ const DAY: f64 = 86_400.0;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Certificate {
-    /// Since 1970, like `not_after`.
+    /// Both dates are durations since the Unix epoch.
     pub(super) not_before: Duration,
     pub(super) not_after: Duration,
     /// As in `CN=R3,O=Let's Encrypt,C=US`. It may be empty.
@@ -36,13 +36,13 @@ impl Certificate {
     }
 }
 
-/// A time since 1970 as in RFC 3339.
+/// Formats a Unix time as in RFC 3339.
 pub(super) fn date(since_1970: Duration) -> Option<String> {
     let time = SystemTime::UNIX_EPOCH.checked_add(since_1970)?;
     Some(Time::try_from(time).ok()?.to_string())
 }
 
-/// The days from `now` until a time since 1970, rounded down to a tenth.
+/// The days from `now` until a Unix time, rounded down to a tenth.
 pub(super) fn days_between(now: SystemTime, since_1970: Duration) -> f64 {
     let now = match now.duration_since(SystemTime::UNIX_EPOCH) {
         Ok(after) => after.as_secs_f64(),

@@ -86,7 +86,7 @@ impl CertificateCheck {
         self
     }
 
-    /// Degraded and unhealthy under these days, instead of 21 and 3.
+    /// Sets the remaining days below which the check is degraded and unhealthy; 21 and 3 by default.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.limits = self.limits.set(NAME, degraded, unhealthy, 0.0..=MAX_DAYS)?;
         Ok(self)
@@ -110,7 +110,7 @@ impl CertificateCheck {
         session.map_err(|failure| failure.outcome(&self.what()))
     }
 
-    /// `first`: the certificate that expires first.
+    /// `first` is the certificate that expires first.
     fn outcome(&self, first: &Link, now: SystemTime) -> Outcome {
         let what = self.what();
         let certificate = &first.certificate;
@@ -159,7 +159,7 @@ impl Check for CertificateCheck {
         };
         let latency = clock::since_ms(begin);
         let remote = session.get_ref().0.peer_addr().ok();
-        // Some servers log connections that are closed without it.
+        // Some servers log connections that are closed without `close_notify`.
         let _ = timeout_at(deadline.into(), session.shutdown()).await;
         let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
         let now = clock::wall();

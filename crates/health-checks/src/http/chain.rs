@@ -14,7 +14,7 @@ use super::certificate::Certificate;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) certificate: Certificate,
-    /// Whether it is the server's, and not an authority's.
+    /// Whether this is the server's own certificate.
     pub(super) is_servers: bool,
 }
 
@@ -70,7 +70,7 @@ pub(super) fn first_to_expire(
     let now = now
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
-    // The result is always that error.
+    // Always fails, because `visit` rejects every path.
     let _ = EndEntityCert::try_from(own).ok()?.verify_for_usage(
         algorithms,
         &trusted,
@@ -84,8 +84,8 @@ pub(super) fn first_to_expire(
     Some(best.into_inner().unwrap_or(own_link))
 }
 
-/// The same if the trusted roots are not known: the first to expire of the server's certificate and
-/// its issuer's.
+/// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted roots are
+/// not known.
 pub(super) fn first_to_expire_unverified(presented: &[CertificateDer<'_>]) -> Option<Link> {
     let (own, others) = presented.split_first()?;
     let own = Link::read(own, true)?;

@@ -27,7 +27,7 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 /// The limit of curl.
 pub(super) const MAX_HEAD_BYTES: usize = 300 << 10;
 pub(super) const MAX_HEADERS: usize = 1000;
-/// An upper bound on what one byte of a body takes, if it is a chunk of its own.
+/// The maximum size of a one-byte chunk, including its framing.
 const CHUNK_BYTES: usize = 8;
 
 pub(super) struct Client {
@@ -146,7 +146,7 @@ impl Client {
     }
 }
 
-/// Sends `request`, and reads the response with at most `most` bytes of its body.
+/// Sends `request`, and reads the response with at most `max_bytes` of its body.
 async fn exchange(
     stream: Box<dyn Stream>,
     request: http::Request<String>,
@@ -168,7 +168,7 @@ async fn exchange(
         .handshake(TokioIo::new(ResponseStream::new(stream, bytes)))
         .await?;
     let response = sender.send_request(request);
-    // Aborted at the end of this function, also if it is dropped.
+    // Dropping the set aborts the connection task, also if this future is cancelled.
     let mut tasks = JoinSet::new();
     tasks.spawn(connection);
     let (head, body) = timeout_at(deadline.into(), response)
@@ -181,7 +181,7 @@ async fn exchange(
     Ok((head, body))
 }
 
-/// Reads at most `most` bytes of `body`. With 0, it does not wait for its end.
+/// Reads at most `max_bytes` of `body`. Returns immediately if the limit is 0.
 async fn read(mut body: Incoming, most: usize) -> hyper::Result<Body> {
     let mut read = Body {
         bytes: Vec::new(),

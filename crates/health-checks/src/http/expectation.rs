@@ -11,7 +11,7 @@ use super::request::header_name;
 use super::tls::{ClientCertificate, Verification};
 use crate::invalid::InvalidCheck;
 
-/// What a response must be like.
+/// The expected status, headers and body of a response.
 #[derive(Clone)]
 pub(super) struct Expectation {
     pub(super) statuses: BTreeSet<u16>,
@@ -35,7 +35,7 @@ impl Expectation {
         Ok(())
     }
 
-    /// The outcome of a request, such as `GET http://host/`.
+    /// `subject` names the request in the message, such as `GET http://host/`.
     pub(super) fn outcome(&self, what: &str, response: &Response) -> Outcome {
         let code = response.status.as_u16();
         let message = match &response.redirected {
@@ -97,7 +97,7 @@ impl Expectation {
     }
 }
 
-/// `200 to 299, 401`.
+/// Formats statuses as in `200 to 299, 401`.
 fn ranges(statuses: &BTreeSet<u16>) -> String {
     let mut ranges: Vec<(u16, u16)> = Vec::new();
     for &status in statuses {

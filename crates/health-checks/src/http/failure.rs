@@ -1,4 +1,4 @@
-//! Why there is no response, with the remedy.
+//! The errors of an HTTP request, each with its remedy.
 
 use std::error::Error;
 use std::io;

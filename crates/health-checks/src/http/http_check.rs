@@ -38,7 +38,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
 ///   nowhere. The path is shown, so put secrets into a header.
 ///
-/// Registered as `http`, every 10 s, with a timeout of 10 s for all of it, as a shared
+/// Registered as `http`, every 10 s, with a total timeout of 10 s, as a shared
 /// dependency unless it is on loopback. Its details are `status_code`, `latency_ms`,
 /// `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`),
 /// `body_bytes`, and `body_truncated` and `redirects` if they apply.
@@ -75,7 +75,7 @@ impl HttpCheck {
         })
     }
 
-    /// Sends another method than `GET`, except `CONNECT`.
+    /// Sets the method; `GET` by default. `CONNECT` is not allowed.
     pub fn method(mut self, method: &str) -> Result<Self, InvalidCheck> {
         self.request.set_method(method)?;
         Ok(self)
@@ -194,7 +194,7 @@ impl From<HttpCheck> for Registration {
 
 health_core::registration_options!(HttpCheck);
 
-/// Without the query, the headers and the bodies, which may contain secrets.
+/// Omits the query, the headers and the bodies, which may contain secrets.
 impl fmt::Debug for HttpCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("HttpCheck").field(&self.what()).finish()

@@ -73,7 +73,7 @@ impl Request {
         }
     }
 
-    /// The same as a `GET`, without a body.
+    /// Converts the request into a `GET` without a body.
     pub(super) fn get(mut self) -> Self {
         self.method = Method::GET;
         self.body.clear();

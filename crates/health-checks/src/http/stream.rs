@@ -1,4 +1,4 @@
-//! The byte stream below HTTP, for one request and its answer.
+//! The byte stream below HTTP, for one request and its response.
 
 use std::io;
 use std::pin::Pin;
@@ -28,7 +28,7 @@ pub(super) struct TooManyBytes(usize);
 ///   depends on it.
 /// - It may send a tab after the status code.
 ///
-/// The number of bytes is limited, because hyper reads any number of interim answers (1xx).
+/// The number of bytes is limited, because hyper reads any number of interim responses (1xx).
 pub(super) struct ResponseStream<S> {
     stream: S,
     sending: bool,

@@ -298,7 +298,7 @@ impl ResolvesClientCert for ClientAuthentication {
     }
 }
 
-/// Without the configuration, which may contain a private key.
+/// Omits the configuration, which may contain a private key.
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Tls").field(&self.verification).finish()
@@ -319,7 +319,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// `None` without a root.
+/// Returns `None` if `store` is empty.
 fn verified(
     store: RootCertStore,
     roots: &Arc<[CertificateDer<'static>]>,

@@ -1,4 +1,4 @@
-//! Why a TLS handshake fails, with the remedy.
+//! The errors of a TLS handshake, each with its remedy.
 
 use std::error::Error;
 use std::io;
@@ -45,14 +45,14 @@ impl From<io::Error> for TlsFailure {
 }
 
 impl TlsFailure {
-    /// The failure behind an error after the handshake, if TLS is the reason.
+    /// Returns the TLS error inside `error`, if there is one.
     pub(super) fn refused(error: &io::Error) -> Option<Self> {
         let error = error.get_ref()?.downcast_ref()?;
         Some(Self::Tls(TlsError::clone(error)))
     }
 
-    /// Explains the failure by what happened to the client's certificate. Servers that miss it report
-    /// various reasons, or none.
+    /// Explains the failure by what happened to the client's certificate. Servers report a missing
+    /// certificate in various ways, or give no reason.
     pub(super) fn with_client_certificate(self, certificate: ClientCertificate) -> Self {
         match (self, certificate) {
             (Self::Tls(error @ TlsError::AlertReceived(_)), ClientCertificate::Missing) => {
@@ -80,7 +80,7 @@ impl TlsFailure {
             .with_error(self)
     }
 
-    /// Negative; `None` if the reason is not an expired certificate.
+    /// The remaining days of an expired certificate, which are negative. `None` for other failures.
     fn days_left(&self) -> Option<f64> {
         let Self::Tls(TlsError::InvalidCertificate(bad)) = self else {
             return None;

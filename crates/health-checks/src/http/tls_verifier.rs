@@ -110,7 +110,7 @@ fn is_untrusted(error: &TlsError) -> bool {
     }
 }
 
-/// webpki reports when a certificate of the chain expired or begins, but not which one.
+/// Names the intermediate certificate that is expired or not valid yet. webpki reports only the date.
 fn in_chain(
     error: &TlsError,
     end_entity: &CertificateDer<'_>,

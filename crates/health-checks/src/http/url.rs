@@ -12,7 +12,7 @@ use thiserror::Error;
 
 use crate::endpoint::Endpoint;
 
-/// Never contains a part of the text, which may be a password.
+/// Why a URL is invalid. The message never quotes the URL, which may contain a password.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub(super) enum UrlError {
     #[error(
@@ -129,10 +129,10 @@ impl fmt::Display for Url {
     }
 }
 
-/// `url` with what is [`TOLERATED`], and what is not ASCII, percent-encoded.
+/// Percent-encodes the [`TOLERATED`] characters and non-ASCII bytes of `url`.
 fn encoded(url: &[u8]) -> String {
     let mut url = percent_encode(url, &TOLERATED).to_string();
-    // Brackets are allowed around the host alone.
+    // Brackets are only allowed around the host.
     let authority = url.find("//").map_or(0, |slashes| slashes + 2);
     let path = url
         .get(authority..)
@@ -144,7 +144,7 @@ fn encoded(url: &[u8]) -> String {
     url
 }
 
-/// RFC 7617.
+/// Builds the header value for Basic authentication (RFC 7617).
 fn basic_authorization(user_info: &str) -> Option<HeaderValue> {
     let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));
     let mut pair: Vec<u8> = percent_decode_str(user).collect();

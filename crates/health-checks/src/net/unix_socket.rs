@@ -40,8 +40,8 @@ pub struct UnixSocketCheck {
 }
 
 impl UnixSocketCheck {
-    /// Connects to the socket at `path`, which need not exist yet. The kernel takes about a
-    /// hundred bytes at most.
+    /// Connects to the socket at `path`, which need not exist yet. The kernel limits the path to about 100
+    /// bytes.
     pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let path = path.into();
         if path.as_os_str().is_empty()

@@ -45,7 +45,8 @@ const LATENCY_LIMITS: Limits = Limits::rising(1.0, 5.0);
 /// with an error among them are degraded even then.
 ///
 /// Registered as `rate`, passive, every 15 s, with a timeout of 5 s. Its details are
-/// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`; rates and times only once there are samples.
+/// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the
+/// percentiles are missing while there are no samples.
 ///
 /// ```
 /// use std::time::Duration;
@@ -125,7 +126,7 @@ impl RateCheck {
         Ok(self)
     }
 
-    /// Sets the error rates from which it is degraded and unhealthy; 0.01 and 0.05 by default.
+    /// Sets the error rates from which the check is degraded and unhealthy; 0.01 and 0.05 by default.
     pub fn error_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=1.0;
         self.errors = self.errors.set(NAME, degraded, unhealthy, range)?;

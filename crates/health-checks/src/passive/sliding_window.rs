@@ -1,15 +1,13 @@
-//! Counts and latencies within a sliding window of ten parts, the oldest of which is dropped first.
+//! Counts and latencies in a sliding window of ten buckets.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// The parts of a window.
 const PARTS: u32 = 10;
 /// Significant digits of a latency: quantiles are accurate to 1 %.
 const DIGITS: u8 = 2;
-/// The longest latency recorded as it is, in microseconds: an hour. It limits a histogram to
-/// about 15 KB.
+/// Latencies are capped at an hour, which limits a histogram to about 15 KB.
 const LONGEST_US: u64 = 3_600_000_000;
 
 /// Counts in one part of the window, or over all of it.

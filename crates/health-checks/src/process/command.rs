@@ -115,8 +115,8 @@ impl CommandCheck {
         }
     }
 
-    /// Sets a variable of its environment. The name consists of letters, digits and `_`, because shells
-    /// do not pass on others.
+    /// Sets an environment variable. The name consists of letters, digits and `_`, because shells do not pass
+    /// on other names.
     pub fn env(
         mut self,
         key: impl Into<OsString>,
@@ -144,7 +144,7 @@ impl CommandCheck {
         }
     }
 
-    /// Its working directory, instead of the service's.
+    /// Sets the working directory of the command; by default that of the service.
     pub fn current_dir(mut self, directory: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let directory = directory.into();
         if !directory.is_absolute() || has_nul(directory.as_os_str()) {
@@ -157,7 +157,7 @@ impl CommandCheck {
         Ok(self)
     }
 
-    /// May block.
+    /// Builds the command. May block while it searches for the program.
     fn make(&self) -> Result<Command, StartError> {
         let own = self.env.iter().rev().find(|(key, _)| key == "PATH");
         let path = own
@@ -195,7 +195,7 @@ impl From<CommandCheck> for Registration {
 
 health_core::registration_options!(CommandCheck);
 
-/// Without arguments and values, which may be passwords.
+/// Omits arguments and the values of variables, which may be passwords.
 impl fmt::Debug for CommandCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let env: Vec<_> = self.env.iter().map(|(key, _)| key).collect();

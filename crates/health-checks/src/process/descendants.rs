@@ -1,8 +1,8 @@
 //! Kills all processes that a command started, also those in another process group or session.
 //!
-//! Each command gets a unique number, which its descendants inherit as a resource limit. Unlike the
-//! environment, the limit can still be read when a process is a zombie. A shell waits until it is set,
-//! and then becomes the command.
+//! Each command gets a unique marker, which its descendants inherit as a resource limit. Unlike the
+//! environment, the limit can still be read when a process is a zombie. A shell waits until the limit is set,
+//! and then executes the command.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -19,9 +19,9 @@ use rustix::process::{
     pidfd_open, pidfd_send_signal, prlimit, waitid,
 };
 
-/// Contains the number too, for systems on which the limit cannot be set.
+/// The environment variable that also holds the marker, for systems on which the limit cannot be set.
 const VARIABLE: &str = "HEALTH_CHECKS_COMMAND";
-/// Becomes the command in its arguments when a line arrives.
+/// Waits for a line on stdin, and then executes its arguments.
 const SHELL: [&str; 3] = ["/bin/sh", "-c", r#"read -r _ && exec "$0" "$@""#];
 
 #[derive(Debug)]
@@ -109,7 +109,7 @@ impl Descendants {
     pub(super) fn reap(&self) {
         let killed = std::mem::take(&mut *self.killed());
         for process in killed.values().flatten() {
-            // A process of another user goes on, for example one that `sudo` started.
+            // A process of another user cannot be killed, for example one that `sudo` started.
             if pidfd_send_signal(process, Signal::KILL) == Err(Errno::PERM) {
                 continue;
             }
@@ -140,8 +140,8 @@ impl Descendants {
     }
 }
 
-/// A shell that waits for a line, and then becomes `command`. `None` if the command is neither a script with an
-/// interpreter nor a binary: a shell would run such a file itself, and an empty one would pass.
+/// Wraps `command` in [`SHELL`]. Returns `None` if the command is neither a script with an interpreter nor a
+/// binary: a shell would run such a file itself, and an empty one would pass.
 fn waiting(command: &Command) -> Option<Command> {
     let [shell, arguments @ ..] = SHELL;
     let mut begin = [0; 4];

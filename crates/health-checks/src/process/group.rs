@@ -117,8 +117,8 @@ impl Group {
         *state = State::Running(leader, descendants);
     }
 
-    /// Called before the command is reaped. Until then no other process can get its pid, and so the
-    /// signal.
+    /// Must be called before the command is reaped. After that its pid may be reused, and another process
+    /// would get the signal.
     fn ended(&self, leader: Pid) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kill_group(leader);

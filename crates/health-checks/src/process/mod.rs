@@ -1,4 +1,4 @@
-//! Checks by an external command, such as a monitoring plugin. Only on Unix.
+//! The check that runs an external command, such as a monitoring plugin. Only on Unix.
 #![cfg(unix)]
 
 mod command;
@@ -12,7 +12,7 @@ mod streams;
 
 pub use command::CommandCheck;
 
-/// For the fuzz targets, which see only what is public.
+/// Entry points of the fuzz targets.
 #[cfg(fuzzing)]
 #[doc(hidden)]
 pub mod fuzzing {

@@ -38,7 +38,7 @@ pub(super) fn outcome(program: &str, ended: Ended) -> Outcome {
              children or ignore SIGCHLD"
         )),
     };
-    // Added last, so that no value of a plugin replaces them.
+    // The check's own details are added last, so that performance data cannot replace them.
     let own = outcome.details().clone();
     let mut outcome = perfdata::add_details(outcome, &values);
     for (key, value) in own {
@@ -128,14 +128,14 @@ fn split(text: &str) -> (&str, String) {
     (line.get(..end).unwrap_or_default(), values)
 }
 
-/// For the log.
+/// Formats stderr for the log; `None` if it is empty.
 fn stderr(written: &Written) -> Option<String> {
     let text = String::from_utf8_lossy(&written.stderr);
     let text = text.trim();
     (!text.is_empty()).then(|| format!("stderr: {text}"))
 }
 
-/// Reads any output.
+/// Converts arbitrary output into an outcome.
 #[cfg(fuzzing)]
 pub fn fuzz(code: i32, stdout: &[u8], stderr: &[u8]) -> Outcome {
     let written = Written {

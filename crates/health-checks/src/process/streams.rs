@@ -19,7 +19,7 @@ const NO_WAIT: Timespec = Timespec {
 pub(super) struct Written {
     pub(super) stdout: Vec<u8>,
     pub(super) stderr: Vec<u8>,
-    /// One of them had more than 1 MiB.
+    /// Whether a stream exceeded [`MAX_READ`].
     pub(super) is_too_long: bool,
 }
 

@@ -10,8 +10,8 @@ use std::sync::{Mutex, PoisonError};
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupMemory {
-    /// What the limit counts, without what the kernel can reclaim: pages of files, and (in
-    /// version 2) caches such as those of directories. Files in a tmpfs are not reclaimable.
+    /// The usage without reclaimable memory: pages of files, and (in version 2) caches such as those of
+    /// directories. Files in a tmpfs are not reclaimable.
     pub(crate) used: u64,
     pub(crate) limit: u64,
 }
@@ -64,7 +64,7 @@ impl Version {
 #[derive(Debug, PartialEq, Eq)]
 struct Mounted {
     version: Version,
-    /// The group that is seen at `point`.
+    /// The group that is mounted at `point`.
     root: PathBuf,
     point: PathBuf,
 }
@@ -73,7 +73,7 @@ struct Mounted {
 /// was moved.
 #[derive(Debug)]
 pub(crate) struct MemoryGroups {
-    /// `/`, or the top of a copy.
+    /// `/`, or a temporary directory in tests.
     root: PathBuf,
     found: Mutex<Option<Found>>,
 }
@@ -455,7 +455,7 @@ mod tests {
         assert_eq!(found("4:memory:/docker/4f", &[part]), Some((7, 1000)));
         // If the path is not below the mount, the mounted group counts.
         assert_eq!(found("4:memory:/system.slice", &[part]), Some((7, 1000)));
-        // Of several mounts, the one that shows the group.
+        // If there are several mounts, the one that contains the group counts.
         let host = "36 31 0:32 / /host rw - cgroup cgroup rw,memory";
         assert_eq!(found("4:memory:/docker/5a", &[part, host]), Some((3, 500)));
     }

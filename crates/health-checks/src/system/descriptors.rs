@@ -87,7 +87,7 @@ impl DescriptorCheck {
 
 impl From<DescriptorCheck> for Registration {
     fn from(check: DescriptorCheck) -> Self {
-        // Before Linux 6.2 and on other systems, it takes as long as there are descriptors.
+        // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
         blocking_fn(NAME, move |_| check.outcome(count()))
             .description("open descriptors of this process")
             .every(Duration::from_mins(1))

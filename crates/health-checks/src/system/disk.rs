@@ -129,7 +129,8 @@ impl DiskCheck {
         self
     }
 
-    /// The service only reads this file system. It is healthy if it is read-only or full.
+    /// Declares that the service only reads this file system. The check is then healthy even if the file
+    /// system is read-only or full.
     pub fn read_only(mut self) -> Self {
         self.read_only = true;
         self
@@ -232,7 +233,7 @@ impl DiskCheck {
     }
 }
 
-/// What a refused write means; `None` if the message about the full disk is better.
+/// Describes a failed write. Returns `None` if the disk is full, which has its own message.
 fn write_problem(error: &io::Error, full: bool) -> Option<&'static str> {
     match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => Some(
@@ -247,7 +248,7 @@ fn write_problem(error: &io::Error, full: bool) -> Option<&'static str> {
     }
 }
 
-/// The verdict on space or inodes.
+/// The usage of space or inodes, compared with its limits.
 struct Finding {
     what: &'static str,
     used: f64,

@@ -17,7 +17,7 @@ use crate::span::{LONGEST, SHORTEST, checked};
 const NAME: &str = "file-age";
 /// How far the clock that dated a file may be ahead of this machine's.
 const MAX_AHEAD: Duration = Duration::from_mins(1);
-/// Looking at a larger directory in each run would cost too much.
+/// Scanning a larger directory in each run would cost too much.
 const MAX_ENTRIES: usize = 10_000;
 
 /// Watches when a file, or the newest file of a directory, was last written.
@@ -106,8 +106,8 @@ impl FileAgeCheck {
         Ok(self)
     }
 
-    /// Counts only the files of a directory whose names end so, such as `.tar.gz`. Files that are
-    /// still being written usually have other names.
+    /// Counts only the files whose names have this suffix, such as `.tar.gz`. Files that are still being
+    /// written usually have other names.
     pub fn ending(mut self, ending: impl Into<String>) -> Self {
         self.ending = ending.into();
         self
@@ -238,7 +238,7 @@ impl FileAgeCheck {
     }
 }
 
-/// `1day 2h`; a duration below a second in milliseconds.
+/// Formats as in `1day 2h`. A duration below a second is shown in milliseconds.
 fn seconds(duration: Duration) -> humantime::FormattedDuration {
     if duration < Duration::from_secs(1) {
         let ms = u64::from(duration.subsec_millis());

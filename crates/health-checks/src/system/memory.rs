@@ -26,8 +26,8 @@ const FRACTION: f64 = 0.9;
 /// stacks, also where they are swapped out. Mapped files and shared memory do not count. Use it to
 /// find leaks.
 ///
-/// [`MemoryCheck::of_cgroup`] compares the memory of the whole cgroup with the limit at which the
-/// kernel ends a process, as in a container. Use it to see that coming.
+/// [`MemoryCheck::of_cgroup`] compares the memory of the whole cgroup with the limit at which the kernel
+/// kills a process, as in a container. Use it to get a warning before an OOM kill.
 ///
 /// Degraded above 90 % of the limit, unhealthy above the limit. Registered as `memory`, every
 /// 60 s, with a timeout of 5 s. Its details are `used_bytes`, `limit_bytes`, `used_mb`, and for a
@@ -61,7 +61,7 @@ enum Limit {
 struct Measured {
     used_bytes: u64,
     limit_bytes: u64,
-    /// What the limit is a fraction of, if it is one.
+    /// `cgroup` or `machine` if the limit is a fraction.
     limit_of: Option<&'static str>,
 }
 
@@ -137,7 +137,7 @@ impl MemoryCheck {
         }
     }
 
-    /// Degraded above this fraction of the limit, instead of 0.9; at 1 never.
+    /// Degraded above this fraction of the limit, instead of 0.9. With 1 the check is never degraded.
     pub fn degraded_above(mut self, fraction: f64) -> Result<Self, InvalidCheck> {
         if !(fraction > 0.0 && fraction <= 1.0) {
             return Err(InvalidCheck::new(
@@ -238,7 +238,7 @@ fn shown(bytes: u64) -> String {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a fraction between 0 and 1 of it; bytes lost to rounding do not matter"
+    reason = "the result is between 0 and `bytes`; rounding does not matter"
 )]
 fn part(bytes: u64, fraction: f64) -> u64 {
     (figure(bytes) * fraction) as u64

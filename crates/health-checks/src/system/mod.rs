@@ -27,9 +27,9 @@ use health_core::Registration;
 
 use writable::is_mounted_read_only;
 
-/// Checks that suit any service: of its memory (at most 0.9 of the limit of its cgroup, or else of
-/// the machine) and its descriptors, and of the memory, the load, the pressures and the disk `/` of
-/// the machine.
+/// Returns checks that suit any service. They watch the memory and the descriptors of the process, and the
+/// memory, the load, the pressures and the disk `/` of the machine. The memory limit of the process is 0.9 of
+/// the limit of its cgroup, or else of the machine's memory.
 ///
 /// The disk is left out if it is mounted read-only, as in a container with
 /// `readOnlyRootFilesystem: true`. Register a [`DiskCheck`] for a volume there. Pressures that the

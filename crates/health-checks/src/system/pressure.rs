@@ -100,7 +100,7 @@ impl PressureCheck {
         self.read().is_ok_and(|text| self.judged(&text).is_some())
     }
 
-    /// Degraded and unhealthy from these parts of the time, instead of those in the table.
+    /// Degraded and unhealthy from these fractions of the time, instead of those in the table.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=1.0;
         self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;
@@ -156,7 +156,7 @@ impl PressureCheck {
 impl From<PressureCheck> for Registration {
     fn from(check: PressureCheck) -> Self {
         let (name, resource) = (check.name, check.resource);
-        // The kernel answers from memory.
+        // The kernel answers from memory, so this does not block.
         check_fn(name, move |_| ready(check.outcome(check.read())))
             .description(format!("how long tasks wait for {resource}"))
             .every(Duration::from_mins(1))

@@ -10,7 +10,7 @@ use crate::distributed::AdapterError;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// Nothing.
+    /// The call works normally.
     #[default]
     None,
     /// The call succeeds, but has no effect.

@@ -38,17 +38,17 @@ struct Stored {
 }
 
 impl MemoryKeyValue {
-    /// The faults of putting.
+    /// The faults of [`put`](KeyValue::put).
     pub fn on_put(&self) -> &Faults {
         &self.on_put
     }
 
-    /// The faults of getting.
+    /// The faults of [`get`](KeyValue::get).
     pub fn on_get(&self) -> &Faults {
         &self.on_get
     }
 
-    /// The faults of deleting.
+    /// The faults of [`delete`](KeyValue::delete).
     pub fn on_delete(&self) -> &Faults {
         &self.on_delete
     }

@@ -42,12 +42,12 @@ struct Sent {
 }
 
 impl MemoryPubSub {
-    /// The faults of publishing.
+    /// The faults of [`publish`](PubSub::publish).
     pub fn on_publish(&self) -> &Faults {
         &self.on_publish
     }
 
-    /// The faults of subscribing.
+    /// The faults of [`subscribe`](PubSub::subscribe).
     pub fn on_subscribe(&self) -> &Faults {
         &self.on_subscribe
     }
@@ -57,7 +57,7 @@ impl MemoryPubSub {
         self.subscribers().len()
     }
 
-    /// Those that were not dropped.
+    /// Locks the subscribers, and removes those whose subscription was dropped.
     fn subscribers(&self) -> MutexGuard<'_, Vec<Subscriber>> {
         let subscribers = self.subscribers.lock();
         let mut subscribers = subscribers.unwrap_or_else(PoisonError::into_inner);
@@ -126,9 +126,9 @@ impl PubSub for MemoryPubSub {
 struct Subscription {
     messages: UnboundedReceiver<Sent>,
     fault: Fault,
-    /// Received, and not due yet.
+    /// A message that was received, but is not due yet.
     waiting: Option<Sent>,
-    /// Returned, and to be returned again.
+    /// The duplicate that the next call returns.
     again: Option<Vec<u8>>,
 }
 

@@ -34,8 +34,8 @@ const RESERVE: Duration = Duration::from_millis(100);
 ///
 /// Each run queries each server once by SNTP, and takes the median of the answers. A server with a
 /// wrong clock is outvoted and named, as long as most servers agree: give at least three, better
-/// four. The check is unhealthy if the answers contradict each other, or if not more than half of
-/// the servers answer.
+/// four. The check is unhealthy unless a majority of the servers answers, and a majority of the answers
+/// agrees.
 ///
 /// Degraded from 100 ms of drift, unhealthy from 500 ms.
 ///

@@ -33,7 +33,7 @@ const CLOCK_RESOLUTION_MS: f64 = 20.0;
 /// How many addresses of a name are tried.
 const MAX_ADDRESSES: usize = 2;
 
-/// The clock of a server.
+/// A measurement of a server's clock.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Answer {
     /// The server's clock minus this machine's.
@@ -133,8 +133,8 @@ async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Seconds since 1900 and their 2^32nd parts. They overflow in 2036, so two timestamps are compared
-/// by their difference.
+/// Seconds since 1900 in 32.32 fixed point. The value wraps in 2036, so timestamps are compared by their
+/// difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Timestamp(u64);
 
@@ -192,7 +192,7 @@ fn read(
     if leap == ALARM || stratum >= UNSYNCHRONIZED || receive.0 == 0 || transmit.0 == 0 {
         return Err(NoAnswer::Unsynchronized);
     }
-    // Root delay and dispersion, in 2^16th parts of a second.
+    // Root delay and dispersion are seconds in 16.16 fixed point.
     let ms = |at| Timestamp(word(at, 4) << 16).ms_since(Timestamp(0));
     let distance_ms = ms(4) / 2.0 + ms(8);
     if distance_ms >= MAX_DISTANCE_MS {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Names of units that are not used.
+/// Unit suffixes that the convention does not allow.
 const WRONG: [&str; 14] = [
     "s",
     "sec",

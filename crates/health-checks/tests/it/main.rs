@@ -1,6 +1,6 @@
 //! The checks as a service uses them: registered in a node, against real systems and servers.
 //!
-//! Thresholds and messages are tested beside the code.
+//! Limits and messages are covered by unit tests.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -8,7 +8,7 @@
 )]
 #![allow(
     clippy::disallowed_methods,
-    reason = "a test that waits must give up some time"
+    reason = "tests read the clock for their timeouts"
 )]
 
 mod details;
@@ -30,5 +30,5 @@ mod testing;
 mod time;
 mod wrap;
 
-#[allow(unused_imports, reason = "a family may be left out")]
+#[allow(unused_imports, reason = "a feature may be disabled")]
 use health_testkit::{authority, harness, server};

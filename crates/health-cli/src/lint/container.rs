@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::request::Request;
 use crate::arguments::parse_duration;
 
-/// The deadline of `health-shutdown`.
+/// The default deadline of `health-shutdown`.
 pub(super) const DEADLINE: Duration = Duration::from_secs(25);
-/// Its drain delay, unless a fifth of the deadline is shorter.
+/// The default drain delay of `health-shutdown`, unless a fifth of the deadline is shorter.
 pub(super) const DRAIN_DELAY: Duration = Duration::from_secs(5);
-/// The grace period of Kubernetes.
+/// The default grace period of Kubernetes.
 const GRACE: Duration = Duration::from_secs(30);
 
 pub(super) struct Container {
@@ -19,13 +19,13 @@ pub(super) struct Container {
     pub(super) liveness: Option<Probe>,
     pub(super) readiness: Option<Probe>,
     pub(super) startup: Option<Probe>,
-    /// From SIGTERM to SIGKILL, with the `preStop` hook.
+    /// The time until SIGKILL, including the `preStop` hook.
     pub(super) grace: Duration,
-    /// The grace period after liveness has failed, if it is another one.
+    /// The grace period of the liveness probe, if it sets its own.
     pub(super) liveness_grace: Option<Duration>,
     /// How long the `preStop` hook sleeps.
     pub(super) pre_stop: Duration,
-    /// How long the program serves on after SIGTERM.
+    /// How long the program keeps serving after SIGTERM.
     pub(super) drain_delay: Duration,
     /// How long the whole shutdown of the program may take, the drain delay included.
     pub(super) deadline: Duration,
@@ -41,7 +41,7 @@ pub(super) struct Probe {
 }
 
 impl Container {
-    /// The containers of a pod that may have probes: not those that run before the pod starts.
+    /// Returns the containers and sidecars of a pod. Other init containers cannot have probes.
     pub(super) fn all(pod: &Value) -> Vec<Self> {
         let sidecars = items(&pod["initContainers"]).filter(|it| it["restartPolicy"] == "Always");
         let containers = items(&pod["containers"]).chain(sidecars);
@@ -84,7 +84,7 @@ impl Container {
 impl Probe {
     fn new(container: &Value, field: &'static str) -> Option<Self> {
         let spec = container.get(field).filter(|it| it.is_object())?;
-        // Kubernetes takes 0 for absent.
+        // Kubernetes treats 0 as unset.
         let number = |name, default| match spec[name].as_u64() {
             None | Some(0) => default,
             Some(number) => number,
@@ -99,7 +99,7 @@ impl Probe {
         })
     }
 
-    /// How many seconds it fails before Kubernetes acts.
+    /// How long the probe must fail before Kubernetes acts.
     pub(super) fn patience(&self) -> u64 {
         self.period.saturating_mul(self.threshold)
     }
@@ -109,7 +109,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// The words of a command, also of one that a shell reads.
+/// Splits a command into words, including a script that is passed to a shell.
 pub(super) fn words(command: &Value) -> impl Iterator<Item = &str> {
     let texts = items(command).filter_map(Value::as_str);
     texts.flat_map(str::split_whitespace)
@@ -124,7 +124,7 @@ pub(super) fn options<'a>(command: &[&'a str]) -> impl Iterator<Item = (&'a str,
     })
 }
 
-/// The flags and variables of a container, named like `drain-delay`.
+/// The flags and environment variables of a container, with their names in kebab case.
 fn settings(container: &Value) -> Vec<(String, String)> {
     let arguments = words(&container["command"]).chain(words(&container["args"]));
     let arguments: Vec<&str> = arguments.collect();

@@ -1,4 +1,4 @@
-//! What a probe asks.
+//! Finds the request that a Kubernetes probe sends.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::container::{options, words};
 
-/// The last part of a path that includes the dependencies of a service.
+/// The last segments of paths that usually check the dependencies of a service.
 const WITH_DEPENDENCIES: [&str; 6] = [
     "health",
     "healthcheck",
@@ -27,7 +27,7 @@ const DATABASE_CLIENTS: [&str; 10] = [
     "redis-cli",
     "valkey-cli",
 ];
-/// How the host of a container begins, also in a variable such as `$(POD_IP)`.
+/// Prefixes of hosts that mean the container itself, also as a variable such as `$(POD_IP)`.
 const THIS_HOST: [&str; 8] = [
     "localhost",
     "127.",
@@ -47,7 +47,7 @@ pub(super) enum Request {
     Grpc(String),
     /// The host of a database outside the container.
     Database(String),
-    /// A command that asks something else.
+    /// Any other command.
     Command(String),
 }
 
@@ -73,7 +73,7 @@ impl Request {
         }
     }
 
-    /// `None` for a command that asks the database in its own container.
+    /// Returns `None` for a command that queries a database in its own container.
     fn of_command(command: &[&str]) -> Option<Self> {
         let runs = |programs: &[&str]| {
             let mut names = command.iter().filter_map(|word| word.rsplit('/').next());
@@ -95,7 +95,7 @@ impl Request {
             return Some(request);
         }
         if runs(&DATABASE_CLIENTS) {
-            // A path is the folder of a Unix socket.
+            // A host that starts with `/` is the directory of a Unix socket.
             let host = option(&["h", "host"]).filter(|it| !it.is_empty() && !it.starts_with('/'));
             return host.filter(|it| !is_this_host(it)).map(Self::Database);
         }
@@ -106,7 +106,7 @@ impl Request {
     /// `unix:/run/node.sock:/ready` or `grpc:localhost:50051/liveness`.
     fn of_target(word: &str, default_path: &str) -> Option<Self> {
         let word = word.trim_start_matches(['"', '\'']);
-        // What follows in a shell or a script, as in `urlopen('http://localhost/ready')`.
+        // Cuts off the rest of a script, as in `urlopen('http://localhost/ready')`.
         let end = |text: &str| {
             let mut parts = text.split(['"', '\'', '`', ')', ';', '|']);
             parts.next().unwrap_or_default().to_owned()
@@ -129,7 +129,7 @@ impl Request {
         Some(Self::http(&end(path.unwrap_or(default_path))))
     }
 
-    /// Whether it fails with a dependency of the service.
+    /// Whether the request fails if a dependency of the service is down.
     pub(super) fn includes_dependencies(&self) -> bool {
         match self {
             Self::Http(path) => {
@@ -155,7 +155,7 @@ fn is_this_host(host: &str) -> bool {
     THIS_HOST.iter().any(|it| host.starts_with(it))
 }
 
-/// Without the text of a command, which may contain a password.
+/// Omits the text of a command, which may contain a password.
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,4 @@
-//! The rules: what leads to outages, why, and what to write instead.
+//! The lint rules. Each finds a setting that leads to outages, and suggests a replacement.
 
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ pub(super) struct Finding {
     pub(super) instead: String,
 }
 
-/// What is wrong with a container by one rule.
 type Rule = fn(&Container) -> Vec<Finding>;
 
 pub(super) const RULES: [Rule; 7] = [
@@ -28,10 +27,10 @@ pub(super) const RULES: [Rule; 7] = [
 
 /// A start is slow if a probe waits this long for it.
 const SLOW_START_SECONDS: u64 = 30;
-/// In which the program reports its shutdown, after its deadline.
+/// The time that the program needs after its deadline to report its shutdown.
 const REPORT: Duration = Duration::from_secs(5);
 
-/// What liveness asks, if that fails with a dependency.
+/// The request of the liveness probe, if it includes dependencies.
 fn dependent_request(container: &Container) -> Option<&Request> {
     let request = container.liveness.as_ref()?.request.as_ref()?;
     request.includes_dependencies().then_some(request)
@@ -61,7 +60,7 @@ fn same_request(container: &Container) -> Vec<Finding> {
     };
     let same = liveness.request.as_ref();
     let same = same.filter(|_| liveness.request == readiness.request);
-    // That is one mistake, not two.
+    // `dependency_in_liveness` already reports that case.
     let same = same.filter(|_| dependent_request(container).is_none());
     let finding = same.map(|request| Finding {
         problem: format!("livenessProbe and readinessProbe share {request}"),
@@ -139,7 +138,7 @@ fn short_grace(container: &Container) -> Vec<Finding> {
         .collect()
 }
 
-/// The deadline and the grace period that `drain_delay` needs. After it at least 20 s remain, as by default.
+/// Suggests a deadline and a grace period that leave at least 20 s after `drain_delay`, as the defaults do.
 fn describe_deadline(container: &Container, drain_delay: Duration) -> String {
     let needed = drain_delay.saturating_add(DEADLINE.saturating_sub(DRAIN_DELAY));
     let deadline = container.deadline.max(needed);
@@ -170,7 +169,7 @@ fn long_drain_delay(container: &Container) -> Vec<Finding> {
 fn late_readiness(container: &Container) -> Vec<Finding> {
     // Readiness fails only after SIGTERM, which follows preStop.
     let drain_delay = container.drain_delay;
-    // A program that is asked by TCP or a command is a database rather than a service with a drain delay.
+    // A program that is probed by TCP or a command is usually a database, which has no drain delay.
     let readiness = container.readiness.as_ref();
     let is_service = |request: &Request| matches!(request, Request::Http(_) | Request::Grpc(_));
     let Some(probe) = readiness.filter(|it| it.request.as_ref().is_some_and(is_service)) else {
@@ -202,7 +201,7 @@ fn late_readiness(container: &Container) -> Vec<Finding> {
     }]
 }
 
-/// Tells that a time need not be in the manifest.
+/// Formats a setting. The default is marked, because it may not appear in the manifest.
 fn or_default(setting: Duration, default: Duration) -> String {
     let note = if setting == default {
         " (the default)"

@@ -1,4 +1,4 @@
-//! The table: what changed since the last look at a node, and how it is drawn.
+//! Tracks the changes of the watched nodes, and draws them as a table.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::verdict::one_line;
 
 /// How long a change is highlighted.
 const HIGHLIGHTED: Duration = Duration::from_secs(10);
-/// More of a message does not fit on any screen.
+/// Longer texts do not fit on any screen.
 const MAX_CHARS: usize = 500;
 
 /// A node, one of its checks, or the phase of its shutdown.
@@ -21,7 +21,7 @@ pub(super) struct Row {
     name: String,
     pub(super) status: String,
     message: String,
-    /// Whether it is shown while nothing is wrong.
+    /// Whether the row is shown even if it has not changed recently.
     is_shown: bool,
     /// When its status changed.
     changed: Option<Instant>,
@@ -90,8 +90,8 @@ impl Table {
         Self(vec![Vec::new(); nodes])
     }
 
-    /// Replaces the rows of a node. Returns a line for each that has another status than before, and for each
-    /// new one that is shown.
+    /// Replaces the rows of a node. Returns a line for each row whose status changed, and for each new row
+    /// that is shown.
     pub(super) fn update(&mut self, node: usize, mut rows: Vec<Row>, now: Instant) -> Vec<String> {
         let Some(node) = self.0.get_mut(node) else {
             return Vec::new();
@@ -116,8 +116,8 @@ impl Table {
         changes
     }
 
-    /// The lines for a screen of so many columns and lines. A `*` marks what has changed lately. If not all
-    /// lines fit, nodes that fail come first.
+    /// Returns the lines for a screen of this size. A `*` marks recent changes. If not all lines fit, failing
+    /// nodes come first.
     pub(super) fn draw(
         &self,
         (columns, height): (usize, usize),
@@ -166,7 +166,7 @@ impl Table {
     }
 }
 
-/// `text` in `width` columns.
+/// Truncates `text` to `width` columns.
 fn fit(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();
@@ -236,7 +236,7 @@ mod tests {
         table.update(0, rows("healthy", "healthy"), later);
         let lines = table.draw((80, 24), false, later);
         assert!(lines.iter().all(|line| !line.starts_with('*')), "{lines:?}");
-        assert_eq!(lines.len(), 4, "what is healthy is not listed: {lines:?}");
+        assert_eq!(lines.len(), 4, "healthy checks are hidden: {lines:?}");
     }
 
     #[test]

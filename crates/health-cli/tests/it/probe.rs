@@ -21,7 +21,7 @@ use crate::health;
 
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nup";
 
-/// The exit code, and the line.
+/// Runs `health probe`, and returns its exit code and its line of output.
 fn probe(arguments: &[&str]) -> (i32, String) {
     // A loaded machine may take longer than the default.
     let patient = ["probe", "--timeout", "1m"];
@@ -161,7 +161,7 @@ fn localhost_is_found_by_either_address_family() {
         };
         let port = listener.local_addr().unwrap().port();
         let server = std::thread::spawn(move || {
-            // It does not read the request, as a loop around `nc` does not.
+            // Like a loop around `nc`, this server does not read the request.
             let (mut stream, _) = listener.accept().unwrap();
             stream.write_all(OK.as_bytes()).unwrap();
         });

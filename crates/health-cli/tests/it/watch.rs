@@ -23,7 +23,7 @@ fn watch(urls: &[&str], stdout: impl Into<Stdio>) -> Child {
     command.stdout(stdout).spawn().unwrap()
 }
 
-/// As Ctrl-C does.
+/// Sends SIGINT, as Ctrl-C does, and expects a clean exit.
 fn interrupt(mut child: Child) {
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
@@ -131,6 +131,6 @@ fn ctrl_c_restores_the_terminal() {
     let wait_for = |text: &str| until(text, || shown.lock().unwrap().contains(text));
     wait_for("unreachable");
     interrupt(child);
-    // The cursor, and the screen as it was before.
+    // Shows the cursor, and leaves the alternate screen.
     wait_for("\x1b[?25h\x1b[?1049l");
 }

@@ -1,4 +1,4 @@
-//! The parts of a distributed service.
+//! Round trips through message brokers and key-value stores.
 
 mod key_value;
 mod leaks;

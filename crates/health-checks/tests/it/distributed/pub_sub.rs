@@ -175,7 +175,7 @@ async fn a_run_that_is_dropped_leaves_nothing() {
     broker.on_publish().always(Fault::Hang);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
     sleep(secs(1)).await;
-    assert_eq!(broker.subscriptions(), 1, "in the midst of a run");
+    assert_eq!(broker.subscriptions(), 1, "during a run");
     check.stop().await;
     assert_eq!(broker.subscriptions(), 0);
 }

@@ -1,4 +1,4 @@
-//! Certificate chains: of the certificates that are needed, the one that expires first counts.
+//! Certificate chains: the first certificate to expire on a valid path counts.
 
 use std::time::{Duration, SystemTime};
 

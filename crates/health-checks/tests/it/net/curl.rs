@@ -38,7 +38,7 @@ const HEADS: [&str; 20] = [
     "HTTP/1.1 200 OK\r\nConnection: Keep-Alive, close\r\n",
 ];
 
-/// What curl accepts and hyper does not.
+/// Responses that curl accepts and hyper does not.
 const REFUSED: [&str; 7] = [
     "HTTP/2 200 OK\r\n\r\nok",
     "http/1.1 200 OK\r\n\r\nok",

@@ -19,13 +19,13 @@ pub(crate) fn plain(locations: &'static str) -> Server {
     })
 }
 
-/// The same with TLS, on the port only.
+/// Serves `locations` over TLS.
 pub(crate) fn secure(identity: &Identity, locations: &'static str) -> Server {
     let pem = pem(identity);
     start_secure(locations, move |_| pem.clone())
 }
 
-/// The same with a certificate that is renewed by a restart.
+/// Like [`secure`], but a restart replaces the certificate.
 pub(crate) fn renewed(before: &Identity, after: &Identity, locations: &'static str) -> Server {
     let (before, after) = (pem(before), pem(after));
     start_secure(locations, move |directory| {
@@ -53,7 +53,7 @@ fn start_secure(locations: &'static str, pem: impl Fn(&Path) -> String + Send + 
 fn start(server: impl Fn(&Path, u16) -> String + Send + 'static) -> Server {
     Server::start(move |directory, port| {
         let server = server(directory, port);
-        // One process, so that a signal reaches all of it; nothing outside of its directory.
+        // A single process, so that one signal suspends the server. All files stay in its directory.
         let configuration = format!(
             "daemon off; master_process off; pid nginx.pid; error_log stderr;
              events {{ worker_connections 64; }}

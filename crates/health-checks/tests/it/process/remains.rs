@@ -17,7 +17,7 @@ use crate::harness::{
     pass, resident_bytes, result, until,
 };
 
-/// Longer than the least time between two runs of a command.
+/// Longer than the minimum interval of a command.
 const STEP: Duration = Duration::from_millis(1001);
 
 fn script(text: &str) -> Registration {

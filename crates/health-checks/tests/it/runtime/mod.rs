@@ -29,7 +29,7 @@ async fn a_stall_of_another_runtime_is_reported_at_once() {
     let check = stall(RuntimeStallCheck::of(watched.handle().clone()));
     let monitored = Monitored::start(check);
     let healthy = |state: &health_core::CheckState| state.status == CheckStatus::Healthy;
-    monitored.run_until("a runtime at ease", healthy).await;
+    monitored.run_until("an idle runtime", healthy).await;
 
     let (release, blocked) = mpsc::channel::<()>();
     watched.spawn(async move {
@@ -40,7 +40,7 @@ async fn a_stall_of_another_runtime_is_reported_at_once() {
         .await;
     assert!(stalled.message.contains("ms late"), "{stalled:?}");
     drop(release);
-    monitored.run_until("the end of it", healthy).await;
+    monitored.run_until("recovery", healthy).await;
 
     watched.shutdown_background();
     monitored
@@ -61,7 +61,7 @@ async fn a_stall_of_its_own_runtime_is_reported_afterwards() {
     let state = monitored.run_now().await;
     assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
     let healthy = |state: &health_core::CheckState| state.status == CheckStatus::Healthy;
-    monitored.run_until("the end of it", healthy).await;
+    monitored.run_until("recovery", healthy).await;
     monitored.stop().await;
 }
 

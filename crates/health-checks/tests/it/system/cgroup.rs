@@ -14,7 +14,7 @@ const LIMIT: u64 = 256 << 20;
 /// More than half of the limit, and too little for the kernel to kill the process.
 const ALLOCATED: usize = 160 << 20;
 
-/// A group with a limit, until it is dropped.
+/// A cgroup with a memory limit.
 struct Group {
     path: PathBuf,
     limit_file: &'static str,
@@ -66,7 +66,7 @@ fn the_limit_of_a_real_cgroup_holds() {
         // Shown by `--nocapture`, as CI runs it.
         eprintln!(
             "skipped: no cgroup with a memory limit can be made at {} ({error}); run as root, \
-             where the memory controller is not kept by another",
+             where the memory controller is available",
             group.path.display()
         );
         return;

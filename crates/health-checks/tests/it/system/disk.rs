@@ -196,7 +196,7 @@ mod mounted {
     const MOUNT_EXT4: &str = "truncate -s 16M $1 && mkfs.ext4 -q -F $1 \
         && mount -o loop,errors=remount-ro $1 $2 \
         && test -w /sys/fs/ext4/$(basename $(findmnt -no SOURCE $2))/trigger_fs_error";
-    /// What the kernel does when the disk below has an error.
+    /// Makes the kernel act as if the disk had an error.
     const FAIL: &str =
         "echo 1 > /sys/fs/ext4/$(basename $(findmnt -no SOURCE $1))/trigger_fs_error";
 

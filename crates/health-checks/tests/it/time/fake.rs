@@ -23,7 +23,7 @@ pub(super) enum Answers {
     FromElsewhere,
     /// Garbage, a wrong time with the wrong origin, and then a correct answer.
     AfterStrays,
-    /// As much garbage as it can send in a while.
+    /// Sends 10,000 invalid datagrams.
     Flood,
 }
 
