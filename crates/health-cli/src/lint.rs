@@ -9,7 +9,7 @@ mod request;
 mod rules;
 
 use std::fmt::Write as _;
-use std::io::{self, Read as _};
+use std::io;
 
 use serde_json::Value;
 use serde_saphyr::options::DuplicateKeyPolicy;
@@ -43,9 +43,7 @@ pub(crate) fn run(files: &[String]) -> Review {
 
 fn read(file: &str) -> io::Result<String> {
     if file == "-" {
-        let mut text = String::new();
-        io::stdin().read_to_string(&mut text)?;
-        return Ok(text);
+        return io::read_to_string(io::stdin());
     }
     std::fs::read_to_string(file)
 }

@@ -107,13 +107,13 @@ impl MemoryGroups {
         let Some(found) = found.as_ref() else {
             return Ok(None);
         };
-        let mut fullest: Option<GroupMemory> = None;
+        let mut fullest = None;
         for directory in &found.directories {
-            let group = group_memory(directory, found.version, machine)?;
-            fullest = match (fullest, group) {
-                (Some(fullest), Some(group)) if !group.is_fuller_than(fullest) => Some(fullest),
-                (fullest, group) => group.or(fullest),
-            };
+            if let Some(group) = group_memory(directory, found.version, machine)?
+                && fullest.is_none_or(|fullest| group.is_fuller_than(fullest))
+            {
+                fullest = Some(group);
+            }
         }
         Ok(fullest)
     }

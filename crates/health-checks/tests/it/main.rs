@@ -22,6 +22,7 @@ mod passive;
 #[cfg(feature = "process")]
 mod process;
 mod runtime;
+mod support;
 #[cfg(feature = "system")]
 mod system;
 #[cfg(feature = "testing")]

@@ -6,16 +6,8 @@ use health_checks::distributed::KeyValueCheck;
 use health_checks::testing::{Fault, MemoryKeyValue};
 use health_core::{CheckStatus, Registration, integration::Cause};
 
-use super::detail;
 use crate::harness::result;
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::support::{detail, ms, secs};
 
 #[allow(clippy::too_many_lines, reason = "a table")]
 #[tokio::test(start_paused = true)]

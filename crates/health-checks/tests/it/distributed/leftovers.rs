@@ -9,8 +9,8 @@ use health_checks::testing::{Fault, MemoryKeyValue};
 use health_core::{Check, CheckContext, CheckStatus, Outcome, Registration, integration::Cause};
 use tokio::time::timeout;
 
-use super::detail;
 use crate::harness::{Monitored, result};
+use crate::support::detail;
 
 /// Drops each run after a second.
 struct DropsRuns(Arc<dyn Check>);

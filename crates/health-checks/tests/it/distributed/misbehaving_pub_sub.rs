@@ -9,8 +9,8 @@ use health_checks::testing::MemoryPubSub;
 use health_core::{CheckStatus, integration::Cause};
 use tokio::time::sleep;
 
-use super::detail;
 use crate::harness::result;
+use crate::support::detail;
 
 /// A broker that replaces each message by others, and whose subscriptions end in a given way.
 struct Misbehaving {

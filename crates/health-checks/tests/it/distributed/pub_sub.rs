@@ -7,12 +7,8 @@ use health_checks::testing::{Fault, MemoryPubSub};
 use health_core::{CheckStatus, Registration, integration::Cause};
 use tokio::time::sleep;
 
-use super::detail;
 use crate::harness::{Monitored, result};
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::support::{detail, secs};
 
 #[allow(clippy::too_many_lines, reason = "a table")]
 #[tokio::test(start_paused = true)]

@@ -3,11 +3,10 @@
 use std::process::Command;
 
 use health_checks::http::HttpCheck;
-use health_core::{CheckStatus, Registration};
+use health_core::{CheckState, CheckStatus, Registration, integration::Cause};
 
 use super::{
-    SHORT, assert_healthy, assert_recovers_from_a_hang, assert_times_out, assert_unhealthy, detail,
-    nginx, raw, run_once,
+    SHORT, assert_healthy, assert_times_out, assert_unhealthy, detail, nginx, raw, run_once,
 };
 use crate::harness::{Monitored, WAIT_LIMIT, alone_with_mounts};
 use health_testkit::log::Log;
@@ -103,7 +102,12 @@ async fn a_server_that_hangs_and_resumes() {
     let server = nginx::plain(LOCATIONS);
     let check = Registration::from(http(server.port, "/ok"));
     let monitored = Monitored::start(check.timeout(SHORT));
-    assert_recovers_from_a_hang(&monitored, || server.suspend(), || server.resume()).await;
+    monitored.run_until("health", CheckState::healthy).await;
+    server.suspend();
+    let timed_out = |state: &CheckState| state.cause == Cause::Timeout;
+    monitored.run_until("a timeout", timed_out).await;
+    server.resume();
+    monitored.run_until("recovery", CheckState::healthy).await;
     monitored.stop().await;
 }
 
@@ -178,13 +182,10 @@ fn a_name_server_that_hangs_delays_nothing() {
         ] {
             assert!(command.status().unwrap().success(), "{command:?}");
         }
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_all().build().unwrap();
-        runtime.block_on(async {
+        // Dropping the runtime would hang if the lookup ran in its blocking pool.
+        crate::support::block_on(async {
             let check = HttpCheck::new("http://api.hangs/").unwrap();
             assert_times_out(check, "its name is not resolved in time").await;
         });
-        // Waits for the blocking pool.
-        drop(runtime);
     });
 }

@@ -11,10 +11,7 @@ use crate::harness::{alone, leaks_nothing};
 const OK: &str = "location / { return 200 ok; }";
 
 fn run(check: impl Into<Registration>) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime.unwrap().block_on(leaks_nothing(check));
+    crate::support::block_on(leaks_nothing(check));
 }
 
 #[test]

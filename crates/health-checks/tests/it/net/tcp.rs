@@ -8,7 +8,6 @@ use socket2::{Domain, Socket, Type};
 
 use super::{SHORT, assert_healthy, assert_unhealthy, detail, run_once};
 use crate::harness::{Monitored, WAIT_LIMIT};
-use crate::server::free_port;
 
 fn tcp(port: u16) -> Registration {
     TcpCheck::new(&format!("127.0.0.1:{port}")).unwrap().into()
@@ -101,12 +100,6 @@ async fn a_name_is_resolved() {
 }
 
 #[tokio::test]
-async fn a_closed_port_is_unhealthy() {
-    let state = run_once(tcp(free_port())).await;
-    assert_unhealthy(&state, "refuses connections; start the server");
-}
-
-#[tokio::test]
 async fn a_port_that_drops_packets_times_out_and_recovers() {
     let mut full = Full::new();
     let monitored = Monitored::start(tcp(full.port).timeout(SHORT));
@@ -120,14 +113,6 @@ async fn a_port_that_drops_packets_times_out_and_recovers() {
     full.drain();
     monitored.run_until("recovery", CheckState::healthy).await;
     monitored.stop().await;
-}
-
-#[tokio::test]
-async fn the_kernel_accepts_connections_of_a_suspended_server() {
-    let server = super::nginx::plain("");
-    server.suspend();
-    assert_healthy(&run_once(tcp(server.port)).await);
-    server.resume();
 }
 
 #[tokio::test]

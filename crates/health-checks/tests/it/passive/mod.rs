@@ -6,11 +6,8 @@ use health_checks::passive::RateCheck;
 use health_core::{CheckStatus, Registration, integration::Kind};
 use tokio::time::sleep;
 
-use crate::harness::{Monitored, alone, leaks_nothing};
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
+use crate::harness::{Monitored, alone, leaks_nothing, result};
+use crate::support::{block_on, secs};
 
 #[tokio::test(start_paused = true)]
 async fn the_status_follows_the_recorded_results() {
@@ -51,11 +48,7 @@ fn many_threads_record_at_once_and_nothing_is_lost() {
             });
         }
     });
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .unwrap();
-    let state = runtime.block_on(crate::harness::result(check));
+    let state = block_on(result(check));
     let details = state.details.as_ref().unwrap();
     assert_eq!(
         (&details["samples"], &details["errors"]),
@@ -68,16 +61,10 @@ fn neither_records_nor_runs_leak() {
     alone("passive::neither_records_nor_runs_leak", || {
         let check = RateCheck::new().idle_is_healthy();
         let requests = check.recorder();
-        tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .build()
-            .unwrap()
-            .block_on(async {
-                for number in 0..100_000 {
-                    requests.record(true, Duration::from_micros(number));
-                }
-                leaks_nothing(check).await;
-            });
+        for number in 0..100_000 {
+            requests.record(true, Duration::from_micros(number));
+        }
+        block_on(leaks_nothing(check));
     });
 }
 

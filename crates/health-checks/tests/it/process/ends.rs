@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use health_checks::process::CommandCheck;
-use health_core::{CheckState, CheckStatus, Registration, integration::Cause};
+use health_core::{CheckStatus, Registration, integration::Cause};
 
 use crate::harness::result;
+use crate::support::detail;
 
 /// A command that runs a shell script.
 fn script(text: &str) -> CommandCheck {
@@ -13,14 +14,6 @@ fn script(text: &str) -> CommandCheck {
         .unwrap()
         .args(["-c", text])
         .unwrap()
-}
-
-fn detail(state: &CheckState, key: &str) -> String {
-    let details = state.details.as_ref().unwrap();
-    details
-        .get(key)
-        .map(ToString::to_string)
-        .unwrap_or_default()
 }
 
 #[tokio::test]
@@ -41,7 +34,7 @@ async fn exit_codes_have_the_meaning_of_plugins() {
     ] {
         let state = result(script(text)).await;
         assert_eq!((state.status, &*state.message), (status, message), "{text}");
-        assert!(!detail(&state, "latency_ms").is_empty(), "{state:?}");
+        assert!(detail(&state, "latency_ms").is_f64(), "{state:?}");
     }
 }
 

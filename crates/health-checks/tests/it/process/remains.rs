@@ -16,6 +16,7 @@ use crate::harness::{
     Monitored, alone, alone_in_container, alone_without_kill, descriptors, eventually, leak_runs,
     pass, resident_bytes, result, until,
 };
+use crate::support::block_on;
 
 /// Longer than the minimum interval of a command.
 const STEP: Duration = Duration::from_millis(1001);
@@ -31,14 +32,6 @@ fn script(text: &str) -> Registration {
 fn in_own_process(test: &str, body: impl AsyncFnOnce()) {
     let (_, path) = module_path!().split_once("::").unwrap();
     alone(&format!("{path}::{test}"), || block_on(body()));
-}
-
-fn block_on(body: impl Future<Output = ()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .unwrap();
-    runtime.block_on(body);
 }
 
 /// The processes, dead or alive, whose parent (fourth field) or group (fifth) is `id`.
@@ -294,11 +287,7 @@ fn a_runtime_that_ends_leaves_no_process_behind() {
         let text = family(&file, "sleep 600");
         let there = file.clone();
         std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_time()
-                .build()
-                .unwrap();
-            runtime.block_on(async {
+            block_on(async {
                 let health = Health::new();
                 health.register(script(&text)).unwrap();
                 health.start().unwrap();

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use health_checks::system::MemoryCheck;
 use health_core::CheckStatus;
 
-use super::detail;
 use crate::harness::{Monitored, alone, until};
+use crate::support::detail;
 
 const LIMIT: u64 = 256 << 20;
 /// More than half of the limit, and too little for the kernel to kill the process.

@@ -5,8 +5,8 @@ use std::path::Path;
 use health_checks::system::DiskCheck;
 use health_core::CheckStatus;
 
-use super::detail;
 use crate::harness::{Monitored, result};
+use crate::support::detail;
 
 #[tokio::test]
 async fn the_status_of_a_disk_follows_its_limits() {
@@ -65,6 +65,7 @@ mod mounted {
 
     use super::*;
     use crate::harness::{alone_with_disks, alone_with_mounts};
+    use crate::support::block_on;
 
     fn mount(arguments: &[&str], point: &Path) {
         let status = Command::new("mount")
@@ -80,17 +81,10 @@ mod mounted {
         assert!(status.success(), "umount {}", point.display());
     }
 
-    fn run(body: impl Future<Output = ()>) {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        runtime.unwrap().block_on(body);
-    }
-
     #[test]
     fn a_full_disk_shows() {
         alone_with_mounts("system::disk::mounted::a_full_disk_shows", || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let point = directory.path();
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
@@ -114,7 +108,7 @@ mod mounted {
     #[test]
     fn used_inodes_are_reported() {
         alone_with_mounts("system::disk::mounted::used_inodes_are_reported", || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let point = directory.path();
                 mount(
@@ -142,7 +136,7 @@ mod mounted {
     fn the_topmost_mount_is_measured() {
         const TEST: &str = "system::disk::mounted::the_topmost_mount_is_measured";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let (below, bound) = (directory.path().join("a b"), directory.path().join("c"));
                 fs::create_dir(&below).unwrap();
@@ -162,7 +156,7 @@ mod mounted {
     fn a_read_only_disk_is_unhealthy() {
         const TEST: &str = "system::disk::mounted::a_read_only_disk_is_unhealthy";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let (point, bound) = (directory.path().join("a"), directory.path().join("b"));
                 fs::create_dir(&point).unwrap();
@@ -219,7 +213,7 @@ mod mounted {
         const TEST: &str =
             "system::disk::mounted::a_disk_that_the_kernel_stopped_writing_to_is_unhealthy";
         alone_with_disks(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let (image, point) = (directory.path().join("image"), directory.path().join("a"));
                 fs::create_dir(&point).unwrap();
@@ -319,7 +313,7 @@ mod mounted {
     fn a_disk_without_temporary_files_that_refuses_writes_is_unhealthy() {
         const TEST: &str = "system::disk::mounted::a_disk_without_temporary_files_that_refuses_writes_is_unhealthy";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 if let Err(problem) = mount_refusing(directory.path()) {
                     eprintln!("skipped: no FUSE file system can be mounted here: {problem}");
@@ -337,7 +331,7 @@ mod mounted {
         const TEST: &str =
             "system::disk::mounted::a_volume_that_is_unmounted_is_unhealthy_until_it_is_back";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let (point, source) = (directory.path().join("a"), directory.path().join("b"));
                 fs::create_dir(&point).unwrap();
@@ -382,7 +376,7 @@ mod mounted {
     fn a_link_to_another_volume_is_unhealthy() {
         const TEST: &str = "system::disk::mounted::a_link_to_another_volume_is_unhealthy";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let [first, second, link] = ["a", "b", "link"].map(|it| directory.path().join(it));
                 for point in [&first, &second] {
@@ -410,7 +404,7 @@ mod mounted {
         const TEST: &str =
             "system::disk::mounted::a_required_mount_point_must_exist_from_the_start";
         alone_with_mounts(TEST, || {
-            run(async {
+            block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let point = directory.path();
                 let check = DiskCheck::new(point).unwrap().require_mount_point();

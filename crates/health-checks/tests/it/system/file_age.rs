@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use health_checks::system::FileAgeCheck;
 use health_core::CheckStatus;
 
-use super::detail;
 use crate::harness::Monitored;
+use crate::support::detail;
 
 const HOUR: Duration = Duration::from_hours(1);
 

@@ -7,8 +7,8 @@ use std::thread;
 use health_checks::system::{CpuLoadCheck, MachineMemoryCheck, PressureCheck};
 use health_core::{CheckState, CheckStatus};
 
-use super::detail;
 use crate::harness::{Monitored, result};
+use crate::support::detail;
 
 #[tokio::test]
 async fn the_status_of_the_memory_follows_its_limits() {

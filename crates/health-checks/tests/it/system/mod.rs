@@ -11,16 +11,9 @@ mod process;
 use std::time::Duration;
 
 use health_checks::system::{DiskCheck, MemoryCheck, defaults};
-use health_core::{CheckState, Registration};
-use serde_json::Value;
+use health_core::Registration;
 
 use crate::harness::result;
-
-/// One detail of a result.
-fn detail(state: &CheckState, key: &str) -> Value {
-    let details = state.details.as_ref().unwrap();
-    details.get(key).unwrap_or(&Value::Null).clone()
-}
 
 #[test]
 fn defaults_can_be_overridden() {

@@ -3,8 +3,8 @@
 use health_checks::system::{DescriptorCheck, MemoryCheck};
 use health_core::CheckStatus;
 
-use super::detail;
 use crate::harness::{Monitored, alone, result};
+use crate::support::{block_on, detail};
 
 #[tokio::test]
 async fn the_status_of_the_memory_follows_its_limit() {
@@ -22,7 +22,7 @@ async fn the_status_of_the_memory_follows_its_limit() {
 fn allocated_memory_is_reported() {
     const TAKEN: usize = 128 << 20;
     alone("system::process::allocated_memory_is_reported", || {
-        alone_runtime(async {
+        block_on(async {
             let memory = Monitored::start(MemoryCheck::new(100.0).unwrap());
             assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
             let taken = vec![1_u8; TAKEN];
@@ -42,7 +42,7 @@ fn open_descriptors_are_reported() {
 
     const LIMIT: u64 = 200;
     alone("system::process::open_descriptors_are_reported", || {
-        alone_runtime(async {
+        block_on(async {
             let limit = Rlimit {
                 current: Some(LIMIT),
                 ..getrlimit(Resource::Nofile)
@@ -75,13 +75,4 @@ fn open_descriptors_are_reported() {
             descriptors.stop().await;
         });
     });
-}
-
-/// Starts a runtime in the process of the test, because the test itself must not be `async`.
-fn alone_runtime(body: impl Future<Output = ()>) {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(body);
 }

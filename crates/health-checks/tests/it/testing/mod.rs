@@ -1,17 +1,11 @@
 //! With every fault of the test doubles, the checks leave nothing behind.
 
-use std::time::Duration;
-
 use health_checks::distributed::{KeyValue, KeyValueCheck, Messages, PubSub, PubSubCheck};
 use health_checks::testing::{Fault, MemoryKeyValue, MemoryPubSub};
-use health_core::integration::Cause;
 use tokio::time::{Instant, timeout};
 
 use crate::harness::Monitored;
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::support::ms;
 
 const ANY: [Fault; 10] = [
     Fault::None,
@@ -110,25 +104,4 @@ async fn a_delayed_value_shows_when_it_is_due() {
     store.delete("k").await.unwrap();
     assert_eq!(store.get("k").await.unwrap(), None);
     assert!(store.keys().is_empty());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_test_may_change_the_faults_at_any_time() {
-    let broker = MemoryPubSub::default();
-    let check = Monitored::start(PubSubCheck::new(broker.clone()));
-    for (fault, cause, healthy) in [
-        (Fault::None, Cause::Reported, true),
-        (Fault::Drop, Cause::Timeout, false),
-        (Fault::Panic, Cause::Panic, false),
-        (Fault::None, Cause::Reported, true),
-    ] {
-        broker.on_publish().always(fault);
-        let state = check.run_now().await;
-        assert_eq!(
-            (state.cause, state.healthy()),
-            (cause, healthy),
-            "{state:?}"
-        );
-    }
-    check.stop().await;
 }

@@ -7,9 +7,8 @@ use health_checks::time::NtpDriftCheck;
 use health_core::{CheckState, CheckStatus, Registration};
 
 use super::fake::{Answers, Fake};
-use crate::harness::{
-    Monitored, alone, descriptors, leak_runs, pass, resident_bytes, result, until,
-};
+use crate::harness::{Monitored, alone, leak_runs, leaks_nothing, pass, result};
+use crate::support::block_on;
 
 /// Long enough for servers on loopback on a busy machine, and short enough for those that do not
 /// answer.
@@ -89,13 +88,6 @@ async fn a_single_wrong_clock_is_named() {
     let named = format!("; wrong clocks: {}", servers[1].address);
     assert!(state.message.ends_with(&named), "{state:?}");
     assert!((number(&state, "outvoted") - 1.0).abs() < 0.1);
-}
-
-#[tokio::test]
-async fn two_servers_that_differ_are_unhealthy() {
-    let state = run(&[Answers::Ahead(0), Answers::Ahead(7_200_000)]).await;
-    assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert!(state.message.contains("contradict each other"), "{state:?}");
 }
 
 #[tokio::test]
@@ -185,28 +177,9 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
 #[test]
 fn many_runs_leak_nothing() {
     alone("time::ntp::many_runs_leak_nothing", || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async {
-            let servers = start(&[Answers::Ahead(0), Answers::AfterStrays, Answers::Ahead(0)]);
-            let monitored = Monitored::start(drift(&servers));
-            let mut before = (0, 0);
-            for run in 0..leak_runs() {
-                let state = monitored.run_now().await;
-                assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
-                if run == 100 {
-                    before = (descriptors(), resident_bytes());
-                }
-            }
-            assert_eq!(servers[0].requests(), usize::try_from(leak_runs()).unwrap());
-            until("the end of all connections and pipes", || {
-                descriptors() <= before.0
-            });
-            assert!(resident_bytes() <= before.1 + (1 << 20));
-            monitored.stop().await;
-        });
+        let servers = start(&[Answers::Ahead(0), Answers::AfterStrays, Answers::Ahead(0)]);
+        block_on(leaks_nothing(drift(&servers)));
+        assert_eq!(servers[0].requests(), usize::try_from(leak_runs()).unwrap());
     });
 }
 

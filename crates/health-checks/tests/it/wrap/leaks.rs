@@ -6,8 +6,9 @@ use std::time::Duration;
 use health_checks::wrap::{Wrap, all_of, any_of, quorum};
 use health_core::{Outcome, Registration, Status, check_fn};
 
-use super::{Act, bad, good, half, part, secs};
+use super::{Act, bad, good, half, part};
 use crate::harness::{alone, leaks_nothing};
+use crate::support::{block_on, secs};
 
 /// A check that fails every other time, with an error and details.
 fn alternating(name: &str) -> Registration {
@@ -59,11 +60,7 @@ fn wrappers_leak_nothing() {
         // Silent, because a part panics on purpose in each run.
         std::panic::set_hook(Box::new(|_| {}));
         for check in wrapped() {
-            tokio::runtime::Builder::new_current_thread()
-                .enable_time()
-                .build()
-                .unwrap()
-                .block_on(leaks_nothing(check.timeout(secs(60))));
+            block_on(leaks_nothing(check.timeout(secs(60))));
         }
     });
 }

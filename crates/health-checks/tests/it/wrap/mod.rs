@@ -5,25 +5,9 @@ mod parts;
 mod wrappers;
 
 use std::future::pending;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::{CheckState, Outcome, Registration, check_fn};
-use serde_json::Value;
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
-}
-
-fn detail(state: &CheckState, key: &str) -> Value {
-    let details = state.details.as_ref();
-    details.map_or(Value::Null, |details| details[key].clone())
-}
+use health_core::{Outcome, Registration, check_fn};
 
 /// What one run does.
 #[derive(Clone, Debug)]
@@ -44,19 +28,10 @@ impl Drop for PanicsLate {
     }
 }
 
-/// A check that does `acts` in order, one in each run, and then repeats the last one. Also returns
-/// the counter of its runs.
-fn scripted(name: &str, acts: impl Into<Vec<Act>>) -> (Registration, Arc<AtomicU32>) {
-    let runs = Arc::new(AtomicU32::new(0));
-    let counted = Arc::clone(&runs);
-    let acts = Mutex::new(acts.into());
-    let registration = check_fn(name, move |_| {
-        counted.fetch_add(1, Ordering::SeqCst);
-        let mut acts = acts.lock().unwrap();
-        let act = match acts.as_slice() {
-            [last] => last.clone(),
-            _ => acts.remove(0),
-        };
+/// A check that does `act` in each run.
+fn part(name: &str, act: Act) -> Registration {
+    check_fn(name, move |_| {
+        let act = act.clone();
         async move {
             match act {
                 Act::Return(outcome) => outcome,
@@ -72,12 +47,7 @@ fn scripted(name: &str, acts: impl Into<Vec<Act>>) -> (Registration, Arc<AtomicU
                 }
             }
         }
-    });
-    (registration, runs)
-}
-
-fn part(name: &str, act: Act) -> Registration {
-    scripted(name, [act]).0
+    })
 }
 
 fn good() -> Act {

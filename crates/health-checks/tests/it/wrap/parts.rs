@@ -4,8 +4,9 @@ use health_checks::wrap::{all_of, any_of, quorum};
 use health_core::{CheckStatus, Outcome, Registration, integration::Cause};
 use tokio::time::{Instant, sleep};
 
-use super::{Act, bad, detail, good, half, part, secs};
+use super::{Act, bad, good, half, part};
 use crate::harness::{Monitored, result};
+use crate::support::{detail, secs};
 
 fn parts(acts: &[Act]) -> Vec<Registration> {
     let named = (0..).zip(acts);

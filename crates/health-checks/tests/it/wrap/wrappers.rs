@@ -3,8 +3,9 @@
 use health_checks::wrap::Wrap;
 use health_core::{CheckStatus, Outcome, Registration, Status};
 
-use super::{Act, bad, good, half, ms, part, secs};
+use super::{Act, bad, good, half, part};
 use crate::harness::result;
+use crate::support::{ms, secs};
 
 #[tokio::test(start_paused = true)]
 async fn statuses_are_changed_but_a_panic_or_timeout_stays_unhealthy() {

@@ -1,0 +1,26 @@
+//! Helpers that several test modules use.
+
+use std::time::Duration;
+
+use health_core::CheckState;
+use serde_json::Value;
+
+pub(crate) const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+pub(crate) const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// Returns a detail of a check, or null if it is missing.
+pub(crate) fn detail(state: &CheckState, key: &str) -> Value {
+    let detail = state.details.as_ref().and_then(|details| details.get(key));
+    detail.cloned().unwrap_or_default()
+}
+
+/// Runs `future` on a new runtime. Tests in a process of their own cannot be `async`.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn block_on<T>(future: impl Future<Output = T>) -> T {
+    future.await
+}
