@@ -186,7 +186,7 @@ fn headers_are_read_as_by_curl() {
 fn a_service_that_comes_up_is_waited_for() {
     let port = free_port();
     let url = format!("http://127.0.0.1:{port}/");
-    let (code, line) = probe(&[&url, "--wait", "1s"]);
+    let (code, line) = probe(&[&url, "--wait", "200ms"]);
     assert_eq!(code, 1);
     assert!(
         line.contains("Connection refused"),

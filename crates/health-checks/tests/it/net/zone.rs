@@ -10,7 +10,8 @@ use health_core::Registration;
 
 use super::tcp::Full;
 use super::{assert_healthy, assert_unhealthy, detail, run_once};
-use crate::harness::{alone_with_network, until};
+use crate::harness::{alone_with_network, result, until};
+use crate::support::secs;
 
 /// Names and their addresses. The resolver sorts them by their longest common prefix with the
 /// source address 127.0.0.1 (RFC 6724, section 5, rule 9).
@@ -127,15 +128,11 @@ async fn dead_first() {
     full.fill();
     let alive = format!("{ALIVE}:{port}");
     for name in ["refused.x.test", "dropped.x.test"] {
-        assert_ne!(
-            first(name).ip(),
-            Ipv4Addr::LOCALHOST,
-            "the dead one is first"
-        );
-        for check in [tcp(name, port), http(name, port).into()] {
-            // The addresses share the timeout, so it must not be too short.
-            let check = check.timeout(std::time::Duration::from_secs(4));
-            let state = crate::harness::result(check).await;
+        assert_ne!(first(name).ip(), ALIVE, "the dead address is first");
+        // The addresses share the timeout, so it must not be too short.
+        let run = |check: Registration| result(check.timeout(secs(4)));
+        let (by_tcp, by_http) = tokio::join!(run(tcp(name, port)), run(http(name, port).into()));
+        for state in [by_tcp, by_http] {
             assert_healthy(&state);
             assert_eq!(detail(&state, "remote_address"), alive, "{name}");
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use health_checks::process::CommandCheck;
 use health_core::{CheckStatus, Health, Registration, integration::Cause};
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 use crate::harness::{
     Monitored, alone, alone_in_container, alone_without_kill, descriptors, eventually, leak_runs,
@@ -175,35 +176,33 @@ async fn end_leavers() {
         let own = |stat: &String| own.iter().any(|id| stat.starts_with(&format!("{id} ")));
         children().into_iter().find(|stat| !own(stat))
     };
-    for leaver in LEAVERS {
-        // The command ends after its processes have left the group, before that, or not in time.
-        for (last, seconds, cause) in [
-            ("sleep 0.2; exit 1", 60, Cause::Reported),
-            ("exit 1", 60, Cause::Reported),
-            ("sleep 600", 1, Cause::Timeout),
-        ] {
-            let directory = TempDir::new().unwrap();
-            let text = format!("exec 3> there\n{leaver}\n{last}");
-            let check = CommandCheck::new("/bin/sh")
-                .and_then(|check| check.args(["-c", &text]))
-                .and_then(|check| check.current_dir(directory.path()))
-                .unwrap();
-            let check = check.timeout(Duration::from_secs(seconds));
-            let state = result(check).await;
-            assert_eq!(state.cause, cause, "{text}: {state:?}");
-            // All processes of the command inherit the open file.
-            let file = directory.path().join("there");
-            let remaining = || {
-                let open = holders(&file);
-                (!open.is_empty() || foreign().is_some()).then(|| (text.clone(), open, foreign()))
-            };
-            eventually("the end of all that the command started", remaining).await;
-        }
+    // The command ends after its processes have left the group, before that, or not in time.
+    for (last, seconds, cause) in [
+        ("sleep 0.2; exit 1", 60, Cause::Reported),
+        ("exit 1", 60, Cause::Reported),
+        ("sleep 600", 1, Cause::Timeout),
+    ] {
+        let runs = LEAVERS
+            .map(|leaver| assert_kills_descendants(format!("{leaver}\n{last}"), seconds, cause));
+        JoinSet::from_iter(runs).join_all().await;
+        eventually("all orphans to be reaped", &foreign).await;
     }
     assert_eq!(ended.wait().unwrap().code(), Some(7));
     assert!(alive.try_wait().unwrap().is_none());
     alive.kill().unwrap();
     alive.wait().unwrap();
+}
+
+/// Runs a script, and waits until all processes that it started have ended.
+async fn assert_kills_descendants(text: String, timeout_seconds: u64, cause: Cause) {
+    let directory = TempDir::new().unwrap();
+    // All processes of the command inherit the open file.
+    let file = directory.path().join("inherited");
+    let check = script(&format!("exec 3> {}\n{text}", file.display()));
+    let state = result(check.timeout(Duration::from_secs(timeout_seconds))).await;
+    assert_eq!(state.cause, cause, "{text}: {state:?}");
+    let remaining = || (!holders(&file).is_empty()).then_some(&text);
+    eventually("the end of all descendants", remaining).await;
 }
 
 /// The processes that have this file open.

@@ -115,7 +115,7 @@ async fn inside() {
     }
     assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
 
-    let taken = vec![1_u8; ALLOCATED];
+    let taken = std::hint::black_box(vec![1_u8; ALLOCATED]);
     let full = memory.run_now().await;
     assert_eq!(full.status, CheckStatus::Unhealthy, "{full:?}");
     assert!(detail(&full, "used_bytes").as_u64() > Some(LIMIT / 2));
@@ -125,6 +125,6 @@ async fn inside() {
     let raised = memory.run_now().await;
     assert_eq!(detail(&raised, "limit_bytes"), LIMIT);
     assert_eq!(raised.status, CheckStatus::Healthy, "{raised:?}");
-    assert!(taken.iter().all(|byte| *byte == 1));
+    drop(taken);
     memory.stop().await;
 }

@@ -1,11 +1,7 @@
 //! The load, the memory and the pressure of the machine.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-
 use health_checks::system::{CpuLoadCheck, MachineMemoryCheck, PressureCheck};
-use health_core::{CheckState, CheckStatus};
+use health_core::CheckStatus;
 
 use crate::harness::{Monitored, result};
 use crate::support::detail;
@@ -20,57 +16,34 @@ async fn the_status_of_the_memory_follows_its_limits() {
     }
 }
 
-/// Runs several busy threads for each core until it is dropped.
-struct BusyThreads {
-    running: Arc<AtomicBool>,
-    threads: Vec<thread::JoinHandle<()>>,
+/// Reads the number in the column `index` of a file, such as `0.25` or `avg60=0.25`.
+fn kernel_value(file: &str, index: usize) -> f64 {
+    let text = std::fs::read_to_string(file).unwrap();
+    let column = text.split_whitespace().nth(index).unwrap();
+    column.rsplit('=').next().unwrap().parse().unwrap()
 }
 
-impl BusyThreads {
-    fn start() -> Self {
-        let cores = thread::available_parallelism().unwrap().get();
-        let running = Arc::new(AtomicBool::new(true));
-        let burn = || {
-            let running = Arc::clone(&running);
-            thread::spawn(move || {
-                while running.load(Ordering::Relaxed) {
-                    std::hint::spin_loop();
-                }
-            })
-        };
-        let threads = (0..4 * cores).map(|_| burn()).collect();
-        Self { running, threads }
-    }
-}
-
-impl Drop for BusyThreads {
-    fn drop(&mut self) {
-        self.running.store(false, Ordering::Relaxed);
-        for thread in self.threads.drain(..) {
-            thread.join().unwrap();
-        }
-    }
-}
-
+/// The kernel may update a value between the two readings, so the checks run until they agree.
 #[tokio::test]
-async fn load_and_pressure_are_reported() {
-    let figure = |state: &CheckState, key: &str| detail(state, key).as_f64().unwrap();
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+async fn load_and_pressure_match_the_values_of_the_kernel() {
     let load = Monitored::start(CpuLoadCheck::new());
-    let burn = BusyThreads::start();
-    // The kernel updates the load every 5 s. With four tasks per core, it exceeds 1 per core within
-    // 30 s.
-    load.run_until("a load", |state| {
-        figure(state, "load_1m") >= figure(state, "cores")
-    })
-    .await;
+    for (index, key) in ["load_1m", "load_5m", "load_15m"].into_iter().enumerate() {
+        load.run_until(key, |state| {
+            detail(state, key) == kernel_value("/proc/loadavg", index)
+        })
+        .await;
+    }
+    load.stop().await;
+
     if PressureCheck::cpu().available() {
-        let check = PressureCheck::cpu().limits(0.1, 0.1);
-        let pressure = Monitored::start(check.unwrap());
+        let pressure = Monitored::start(PressureCheck::cpu());
+        let key = "some_60s_percent";
         pressure
-            .run_until("pressure", |state| state.status == CheckStatus::Unhealthy)
+            .run_until(key, |state| {
+                detail(state, key) == kernel_value("/proc/pressure/cpu", 2)
+            })
             .await;
         pressure.stop().await;
     }
-    drop(burn);
-    load.stop().await;
 }

@@ -25,9 +25,8 @@ fn allocated_memory_is_reported() {
         block_on(async {
             let memory = Monitored::start(MemoryCheck::new(100.0).unwrap());
             assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
-            let taken = vec![1_u8; TAKEN];
+            let taken = std::hint::black_box(vec![1_u8; TAKEN]);
             assert_eq!(memory.run_now().await.status, CheckStatus::Unhealthy);
-            assert!(taken.iter().all(|byte| *byte == 1));
             drop(taken);
             assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
             memory.stop().await;

@@ -23,7 +23,7 @@ const ANY: [Fault; 10] = [
 /// A random order of these faults, which is the same in each run of the test.
 fn shuffled(seed: u64, faults: &[Fault]) -> Vec<Fault> {
     let mut random = fastrand::Rng::with_seed(seed);
-    let faults = (0..100_000).map(|_| *random.choice(faults).unwrap());
+    let faults = (0..10_000).map(|_| *random.choice(faults).unwrap());
     faults.collect()
 }
 

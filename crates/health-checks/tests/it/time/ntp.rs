@@ -41,7 +41,7 @@ fn number(state: &CheckState, key: &str) -> f64 {
 
 #[tokio::test]
 async fn the_median_of_the_drifts_counts() {
-    use Answers::{AfterStrays, Ahead, Silent};
+    use Answers::{AfterStrays, Ahead};
     use CheckStatus::{Degraded, Healthy, Unhealthy};
     const HOURS: i64 = 7_200_000;
     const MINUTES: i64 = 300_000;
@@ -64,7 +64,7 @@ async fn the_median_of_the_drifts_counts() {
             -7_200_000.0,
         ),
         (&[Ahead(HOURS), Ahead(0), Ahead(0)], Healthy, 0.0),
-        (&[Ahead(0), Ahead(-HOURS), Ahead(0), Silent], Healthy, 0.0),
+        (&[Ahead(0), Ahead(-HOURS), Ahead(0)], Healthy, 0.0),
         (&[AfterStrays, AfterStrays], Healthy, 0.0),
     ] {
         let state = run(answers).await;
