@@ -29,7 +29,7 @@ const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 /// A node to watch, by HTTP.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Node {
-    /// As it was written, without `http://`.
+    /// The target as the user wrote it, without `http://` and the query, which may contain secrets.
     label: String,
     target: Target,
 }
@@ -42,7 +42,8 @@ impl Node {
                 "`{text}`: watch reads reports, which gRPC does not have; write http://HOST:PORT"
             ));
         }
-        let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
+        let label = text.strip_prefix("http://").unwrap_or(text);
+        let label = label.split('?').next().unwrap_or_default().to_owned();
         Ok(Self { label, target })
     }
 }
@@ -162,4 +163,15 @@ fn phase(node: &str, page: &[u8]) -> Option<Row> {
         (row.get("status")? == "stopping").then_some(name)
     })?;
     Some(Row::of_phase(node, phase, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_label_omits_the_query() {
+        let node = Node::new("http://a:80/health?token=hunter2").unwrap();
+        assert_eq!(node.label, "a:80/health");
+    }
 }
