@@ -213,6 +213,11 @@ mod tests {
                 "terminationGracePeriodSeconds: 45",
             ),
             (
+                &format!("{READY}, args: [--deadline, 25500ms]"),
+                "terminationGracePeriodSeconds is 30",
+                "terminationGracePeriodSeconds: 31",
+            ),
+            (
                 &format!("{READY}, env: [{{ name: SHUTDOWN_DEADLINE, value: '40' }}]"),
                 "terminationGracePeriodSeconds is 30",
                 "terminationGracePeriodSeconds: 45",

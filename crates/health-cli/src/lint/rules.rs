@@ -109,10 +109,12 @@ fn no_startup_probe(container: &Container) -> Vec<Finding> {
     }]
 }
 
-/// The grace period that a shutdown with this deadline needs.
+/// The grace period that a shutdown with this deadline needs, rounded up to whole seconds.
 fn needed_grace(container: &Container, deadline: Duration) -> Duration {
     let needed = container.pre_stop.saturating_add(deadline);
-    needed.saturating_add(REPORT)
+    let needed = needed.saturating_add(REPORT);
+    let partial_second = u64::from(needed.subsec_nanos() > 0);
+    Duration::from_secs(needed.as_secs().saturating_add(partial_second))
 }
 
 fn short_grace(container: &Container) -> Vec<Finding> {
