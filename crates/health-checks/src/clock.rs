@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::span::millis;
+use crate::duration::millis;
 
 /// The monotonic clock. Within a tokio runtime whose clock is paused, it is paused as well.
 pub(crate) fn instant() -> Instant {
@@ -24,18 +24,18 @@ pub(crate) fn wall() -> SystemTime {
 pub(crate) const ONE_TWENTIETH: u32 = 20;
 
 /// `deadline`, minus the remaining time divided by `divisor`.
-pub(crate) fn before(now: Instant, deadline: Instant, parts: u32) -> Instant {
+pub(crate) fn before(now: Instant, deadline: Instant, divisor: u32) -> Instant {
     let left = deadline.saturating_duration_since(now);
     deadline
-        .checked_sub(left / parts.max(1))
+        .checked_sub(left / divisor.max(1))
         .unwrap_or(deadline)
 }
 
-/// `deadline`, minus a tenth of the remaining time, but at most `most`.
-pub(crate) fn shortly_before(now: Instant, deadline: Instant, most: Duration) -> Instant {
+/// `deadline`, minus a tenth of the remaining time, but at most `max`.
+pub(crate) fn shortly_before(now: Instant, deadline: Instant, max: Duration) -> Instant {
     let left = deadline.saturating_duration_since(now);
     deadline
-        .checked_sub((left / 10).min(most))
+        .checked_sub((left / 10).min(max))
         .unwrap_or(deadline)
 }
 
@@ -47,16 +47,17 @@ mod tests {
     fn a_part_of_the_time_is_left() {
         let now = instant();
         let at = |ms| now + Duration::from_millis(ms);
-        for (deadline, parts, until) in [(0, 20, 0), (1000, 20, 950), (1000, 4, 750), (1000, 0, 0)]
+        for (deadline, divisor, until) in
+            [(0, 20, 0), (1000, 20, 950), (1000, 4, 750), (1000, 0, 0)]
         {
-            assert_eq!(before(now, at(deadline), parts), at(until));
+            assert_eq!(before(now, at(deadline), divisor), at(until));
         }
-        let most = Duration::from_millis(20);
+        let max = Duration::from_millis(20);
         for (deadline, until) in [(0, 0), (100, 90), (200, 180), (1000, 980)] {
-            assert_eq!(shortly_before(now, at(deadline), most), at(until));
+            assert_eq!(shortly_before(now, at(deadline), max), at(until));
         }
         // A deadline in the past stays as it is.
         assert_eq!(before(at(5), now, 20), now);
-        assert_eq!(shortly_before(at(5), now, most), now);
+        assert_eq!(shortly_before(at(5), now, max), now);
     }
 }

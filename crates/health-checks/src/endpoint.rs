@@ -19,7 +19,7 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Reads `host:port`, `1.2.3.4:port`, `[::1]:port`.
     pub(crate) fn parse(check: &'static str, text: &str) -> Result<Self, InvalidCheck> {
-        Self::read(text).ok_or_else(|| {
+        Self::try_parse(text).ok_or_else(|| {
             InvalidCheck::new(
                 check,
                 format!(
@@ -31,7 +31,7 @@ impl Endpoint {
     }
 
     /// Like [`parse`](Self::parse), but returns `None` if `text` is invalid.
-    pub(crate) fn read(text: &str) -> Option<Self> {
+    pub(crate) fn try_parse(text: &str) -> Option<Self> {
         let (host, digits) = text.rsplit_once(':')?;
         let is_number = digits.bytes().all(|b| b.is_ascii_digit());
         let port = digits.parse().ok().filter(|_| is_number)?;

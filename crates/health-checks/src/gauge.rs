@@ -43,8 +43,8 @@ use std::time::Duration;
 
 use health_core::{CheckError, Outcome, Registration, Status, blocking_fn, check_fn};
 
-use crate::limits::Figure;
-use crate::span::Span;
+use crate::duration::HumanDuration;
+use crate::limits::HumanNumber;
 
 /// A check for the number that `read` returns: an integer, a float or a [`Duration`], an `Option`
 /// of these, or a `Result`, in which `?` works with any error.
@@ -72,7 +72,10 @@ pub fn gauge<R: Reading>(
     name: impl Into<String>,
     read: impl Fn() -> R + Send + Sync + 'static,
 ) -> Gauge<R::Number> {
-    Gauge::new(name, Read::Blocking(Box::new(move || read().into_result())))
+    Gauge::new(
+        name,
+        Reader::Blocking(Box::new(move || read().into_result())),
+    )
 }
 
 /// The same as [`gauge()`] for a number that an async closure returns.
@@ -97,31 +100,31 @@ where
     R: Reading,
     F: Future<Output = R> + Send + 'static,
 {
-    let read = move || -> Pending<R::Number> {
+    let read = move || -> ValueFuture<R::Number> {
         let reading = read();
         Box::pin(async move { reading.await.into_result() })
     };
-    Gauge::new(name, Read::Async(Box::new(read)))
+    Gauge::new(name, Reader::Async(Box::new(read)))
 }
 
 /// A number with limits; see [`gauge()`].
 #[must_use = "a check does nothing until it is registered"]
 pub struct Gauge<N> {
     name: String,
-    read: Read<N>,
+    read: Reader<N>,
     rules: Rules<N>,
 }
 
 type Value<N> = Result<Option<N>, CheckError>;
-type Pending<N> = Pin<Box<dyn Future<Output = Value<N>> + Send>>;
+type ValueFuture<N> = Pin<Box<dyn Future<Output = Value<N>> + Send>>;
 
-enum Read<N> {
+enum Reader<N> {
     Blocking(Box<dyn Fn() -> Value<N> + Send + Sync>),
-    Async(Box<dyn Fn() -> Pending<N> + Send + Sync>),
+    Async(Box<dyn Fn() -> ValueFuture<N> + Send + Sync>),
 }
 
 impl<N: Number> Gauge<N> {
-    fn new(name: impl Into<String>, read: Read<N>) -> Self {
+    fn new(name: impl Into<String>, read: Reader<N>) -> Self {
         let name = name.into();
         let rules = Rules {
             subject: name.replace(['-', '_'], " "),
@@ -171,8 +174,8 @@ impl<N: Number> From<Gauge<N>> for Registration {
     fn from(gauge: Gauge<N>) -> Self {
         let Gauge { name, read, rules } = gauge;
         match read {
-            Read::Blocking(read) => blocking_fn(name, move |_| rules.outcome(read())),
-            Read::Async(read) => {
+            Reader::Blocking(read) => blocking_fn(name, move |_| rules.outcome(read())),
+            Reader::Async(read) => {
                 let rules = Arc::new(rules);
                 check_fn(name, move |_| {
                     let (rules, value) = (rules.clone(), read());
@@ -355,7 +358,7 @@ macro_rules! floats {
             }
 
             fn text(self) -> String {
-                Figure(self.into()).to_string()
+                HumanNumber(self.into()).to_string()
             }
 
             fn add_to(self, outcome: Outcome) -> Outcome {
@@ -375,7 +378,7 @@ impl Number for Duration {
     }
 
     fn text(self) -> String {
-        Span(self).to_string()
+        HumanDuration(self).to_string()
     }
 
     fn add_to(self, outcome: Outcome) -> Outcome {
@@ -391,7 +394,7 @@ mod tests {
 
     #[allow(clippy::needless_pass_by_value, reason = "shorter calls")]
     fn outcome<N: Number>(gauge: Gauge<N>) -> (Status, String) {
-        let Read::Blocking(read) = &gauge.read else {
+        let Reader::Blocking(read) = &gauge.read else {
             panic!("an async gauge");
         };
         let outcome = gauge.rules.outcome(read());

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-const LONGEST: usize = 512;
+const MAX_PROBLEM_BYTES: usize = 512;
 
 /// Why the options of a check are invalid, and the remedy. It contains no credentials, and is one line of
 /// bounded length.
@@ -25,13 +25,13 @@ impl InvalidCheck {
     /// An error for a check of this name. The text must not contain credentials.
     pub fn new(check: &'static str, problem: impl Into<String>) -> Self {
         let problem = problem.into();
-        let shown = problem.get(..problem.floor_char_boundary(LONGEST));
+        let shown = problem.get(..problem.floor_char_boundary(MAX_PROBLEM_BYTES));
         let mut shown: String = shown
             .unwrap_or_default()
             .chars()
             .map(|c| if c.is_control() { '\u{fffd}' } else { c })
             .collect();
-        if problem.len() > LONGEST {
+        if problem.len() > MAX_PROBLEM_BYTES {
             shown.push('…');
         }
         Self {

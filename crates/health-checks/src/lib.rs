@@ -71,13 +71,13 @@
 )]
 
 mod clock;
+mod duration;
 mod endpoint;
 mod invalid;
 mod limits;
 mod lookup;
 mod path;
 mod single_flight;
-mod span;
 
 #[cfg(feature = "distributed")]
 pub mod distributed;

@@ -50,29 +50,29 @@ impl Limits {
         unhealthy: f64,
         range: RangeInclusive<f64>,
     ) -> Result<Self, InvalidCheck> {
-        let (milder, order) = match self.direction {
+        let (is_ordered, order) = match self.direction {
             Direction::Rising => (degraded <= unhealthy, "degraded <= unhealthy"),
             Direction::Falling => (degraded >= unhealthy, "degraded >= unhealthy"),
         };
-        if milder && range.contains(&degraded) && range.contains(&unhealthy) {
+        if is_ordered && range.contains(&degraded) && range.contains(&unhealthy) {
             Ok(Self {
                 degraded,
                 unhealthy,
                 ..self
             })
         } else {
-            let (least, most) = range.into_inner();
-            let bounds = if least > 0.0 && least <= f64::MIN_POSITIVE {
-                format!("both over 0 and at most {}", Figure(most))
+            let (min, max) = range.into_inner();
+            let bounds = if min > 0.0 && min <= f64::MIN_POSITIVE {
+                format!("both over 0 and at most {}", HumanNumber(max))
             } else {
-                format!("both from {} to {}", Figure(least), Figure(most))
+                format!("both from {} to {}", HumanNumber(min), HumanNumber(max))
             };
             Err(InvalidCheck::new(
                 check,
                 format!(
                     "cannot be degraded at {} and unhealthy at {}; give {order}, {bounds}",
-                    Figure(degraded),
-                    Figure(unhealthy)
+                    HumanNumber(degraded),
+                    HumanNumber(unhealthy)
                 ),
             ))
         }
@@ -95,9 +95,9 @@ impl Limits {
 }
 
 /// Displays any number in a few characters.
-pub(crate) struct Figure(pub(crate) f64);
+pub(crate) struct HumanNumber(pub(crate) f64);
 
-impl fmt::Display for Figure {
+impl fmt::Display for HumanNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = self.0.abs();
         if size >= 1e15 || (size < 1e-6 && size > 0.0) {
@@ -124,17 +124,17 @@ pub(crate) fn used_fraction(total: u64, available: u64) -> f64 {
 
 /// Percent with one decimal, rounded down, so that 0.9999 does not read as 100 %.
 pub fn percent(fraction: f64) -> f64 {
-    down(fraction, 10.0)
+    floor_percent(fraction, 10.0)
 }
 
 /// Like [`percent`] with two decimals, for error rates and quantiles.
 pub(crate) fn fine_percent(fraction: f64) -> f64 {
-    down(fraction, 100.0)
+    floor_percent(fraction, 100.0)
 }
 
-fn down(fraction: f64, parts: f64) -> f64 {
+fn floor_percent(fraction: f64, scale: f64) -> f64 {
     // The addend keeps 0.95 from becoming 94.9.
-    (fraction * 100.0 * parts + 1e-9).floor() / parts
+    (fraction * 100.0 * scale + 1e-9).floor() / scale
 }
 
 #[cfg(test)]
@@ -194,7 +194,7 @@ mod tests {
             (f64::INFINITY, "inf"),
             (f64::NAN, "NaN"),
         ] {
-            assert_eq!(Figure(number).to_string(), expected);
+            assert_eq!(HumanNumber(number).to_string(), expected);
         }
         let refused = Limits::rising(0.8, 0.9).set("x", f64::MAX, f64::MIN, 0.0..=1.0);
         assert!(refused.unwrap_err().to_string().len() < 120);

@@ -10,10 +10,10 @@ use crate::single_flight::SingleFlight;
 
 /// Resolves the names of one check, one at a time, each on a thread of its own.
 #[derive(Debug, Default)]
-pub struct Lookup(SingleFlight<Answer>);
+pub struct Lookup(SingleFlight<Resolution>);
 
 #[derive(Debug)]
-struct Answer {
+struct Resolution {
     host: String,
     port: u16,
     addresses: io::Result<Vec<SocketAddr>>,
@@ -36,10 +36,10 @@ impl Lookup {
         }
         loop {
             let name = host.to_owned();
-            let answer = self.0.call(move || resolve(name, port)).await?;
+            let resolution = self.0.call(move || resolve(name, port)).await?;
             // This may be the result for another name, from an earlier run that was cancelled.
-            if answer.host == host && answer.port == port {
-                return match &answer.addresses {
+            if resolution.host == host && resolution.port == port {
+                return match &resolution.addresses {
                     Ok(addresses) => Ok(addresses.clone()),
                     Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
                 };
@@ -54,7 +54,7 @@ pub(crate) fn is_localhost(host: &str) -> bool {
     name == "localhost" || name.ends_with(".localhost")
 }
 
-fn resolve(host: String, port: u16) -> Answer {
+fn resolve(host: String, port: u16) -> Resolution {
     let found = (host.as_str(), port).to_socket_addrs();
     let addresses = found.map(|found| {
         let mut addresses = Vec::new();
@@ -65,7 +65,7 @@ fn resolve(host: String, port: u16) -> Answer {
         }
         addresses
     });
-    Answer {
+    Resolution {
         host,
         port,
         addresses,

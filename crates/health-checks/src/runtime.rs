@@ -119,7 +119,7 @@ impl RuntimeStallCheck {
 
 impl From<RuntimeStallCheck> for Registration {
     fn from(check: RuntimeStallCheck) -> Self {
-        let run = StallRun {
+        let run = StallRunner {
             check,
             ticker: Mutex::new(None),
         };
@@ -136,12 +136,12 @@ fn milliseconds(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-struct StallRun {
+struct StallRunner {
     check: RuntimeStallCheck,
     ticker: Mutex<Option<Ticker>>,
 }
 
-impl StallRun {
+impl StallRunner {
     /// The longest delay since the last call; `None` if this call started the ticker, or if the runtime has
     /// ended.
     fn delay(&self) -> Option<Duration> {
@@ -162,7 +162,7 @@ impl StallRun {
 }
 
 #[async_trait]
-impl Check for StallRun {
+impl Check for StallRunner {
     async fn check(&self, _cx: &CheckContext) -> Outcome {
         let mut delay = self.delay();
         if delay.is_none() {

@@ -8,14 +8,14 @@ use std::thread::Builder;
 
 use tokio::sync::watch;
 
-type Answer<T> = watch::Receiver<Option<Arc<T>>>;
+type ResultReceiver<T> = watch::Receiver<Option<Arc<T>>>;
 
 /// Runs at most one blocking call at a time. Further callers wait for the same call, so a call that hangs
 /// takes only one thread, however often the check runs.
 #[derive(Debug)]
 pub(crate) struct SingleFlight<T>(
     /// The last call.
-    Mutex<Option<Answer<T>>>,
+    Mutex<Option<ResultReceiver<T>>>,
 );
 
 impl<T> Default for SingleFlight<T> {
@@ -31,26 +31,30 @@ impl<T: Send + Sync + 'static> SingleFlight<T> {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<Arc<T>> {
-        let mut answer = self.join_or_start(work)?;
-        let answered = answer.wait_for(Option::is_some).await;
-        let answered = answered.ok().and_then(|answer| Option::clone(&answer));
-        answered.ok_or_else(|| io::Error::other("the call panicked"))
+        let mut receiver = self.join_or_start(work)?;
+        let result = receiver.wait_for(Option::is_some).await;
+        let result = result.ok().and_then(|receiver| Option::clone(&receiver));
+        result.ok_or_else(|| io::Error::other("the call panicked"))
     }
 
-    fn join_or_start(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<Answer<T>> {
+    fn join_or_start(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<ResultReceiver<T>> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // The result of a finished call is outdated, and a call that panicked has none.
-        let is_running =
-            |answer: &&Answer<T>| answer.borrow().is_none() && answer.has_changed().is_ok();
-        if let Some(answer) = last.as_ref().filter(is_running) {
-            return Ok(answer.clone());
+        let is_running = |receiver: &&ResultReceiver<T>| {
+            receiver.borrow().is_none() && receiver.has_changed().is_ok()
+        };
+        if let Some(receiver) = last.as_ref().filter(is_running) {
+            return Ok(receiver.clone());
         }
-        let (sender, answer) = watch::channel(None);
+        let (sender, receiver) = watch::channel(None);
         Builder::new()
             .name("health-blocking".into())
             .spawn(move || sender.send(Some(Arc::new(work()))))?;
-        *last = Some(answer.clone());
-        Ok(answer)
+        *last = Some(receiver.clone());
+        Ok(receiver)
     }
 }
 

@@ -24,8 +24,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::clock;
+use crate::duration::{HumanDuration, millis};
 use crate::invalid::InvalidCheck;
-use crate::span::{Span, millis};
 
 /// Wrappers around a check. They keep the name, schedule and other options of its registration.
 ///
@@ -47,12 +47,12 @@ pub trait Wrap: Into<Registration> {
     /// Healthy becomes unhealthy, and unhealthy becomes healthy. Degraded stays.
     fn invert(self) -> Registration {
         map(self, |outcome, _| {
-            let (status, words) = match outcome.status() {
+            let (status, prefix) = match outcome.status() {
                 Status::Healthy => (Status::Unhealthy, "passes, but must fail"),
                 Status::Degraded => return outcome,
                 Status::Unhealthy => (Status::Healthy, "fails, as it must"),
             };
-            prefixed(outcome.with_status(status), words)
+            prefixed(outcome.with_status(status), prefix)
         })
     }
 
@@ -76,18 +76,22 @@ pub trait Wrap: Into<Registration> {
             if outcome.status() != Status::Healthy || took < limit {
                 return outcome;
             }
-            let words = format!("slow: took {}, limit {}", Span(took), Span(limit));
-            prefixed(outcome.with_status(Status::Degraded), &words)
+            let prefix = format!(
+                "slow: took {}, limit {}",
+                HumanDuration(took),
+                HumanDuration(limit)
+            );
+            prefixed(outcome.with_status(Status::Degraded), &prefix)
         })
     }
 }
 
 impl<R: Into<Registration>> Wrap for R {}
 
-fn prefixed(outcome: Outcome, words: &str) -> Outcome {
+fn prefixed(outcome: Outcome, prefix: &str) -> Outcome {
     let message = match outcome.message() {
-        "" => words.to_owned(),
-        message => format!("{words}: {message}"),
+        "" => prefix.to_owned(),
+        message => format!("{prefix}: {message}"),
     };
     outcome.with_message(message)
 }
@@ -210,7 +214,8 @@ impl Check for Quorum {
         let mut outcomes = Vec::new();
         for (index, part) in self.parts.iter().enumerate() {
             let spec = part.spec();
-            let overdue = Outcome::timeout(format!("no result within {}", Span(spec.timeout)));
+            let overdue =
+                Outcome::timeout(format!("no result within {}", HumanDuration(spec.timeout)));
             outcomes.push((spec.name.as_str(), overdue));
             let (check, limit) = (Arc::clone(part.check()), spec.timeout);
             let cx = match clock::instant().checked_add(limit) {

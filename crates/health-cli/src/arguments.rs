@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use lexopt::prelude::*;
 
-use crate::http_client::Failure;
-use crate::target::Target;
-use crate::watch::Node;
+use crate::http_client::BoxError;
+use crate::target::ProbeTarget;
+use crate::watch::WatchedNode;
 
 pub(crate) const HELP: &str = "\
 Usage: health probe TARGET [--timeout 1s] [--wait 60s]
@@ -35,17 +35,17 @@ Exit code 2: the command line is wrong, or a file cannot be read.
 pub(crate) enum Command {
     /// Print this text.
     Print(String),
-    Probe(Probe),
+    Probe(ProbeOptions),
     /// Show these nodes.
-    Watch(Vec<Node>),
+    Watch(Vec<WatchedNode>),
     /// Review these files.
     #[cfg(feature = "lint")]
     Lint(Vec<String>),
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Probe {
-    pub(crate) target: Target,
+pub(crate) struct ProbeOptions {
+    pub(crate) target: ProbeTarget,
     /// The timeout of one attempt.
     pub(crate) timeout: Duration,
     /// How long failed attempts are retried.
@@ -74,15 +74,15 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         return Err("give a command: probe, watch or lint".into());
     };
     match (command.as_str(), operands.as_slice()) {
-        ("probe", [target]) => Ok(Command::Probe(Probe {
-            target: Target::from_str(target)?,
+        ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
+            target: ProbeTarget::from_str(target)?,
             timeout: timeout.unwrap_or(Duration::from_secs(1)),
             wait: wait.unwrap_or_default(),
         })),
         ("probe", _) => Err("probe needs one target".into()),
         _ if timeout.or(wait).is_some() => Err("--timeout and --wait are for probe".into()),
         ("watch", [_, ..]) => {
-            let nodes: Result<_, String> = operands.iter().map(|it| Node::new(it)).collect();
+            let nodes: Result<_, String> = operands.iter().map(|it| WatchedNode::new(it)).collect();
             Ok(Command::Watch(nodes?))
         }
         #[cfg(feature = "lint")]
@@ -99,7 +99,7 @@ fn duration(parser: &mut lexopt::Parser) -> Result<Duration, lexopt::Error> {
 }
 
 /// Parses a duration such as `5s`. A plain number means seconds.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, Failure> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, BoxError> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::try_from_secs_f64(seconds)?),
         Err(_) => Ok(humantime::parse_duration(text)?),

@@ -6,14 +6,14 @@ use hyper::body::Bytes;
 use percent_encoding::percent_decode;
 use prost::Message;
 
-use crate::http_client::{Failure, Response, post_http2};
-use crate::verdict::Verdict;
+use crate::http_client::{BoxError, BufferedResponse, post_http2};
+use crate::probe_result::ProbeResult;
 
 /// Each gRPC message starts with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;
 const SERVING: i32 = 1;
 
-pub(crate) async fn check(url: &Uri, service: &str) -> Result<Verdict, Failure> {
+pub(crate) async fn check(url: &Uri, service: &str) -> Result<ProbeResult, BoxError> {
     // The request and the response have one field each. prost encodes a plain `String` or `i32` as such a message.
     let message = service.to_owned().encode_to_vec();
     let mut body = vec![0];
@@ -27,16 +27,14 @@ pub(crate) async fn check(url: &Uri, service: &str) -> Result<Verdict, Failure> 
     match post_http2(request).await {
         Ok(response) => Ok(judge(&response)),
         // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which does not help.
-        Err(failure) if failure.is::<hyper::Error>() => {
-            Err("no gRPC without TLS at this port".into())
-        }
-        Err(failure) => Err(failure),
+        Err(error) if error.is::<hyper::Error>() => Err("no gRPC without TLS at this port".into()),
+        Err(error) => Err(error),
     }
 }
 
-fn judge(response: &Response) -> Verdict {
+fn judge(response: &BufferedResponse) -> ProbeResult {
     if response.status != StatusCode::OK {
-        return Verdict::failing(format!("{}, not gRPC", response.status));
+        return ProbeResult::failing(format!("{}, not gRPC", response.status));
     }
     // A response without a message has its status in the headers.
     let maps = [&response.trailers, &response.headers];
@@ -44,24 +42,24 @@ fn judge(response: &Response) -> Verdict {
     let status = field("grpc-status").and_then(|it| it.to_str().ok()?.parse().ok());
     match status {
         Some(0) => {}
-        Some(4) => return Verdict::failing("the server did not answer in time"),
-        Some(5) => return Verdict::failing("the server does not know this service"),
-        Some(12) => return Verdict::failing("the server does not implement grpc.health.v1"),
+        Some(4) => return ProbeResult::failing("the server did not answer in time"),
+        Some(5) => return ProbeResult::failing("the server does not know this service"),
+        Some(12) => return ProbeResult::failing("the server does not implement grpc.health.v1"),
         Some(code) => {
             let message = field("grpc-message").map_or(&b""[..], |it| it.as_bytes());
             let message = percent_decode(message).decode_utf8_lossy();
             let reason = format!("gRPC status {code}: {message}");
-            return Verdict::failing(reason.trim_end_matches(": "));
+            return ProbeResult::failing(reason.trim_end_matches(": "));
         }
-        None => return Verdict::failing("no gRPC status"),
+        None => return ProbeResult::failing("no gRPC status"),
     }
     let message = response.body.get(PREFIX_BYTES..).unwrap_or_default();
     match i32::decode(message) {
-        Ok(SERVING) => Verdict::passing("SERVING"),
-        Ok(2) => Verdict::failing("NOT_SERVING"),
-        Ok(3) => Verdict::failing("SERVICE_UNKNOWN"),
-        Ok(_) => Verdict::failing("UNKNOWN"),
-        Err(error) => Verdict::failing(error.to_string()),
+        Ok(SERVING) => ProbeResult::passing("SERVING"),
+        Ok(2) => ProbeResult::failing("NOT_SERVING"),
+        Ok(3) => ProbeResult::failing("SERVICE_UNKNOWN"),
+        Ok(_) => ProbeResult::failing("UNKNOWN"),
+        Err(error) => ProbeResult::failing(error.to_string()),
     }
 }
 
@@ -82,13 +80,13 @@ mod tests {
             if let Some(message) = message {
                 trailers.insert("grpc-message", HeaderValue::from_static(message));
             }
-            let verdict = judge(&Response {
+            let result = judge(&BufferedResponse {
                 status: StatusCode::OK,
                 headers: HeaderMap::new(),
                 body: Vec::new(),
                 trailers,
             });
-            assert_eq!(verdict, Verdict::failing(reason));
+            assert_eq!(result, ProbeResult::failing(reason));
         }
     }
 }

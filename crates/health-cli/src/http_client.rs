@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::stream::{ResponseStream, Stream};
 use crate::tls;
 
-pub(crate) type Failure = Box<dyn Error + Send + Sync>;
+pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
 
 /// Enough for the report of a node with thousands of checks. The rest of a body is not read.
 const MAX_BODY_BYTES: usize = 4 << 20;
@@ -26,7 +26,7 @@ const MAX_HEADERS: usize = 5000;
 /// The limit of Kubernetes.
 const MAX_REDIRECTS: usize = 10;
 
-pub(crate) struct Response {
+pub(crate) struct BufferedResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
@@ -35,7 +35,7 @@ pub(crate) struct Response {
 
 /// Sends `GET url`. Like the kubelet, follows redirects only to the same host, and returns any other redirect
 /// as the response.
-pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure> {
+pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<BufferedResponse, BoxError> {
     let mut url = url.clone();
     for _ in 0..=MAX_REDIRECTS {
         let response = get_once(&url, socket).await?;
@@ -47,7 +47,7 @@ pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<Response, Fa
     Err(format!("more than {MAX_REDIRECTS} redirects").into())
 }
 
-async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure> {
+async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<BufferedResponse, BoxError> {
     let authority = url.authority().map_or("", |it| it.as_str());
     // Unlike `as_str`, `to_string` adds the `/` if the URL has a query but no path.
     let path = url.path_and_query().map_or("/".into(), ToString::to_string);
@@ -75,7 +75,9 @@ async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<Response, Failure>
 }
 
 /// Sends `request` over HTTP/2 without TLS.
-pub(crate) async fn post_http2(request: Request<Full<Bytes>>) -> Result<Response, Failure> {
+pub(crate) async fn post_http2(
+    request: Request<Full<Bytes>>,
+) -> Result<BufferedResponse, BoxError> {
     let stream = TokioIo::new(connect(request.uri(), 80).await?);
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
     let mut tasks = JoinSet::new();
@@ -83,7 +85,7 @@ pub(crate) async fn post_http2(request: Request<Full<Bytes>>) -> Result<Response
     read(sender.send_request(request).await?).await
 }
 
-async fn open(url: &Uri, socket: Option<&Path>) -> Result<Box<dyn Stream>, Failure> {
+async fn open(url: &Uri, socket: Option<&Path>) -> Result<Box<dyn Stream>, BoxError> {
     if let Some(socket) = socket {
         return Ok(Box::new(UnixStream::connect(socket).await?));
     }
@@ -94,7 +96,7 @@ async fn open(url: &Uri, socket: Option<&Path>) -> Result<Box<dyn Stream>, Failu
     Ok(Box::new(connect(url, 80).await?))
 }
 
-async fn connect(url: &Uri, default_port: u16) -> Result<TcpStream, Failure> {
+async fn connect(url: &Uri, default_port: u16) -> Result<TcpStream, BoxError> {
     let host = url.host().unwrap_or_default();
     let port = url.port_u16().unwrap_or(default_port);
     if host.eq_ignore_ascii_case("localhost") {
@@ -109,9 +111,9 @@ async fn connect(url: &Uri, default_port: u16) -> Result<TcpStream, Failure> {
     Ok(TcpStream::connect((host, port)).await?)
 }
 
-async fn read(response: http::Response<Incoming>) -> Result<Response, Failure> {
+async fn read(response: http::Response<Incoming>) -> Result<BufferedResponse, BoxError> {
     let (head, mut body) = response.into_parts();
-    let mut response = Response {
+    let mut response = BufferedResponse {
         status: head.status,
         headers: head.headers,
         body: Vec::new(),
@@ -130,16 +132,16 @@ async fn read(response: http::Response<Incoming>) -> Result<Response, Failure> {
 }
 
 /// Returns the target of a redirect; `None` for other responses.
-fn redirect(url: &Uri, response: &Response) -> Result<Option<Uri>, Failure> {
+fn redirect(url: &Uri, response: &BufferedResponse) -> Result<Option<Uri>, BoxError> {
     let Some(location) = response.headers.get(LOCATION) else {
         return Ok(None);
     };
     if !matches!(response.status.as_u16(), 301 | 302 | 303 | 307 | 308) {
         return Ok(None);
     }
-    let here = url.to_string();
-    let there = UriReferenceStr::new(location.to_str()?)?
-        .resolve_against(UriAbsoluteStr::new(&here)?)
+    let base = url.to_string();
+    let resolved = UriReferenceStr::new(location.to_str()?)?
+        .resolve_against(UriAbsoluteStr::new(&base)?)
         .to_string();
-    Ok(Some(there.parse()?))
+    Ok(Some(resolved.parse()?))
 }

@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_order_has_no_finding() {
+    fn correct_manifests_have_no_finding() {
         for fields in [
             "image: a",
             "livenessProbe: { httpGet: { path: /healthz }, initialDelaySeconds: 5 }",
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn dependencies_are_found_in_each_kind_of_liveness_probe() {
-        for (probe, asks) in [
+        for (probe, request) in [
             ("httpGet: { path: /health/checks/db }", "/health/checks/db"),
             ("httpGet: { path: /health/groups/a }", "/health/groups/a"),
             ("httpGet: { path: /healthcheck/ }", "/healthcheck"),
@@ -309,7 +309,11 @@ mod tests {
         ] {
             let found = findings(&pod(&liveness(probe)));
             assert_eq!(found.len(), 1, "{probe}: {found:?}");
-            assert_eq!(found[0].0, format!("livenessProbe asks {asks}"), "{probe}");
+            assert_eq!(
+                found[0].0,
+                format!("livenessProbe asks {request}"),
+                "{probe}"
+            );
         }
         for probe in [
             "httpGet: { path: /health/live }",

@@ -7,11 +7,11 @@ mod http_client;
 #[cfg(feature = "lint")]
 mod lint;
 mod probe;
+mod probe_result;
 mod report;
 mod stream;
 mod target;
 mod tls;
-mod verdict;
 mod watch;
 
 use std::io::{self, Write as _};
@@ -20,7 +20,7 @@ use std::process::ExitCode;
 use tokio::runtime;
 
 use arguments::Command;
-use verdict::one_line;
+use probe_result::one_line;
 
 fn main() -> ExitCode {
     match run() {
@@ -38,9 +38,9 @@ fn run() -> Result<ExitCode, String> {
     let (passing, text) = match command {
         Command::Print(text) => (true, text),
         Command::Probe(probe) => {
-            let verdict = block_on(probe::run(&probe))?;
-            let line = format!("{}: {}", probe.target, verdict.reason);
-            (verdict.passing, one_line(&line, usize::MAX) + "\n")
+            let result = block_on(probe::run(&probe))?;
+            let line = format!("{}: {}", probe.target, result.reason);
+            (result.passing, one_line(&line, usize::MAX) + "\n")
         }
         Command::Watch(nodes) => {
             // A closed output, as with `| head`, ends the command normally.

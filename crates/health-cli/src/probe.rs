@@ -4,36 +4,36 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use crate::arguments::Probe;
-use crate::target::Target;
-use crate::verdict::Verdict;
+use crate::arguments::ProbeOptions;
+use crate::probe_result::ProbeResult;
+use crate::target::ProbeTarget;
 use crate::{clock, grpc, http_client};
 
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(crate) async fn run(probe: &Probe) -> Verdict {
+pub(crate) async fn run(probe: &ProbeOptions) -> ProbeResult {
     let start = clock::now();
     loop {
-        let verdict = attempt(&probe.target, probe.timeout).await;
-        if verdict.passing || start.elapsed() >= probe.wait {
-            return verdict;
+        let result = attempt(&probe.target, probe.timeout).await;
+        if result.passing || start.elapsed() >= probe.wait {
+            return result;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-async fn attempt(target: &Target, limit: Duration) -> Verdict {
-    let answer = async {
+async fn attempt(target: &ProbeTarget, limit: Duration) -> ProbeResult {
+    let exchange = async {
         match target {
-            Target::Http { url, socket } => {
+            ProbeTarget::Http { url, socket } => {
                 let response = http_client::get(url, socket.as_deref()).await?;
-                Ok(Verdict::of_http(response.status, &response.body))
+                Ok(ProbeResult::from_http(response.status, &response.body))
             }
-            Target::Grpc { url, service } => grpc::check(url, service).await,
+            ProbeTarget::Grpc { url, service } => grpc::check(url, service).await,
         }
     };
-    match timeout(limit, answer).await {
-        Ok(answer) => answer.unwrap_or_else(|failure| Verdict::failed(&*failure)),
-        Err(_) => Verdict::late(limit),
+    match timeout(limit, exchange).await {
+        Ok(result) => result.unwrap_or_else(|error| ProbeResult::from_error(&*error)),
+        Err(_) => ProbeResult::timed_out(limit),
     }
 }

@@ -4,14 +4,14 @@
 use serde_json::Value;
 
 #[derive(Debug, Default)]
-pub(crate) struct Report {
+pub(crate) struct RemoteReport {
     pub(crate) status: String,
     pub(crate) message: Option<String>,
-    pub(crate) checks: Vec<Check>,
+    pub(crate) checks: Vec<RemoteCheck>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Check {
+pub(crate) struct RemoteCheck {
     pub(crate) name: String,
     pub(crate) status: String,
     pub(crate) message: Option<String>,
@@ -19,9 +19,9 @@ pub(crate) struct Check {
     pub(crate) is_lag: bool,
 }
 
-impl Report {
+impl RemoteReport {
     /// Returns `None` if `body` is not a report.
-    pub(crate) fn read(body: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(body: &[u8]) -> Option<Self> {
         let report: Value = serde_json::from_slice(body).ok()?;
         Some(Self {
             status: report.get("status")?.as_str()?.to_owned(),
@@ -31,32 +31,32 @@ impl Report {
     }
 }
 
-fn checks(report: &Value) -> Vec<Check> {
+fn checks(report: &Value) -> Vec<RemoteCheck> {
     let checks = report.get("checks").or_else(|| report.get("components"));
     match checks {
         Some(Value::Object(checks)) => checks
             .iter()
             // The IETF draft has a list of measurements for each check.
-            .flat_map(|(name, check)| Check::read(name, check.get(0).unwrap_or(check)))
+            .flat_map(|(name, check)| RemoteCheck::parse(name, check.get(0).unwrap_or(check)))
             .collect(),
         Some(Value::Array(checks)) => checks
             .iter()
-            .filter_map(|check| Some(Check::read(check.get("name")?.as_str()?, check)))
+            .filter_map(|check| Some(RemoteCheck::parse(check.get("name")?.as_str()?, check)))
             .flatten()
             .collect(),
         _ => Vec::new(),
     }
 }
 
-impl Check {
+impl RemoteCheck {
     /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in the paths of Spring Boot.
-    fn read(name: &str, check: &Value) -> Vec<Self> {
-        let mut below = checks(check);
-        if !below.is_empty() {
-            for check in &mut below {
+    fn parse(name: &str, check: &Value) -> Vec<Self> {
+        let mut nested = checks(check);
+        if !nested.is_empty() {
+            for check in &mut nested {
                 check.name = format!("{name}/{}", check.name);
             }
-            return below;
+            return nested;
         }
         let Some(status) = check.get("status").and_then(Value::as_str) else {
             return Vec::new();

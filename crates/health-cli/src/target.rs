@@ -11,14 +11,14 @@ const DEFAULT_PATH: &str = "/health";
 
 /// The health endpoint of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
+pub(crate) enum ProbeTarget {
     /// HTTP over TCP, or over a Unix socket.
     Http { url: Uri, socket: Option<PathBuf> },
     /// A service of `grpc.health.v1.Health`. The empty name means the whole server.
     Grpc { url: Uri, service: String },
 }
 
-impl FromStr for Target {
+impl FromStr for ProbeTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -83,7 +83,7 @@ fn url(url: &str, written: &str) -> Result<Uri, String> {
 }
 
 /// Omits the query, which may contain secrets.
-impl fmt::Display for Target {
+impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Http { url, .. } | Self::Grpc { url, .. }) = self;
         let authority = url.authority().map_or("", |it| it.as_str());
@@ -118,7 +118,7 @@ mod tests {
             ("grpc:localhost:50051", "grpc:localhost:50051"),
             ("grpc://[::1]:50051/shop.Cart", "grpc:[::1]:50051/shop.Cart"),
         ] {
-            let target: Target = text.parse().unwrap();
+            let target: ProbeTarget = text.parse().unwrap();
             assert_eq!(target.to_string(), shown, "{text}");
         }
     }
@@ -135,7 +135,7 @@ mod tests {
             ("http://host:80800/", "no valid port"),
             ("http://user:secret@host/", "a path that needs none"),
         ] {
-            let error = text.parse::<Target>().unwrap_err();
+            let error = text.parse::<ProbeTarget>().unwrap_err();
             assert!(error.contains(remedy), "{text}: {error}");
         }
     }

@@ -9,10 +9,10 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, rustls};
 
-use crate::http_client::Failure;
+use crate::http_client::BoxError;
 use crate::stream::Stream;
 
-pub(crate) async fn handshake(host: &str, stream: TcpStream) -> Result<Box<dyn Stream>, Failure> {
+pub(crate) async fn handshake(host: &str, stream: TcpStream) -> Result<Box<dyn Stream>, BoxError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let schemes = provider
         .signature_verification_algorithms

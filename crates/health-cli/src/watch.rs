@@ -12,32 +12,32 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use crate::clock;
-use crate::http_client::{self, Failure, Response};
-use crate::report::Report;
-use crate::target::Target;
-use crate::verdict::Verdict;
-use table::{Row, Table};
+use crate::http_client::{self, BoxError, BufferedResponse};
+use crate::probe_result::ProbeResult;
+use crate::report::RemoteReport;
+use crate::target::ProbeTarget;
+use table::{Table, WatchRow};
 
 /// The time between a response of a node and the next request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Switches to the alternate screen, hides the cursor and disables line wrapping.
-const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
-const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 /// A node to watch, by HTTP.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Node {
+pub(crate) struct WatchedNode {
     /// The target as the user wrote it, without `http://` and the query, which may contain secrets.
     label: String,
-    target: Target,
+    target: ProbeTarget,
 }
 
-impl Node {
+impl WatchedNode {
     pub(crate) fn new(text: &str) -> Result<Self, String> {
         let target = text.parse()?;
-        if matches!(target, Target::Grpc { .. }) {
+        if matches!(target, ProbeTarget::Grpc { .. }) {
             return Err(format!(
                 "`{text}`: watch reads reports, which gRPC does not have; write http://HOST:PORT"
             ));
@@ -49,12 +49,12 @@ impl Node {
 }
 
 /// Shows the nodes until a signal arrives or the output is closed.
-pub(crate) async fn run(nodes: &[Node]) -> io::Result<()> {
+pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let is_terminal = io::stdout().is_terminal();
     if is_terminal {
-        print(ENTER)?;
+        print(ENTER_SCREEN)?;
     }
     let ended = tokio::select! {
         ended = show(nodes, is_terminal) => ended,
@@ -62,12 +62,12 @@ pub(crate) async fn run(nodes: &[Node]) -> io::Result<()> {
         _ = terminate.recv() => Ok(()),
     };
     if is_terminal {
-        print(LEAVE)?;
+        print(LEAVE_SCREEN)?;
     }
     ended
 }
 
-async fn show(nodes: &[Node], is_terminal: bool) -> io::Result<()> {
+async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
     let has_colors = std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
     let mut table = Table::new(nodes.len());
     // Each node is polled independently, so one that hangs does not delay the others.
@@ -107,11 +107,11 @@ fn print(text: &str) -> io::Result<()> {
 }
 
 /// The rows of a node: its own, one for each check, and one for its shutdown.
-async fn fetch_rows(node: &Node) -> Vec<Row> {
-    let Target::Http { url, socket } = &node.target else {
+async fn fetch_rows(node: &WatchedNode) -> Vec<WatchRow> {
+    let ProbeTarget::Http { url, socket } = &node.target else {
         return Vec::new();
     };
-    let answer = async {
+    let exchange = async {
         let response = http_client::get(url, socket.as_deref()).await?;
         let mut rows = rows(&node.label, &response);
         if rows.first().is_some_and(|row| row.status == "stopping") {
@@ -119,30 +119,33 @@ async fn fetch_rows(node: &Node) -> Vec<Row> {
             let page = http_client::get(&page_url(url)?, socket.as_deref()).await;
             rows.extend(page.ok().and_then(|page| phase(&node.label, &page.body)));
         }
-        Ok::<_, Failure>(rows)
+        Ok::<_, BoxError>(rows)
     };
-    let reason = match timeout(TIMEOUT, answer).await {
+    let reason = match timeout(TIMEOUT, exchange).await {
         Ok(Ok(rows)) => return rows,
-        Ok(Err(failure)) => Verdict::failed(&*failure).reason,
-        Err(_) => Verdict::late(TIMEOUT).reason,
+        Ok(Err(error)) => ProbeResult::from_error(&*error).reason,
+        Err(_) => ProbeResult::timed_out(TIMEOUT).reason,
     };
-    vec![Row::of_node(&node.label, "unreachable", &reason)]
+    vec![WatchRow::for_node(&node.label, "unreachable", &reason)]
 }
 
-fn rows(node: &str, response: &Response) -> Vec<Row> {
-    let verdict = Verdict::of_http(response.status, &response.body);
-    let Some(report) = Report::read(&response.body) else {
-        let status = if verdict.passing { "ok" } else { "fail" };
-        return vec![Row::of_node(node, status, &verdict.reason)];
+fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
+    let result = ProbeResult::from_http(response.status, &response.body);
+    let Some(report) = RemoteReport::parse(&response.body) else {
+        let status = if result.passing { "ok" } else { "fail" };
+        return vec![WatchRow::for_node(node, status, &result.reason)];
     };
     let message = report.message.as_deref().unwrap_or_default();
-    let own = Row::of_node(node, &report.status, message);
-    let checks = report.checks.iter().map(|check| Row::of_check(node, check));
+    let own = WatchRow::for_node(node, &report.status, message);
+    let checks = report
+        .checks
+        .iter()
+        .map(|check| WatchRow::for_check(node, check));
     std::iter::once(own).chain(checks).collect()
 }
 
 /// The URL at which `health-http` serves the data of its status page.
-fn page_url(url: &Uri) -> Result<Uri, Failure> {
+fn page_url(url: &Uri) -> Result<Uri, BoxError> {
     let mut parts = url.clone().into_parts();
     let path = format!("{}/ui/state", url.path().trim_end_matches('/'));
     parts.path_and_query = Some(path.parse()?);
@@ -150,7 +153,7 @@ fn page_url(url: &Uri) -> Result<Uri, Failure> {
 }
 
 /// Reads the shutdown phase from the section that `health-shutdown` adds to the status page.
-fn phase(node: &str, page: &[u8]) -> Option<Row> {
+fn phase(node: &str, page: &[u8]) -> Option<WatchRow> {
     let page: Value = serde_json::from_slice(page).ok()?;
     let sections = page.get("sections")?.as_array()?;
     let section = sections
@@ -162,7 +165,7 @@ fn phase(node: &str, page: &[u8]) -> Option<Row> {
         let name = row.get("name")?.as_str()?.strip_prefix("phase ")?;
         (row.get("status")? == "stopping").then_some(name)
     })?;
-    Some(Row::of_phase(node, phase, message))
+    Some(WatchRow::for_phase(node, phase, message))
 }
 
 #[cfg(test)]
@@ -171,7 +174,7 @@ mod tests {
 
     #[test]
     fn the_label_omits_the_query() {
-        let node = Node::new("http://a:80/health?token=hunter2").unwrap();
+        let node = WatchedNode::new("http://a:80/health?token=hunter2").unwrap();
         assert_eq!(node.label, "a:80/health");
     }
 }

@@ -8,12 +8,12 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 use tokio::time::sleep;
 
 use super::AdapterError;
-use super::record::Record;
-use super::round_trip::{Deadline, Failure, Step};
-use super::token::{Comparison, Tokens, compare};
+use super::round_trip::{Deadline, RoundTripError, RoundTripStep};
+use super::statistics::RunStatistics;
+use super::token::{Comparison, TokenGenerator, compare};
 use crate::clock;
+use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
-use crate::span::{LONGEST, SHORTEST, Span, checked};
 
 const NAME: &str = "key-value";
 const PREFIX: &str = "health-probe";
@@ -21,11 +21,11 @@ const MAX_PREFIX: usize = 128;
 const PROPAGATION: Duration = Duration::from_millis(100);
 const DEGRADED_AFTER: Duration = Duration::from_secs(1);
 /// A quarter of the time of a run is reserved for deleting the key.
-const DELETE_SHARE: u32 = 4;
+const DELETE_TIME_DIVISOR: u32 = 4;
 /// How often the value is read within the propagation time.
 const READS: u32 = 10;
-const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_PAUSE: Duration = Duration::from_millis(1);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// A key-value store.
 ///
@@ -135,53 +135,62 @@ impl KeyValueCheck {
 
     /// Degraded from this latency on, instead of 1 s.
     pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
-        self.degraded_after = checked(NAME, "a limit of the latency", latency, SHORTEST..=LONGEST)?;
+        self.degraded_after = validate_duration(
+            NAME,
+            "a limit of the latency",
+            latency,
+            MIN_DURATION..=MAX_DURATION,
+        )?;
         Ok(self)
     }
 
     /// `result` is the latency of the round trip.
-    fn outcome(&self, result: &Result<Duration, Failure>, is_deleted: bool) -> Outcome {
+    fn outcome(&self, result: &Result<Duration, RoundTripError>, is_deleted: bool) -> Outcome {
         match result {
             Ok(latency) if *latency >= self.degraded_after => Outcome::degraded(format!(
                 "the value took {}, limit {}",
-                Span(*latency),
-                Span(self.degraded_after)
+                HumanDuration(*latency),
+                HumanDuration(self.degraded_after)
             )),
             Ok(_) if !is_deleted => Outcome::degraded(
                 "the key of the check could not be deleted; the next run will try again",
             ),
-            Ok(latency) => {
-                Outcome::healthy().with_message(format!("the value took {}", Span(*latency)))
-            }
-            Err(Failure::Late(Step::Wait, span)) => {
-                Outcome::timeout(format!("the value did not show within {}", Span(*span)))
-            }
-            Err(Failure::Late(step, span)) => {
-                Outcome::timeout(format!("{step} was not done after {}", Span(*span)))
-            }
-            Err(Failure::Failed(Step::Clear, _)) => Outcome::unhealthy(format!(
-                "{} failed; check whether the store is up, and whether the service may delete its keys",
-                Step::Clear
+            Ok(latency) => Outcome::healthy()
+                .with_message(format!("the value took {}", HumanDuration(*latency))),
+            Err(RoundTripError::Timeout(RoundTripStep::Wait, duration)) => Outcome::timeout(
+                format!("the value did not show within {}", HumanDuration(*duration)),
+            ),
+            Err(RoundTripError::Timeout(step, duration)) => Outcome::timeout(format!(
+                "{step} was not done after {}",
+                HumanDuration(*duration)
             )),
-            Err(Failure::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
+            Err(RoundTripError::Failed(RoundTripStep::Delete, _)) => Outcome::unhealthy(format!(
+                "{} failed; check whether the store is up, and whether \
+                 the service may delete its keys",
+                RoundTripStep::Delete
+            )),
+            Err(RoundTripError::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
             // `Ended` occurs only for subscriptions.
-            Err(Failure::Changed | Failure::Ended) => {
+            Err(RoundTripError::Changed | RoundTripError::Ended) => {
                 Outcome::unhealthy("integrity violation: the value came back changed")
             }
         }
-        .detail("result", result.as_ref().err().map_or("ok", Failure::result))
+        .detail(
+            "result",
+            result.as_ref().err().map_or("ok", RoundTripError::result),
+        )
     }
 }
 
 impl From<KeyValueCheck> for Registration {
     fn from(check: KeyValueCheck) -> Self {
-        let probe = Probe {
+        let runner = KeyValueRunner {
             check,
-            tokens: Tokens::default(),
-            record: Record::default(),
+            tokens: TokenGenerator::default(),
+            statistics: RunStatistics::default(),
             leftover: Mutex::default(),
         };
-        Registration::new(NAME, probe)
+        Registration::new(NAME, runner)
             .description("puts a value and gets it back")
             .every(Duration::from_secs(90))
             .timeout(Duration::from_secs(20))
@@ -191,59 +200,60 @@ impl From<KeyValueCheck> for Registration {
 
 health_core::registration_options!(KeyValueCheck);
 
-struct Probe {
+struct KeyValueRunner {
     check: KeyValueCheck,
-    tokens: Tokens,
-    record: Record,
+    tokens: TokenGenerator,
+    statistics: RunStatistics,
     /// A key that may exist. It must be deleted before another is put.
     leftover: Mutex<Option<String>>,
 }
 
 #[async_trait]
-impl Check for Probe {
+impl Check for KeyValueRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let run = self.record.begin();
-        let began = run.started();
-        let before = |parts| Deadline {
-            began,
-            at: clock::before(began, cx.deadline(), parts),
+        let run = self.statistics.begin();
+        let started = run.started();
+        let before = |divisor| Deadline {
+            started,
+            at: clock::before(started, cx.deadline(), divisor),
         };
-        let deadline = before(DELETE_SHARE);
-        let mut looks = 0;
-        let (result, undeleted) = match self.delete(deadline, true).await {
+        let deadline = before(DELETE_TIME_DIVISOR);
+        let mut reads = 0;
+        let (result, delete_error) = match self.delete(deadline, true).await {
             Ok(()) => {
-                let result = self.round_trip(deadline, &mut looks).await;
+                let result = self.round_trip(deadline, &mut reads).await;
                 // A put without an answer may still take effect, so the next run deletes the key again.
                 let is_put = !matches!(
                     result,
-                    Err(Failure::Late(Step::Put, _) | Failure::Failed(Step::Put, _))
+                    Err(RoundTripError::Timeout(RoundTripStep::Put, _)
+                        | RoundTripError::Failed(RoundTripStep::Put, _))
                 );
                 let deleted = self.delete(before(clock::ONE_TWENTIETH), is_put).await;
                 (result, deleted.err())
             }
             Err(failure) => (Err(failure), None),
         };
-        let outcome = self.check.outcome(&result, undeleted.is_none());
+        let outcome = self.check.outcome(&result, delete_error.is_none());
         let latency = result.as_ref().ok().copied();
         // The error of the round trip matters more than that of the deletion.
-        let mut failures = result.err().into_iter().chain(undeleted);
-        let error = failures.find_map(Failure::into_error);
-        run.finish(outcome.detail("looks", looks), latency, error)
+        let mut failures = result.err().into_iter().chain(delete_error);
+        let error = failures.find_map(RoundTripError::into_error);
+        run.finish(outcome.detail("looks", reads), latency, error)
     }
 }
 
-impl Probe {
+impl KeyValueRunner {
     fn leftover(&self) -> MutexGuard<'_, Option<String>> {
         self.leftover.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Deletes the key that may exist. With `forget`, it is not deleted again.
-    async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), Failure> {
+    async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), RoundTripError> {
         let Some(key) = self.leftover().clone() else {
             return Ok(());
         };
         let deleting = self.check.store.delete(&key);
-        deadline.limit(Step::Clear, deleting).await?;
+        deadline.limit(RoundTripStep::Delete, deleting).await?;
         if forget {
             *self.leftover() = None;
         }
@@ -256,33 +266,40 @@ impl Probe {
         format!("{prefix}/{}/{id}", since.as_secs())
     }
 
-    /// Returns the latency, and counts in `looks` how often the value was read.
-    async fn round_trip(&self, deadline: Deadline, looks: &mut u32) -> Result<Duration, Failure> {
+    /// Returns the latency, and counts in `reads` how often the value was read.
+    async fn round_trip(
+        &self,
+        deadline: Deadline,
+        reads: &mut u32,
+    ) -> Result<Duration, RoundTripError> {
         let store = &self.check.store;
         let (key, token) = (self.key(), self.tokens.token());
         // Set before the put, because this future may be dropped during it.
         *self.leftover() = Some(key.clone());
         let sent = clock::instant();
         let putting = store.put(&key, token.as_bytes());
-        deadline.limit(Step::Put, putting).await?;
+        deadline.limit(RoundTripStep::Put, putting).await?;
         let put = clock::instant();
-        let pause = (self.check.propagation / READS).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        let pause = (self.check.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
         loop {
-            *looks += 1;
-            let value = deadline.limit(Step::Get, store.get(&key)).await?;
+            *reads += 1;
+            let value = deadline.limit(RoundTripStep::Get, store.get(&key)).await?;
             let now = clock::instant();
             match value.map(|value| compare(token.as_bytes(), &value)) {
                 Some(Comparison::Same) => return Ok(now.saturating_duration_since(sent)),
                 // Only this run uses the key.
-                Some(_) => return Err(Failure::Changed),
+                Some(_) => return Err(RoundTripError::Changed),
                 None => {}
             }
             let since = now.saturating_duration_since(put);
             if since >= self.check.propagation {
-                return Err(Failure::Late(Step::Wait, self.check.propagation));
+                return Err(RoundTripError::Timeout(
+                    RoundTripStep::Wait,
+                    self.check.propagation,
+                ));
             }
             if now >= deadline.at {
-                return Err(deadline.missed(Step::Wait));
+                return Err(deadline.missed(RoundTripStep::Wait));
             }
             sleep(pause.min(self.check.propagation.saturating_sub(since))).await;
         }

@@ -17,8 +17,8 @@
 
 mod key_value;
 mod pub_sub;
-mod record;
 mod round_trip;
+mod statistics;
 mod token;
 
 pub use key_value::{KeyValue, KeyValueCheck};

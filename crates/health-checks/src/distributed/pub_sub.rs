@@ -11,12 +11,12 @@ use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
 use super::AdapterError;
-use super::record::Record;
-use super::round_trip::{Deadline, Failure, Step};
-use super::token::{Comparison, Tokens, compare};
+use super::round_trip::{Deadline, RoundTripError, RoundTripStep};
+use super::statistics::RunStatistics;
+use super::token::{Comparison, TokenGenerator, compare};
 use crate::clock;
+use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
-use crate::span::{LONGEST, SHORTEST, Span, checked};
 
 const NAME: &str = "pub-sub";
 const TOPIC: &str = "health-probe";
@@ -24,7 +24,7 @@ const MAX_TOPIC: usize = 256;
 const WAIT: Duration = Duration::from_secs(10);
 const DEGRADED_AFTER: Duration = Duration::from_secs(1);
 /// A quarter of the time of a run is reserved for ending the subscription.
-const CLOSE_SHARE: u32 = 4;
+const CLOSE_TIME_DIVISOR: u32 = 4;
 /// After this many other messages the task yields.
 const YIELD_AFTER: u64 = 32;
 
@@ -129,13 +129,18 @@ impl PubSubCheck {
     /// How long subscribing, publishing and the arrival may take together, instead of 10 s. At most three
     /// quarters of the timeout of the check are used.
     pub fn wait(mut self, wait: Duration) -> Result<Self, InvalidCheck> {
-        self.wait = checked(NAME, "a wait", wait, SHORTEST..=LONGEST)?;
+        self.wait = validate_duration(NAME, "a wait", wait, MIN_DURATION..=MAX_DURATION)?;
         Ok(self)
     }
 
     /// Degraded from this latency on, instead of 1 s.
     pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
-        self.degraded_after = checked(NAME, "a limit of the latency", latency, SHORTEST..=LONGEST)?;
+        self.degraded_after = validate_duration(
+            NAME,
+            "a limit of the latency",
+            latency,
+            MIN_DURATION..=MAX_DURATION,
+        )?;
         Ok(self)
     }
 
@@ -145,33 +150,36 @@ impl PubSubCheck {
         self
     }
 
-    fn outcome(&self, result: &Result<Arrival, Failure>, is_unsubscribed: bool) -> Outcome {
+    fn outcome(&self, result: &Result<Arrival, RoundTripError>, is_unsubscribed: bool) -> Outcome {
         let outcome = match result {
             Ok(arrival) if arrival.is_duplicate => Outcome::degraded("the message came 2 times"),
             Ok(Arrival { latency, .. }) if *latency >= self.degraded_after => {
                 Outcome::degraded(format!(
                     "the message took {}, limit {}",
-                    Span(*latency),
-                    Span(self.degraded_after)
+                    HumanDuration(*latency),
+                    HumanDuration(self.degraded_after)
                 ))
             }
             Ok(_) if !is_unsubscribed => Outcome::degraded("the subscription could not be ended"),
-            Ok(Arrival { latency, .. }) => {
-                Outcome::healthy().with_message(format!("the message took {}", Span(*latency)))
+            Ok(Arrival { latency, .. }) => Outcome::healthy()
+                .with_message(format!("the message took {}", HumanDuration(*latency))),
+            Err(RoundTripError::Timeout(RoundTripStep::Wait, duration)) => {
+                Outcome::timeout(format!(
+                    "the message did not come within {}",
+                    HumanDuration(*duration)
+                ))
             }
-            Err(Failure::Late(Step::Wait, span)) => {
-                Outcome::timeout(format!("the message did not come within {}", Span(*span)))
-            }
-            Err(Failure::Late(step, span)) => {
-                Outcome::timeout(format!("{step} was not done after {}", Span(*span)))
-            }
-            Err(Failure::Changed) => {
+            Err(RoundTripError::Timeout(step, duration)) => Outcome::timeout(format!(
+                "{step} was not done after {}",
+                HumanDuration(*duration)
+            )),
+            Err(RoundTripError::Changed) => {
                 Outcome::unhealthy("integrity violation, the message came back changed")
             }
-            Err(Failure::Ended) => {
+            Err(RoundTripError::Ended) => {
                 Outcome::unhealthy("the subscription ended before the message came")
             }
-            Err(Failure::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
+            Err(RoundTripError::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
         };
         let result = match result {
             Ok(arrival) if arrival.is_duplicate => "duplicate",
@@ -185,12 +193,12 @@ impl PubSubCheck {
 
 impl From<PubSubCheck> for Registration {
     fn from(check: PubSubCheck) -> Self {
-        let probe = Probe {
+        let runner = PubSubRunner {
             check,
-            tokens: Tokens::default(),
-            record: Record::default(),
+            tokens: TokenGenerator::default(),
+            statistics: RunStatistics::default(),
         };
-        Registration::new(NAME, probe)
+        Registration::new(NAME, runner)
             .description("publishes a message and waits for it")
             .every(Duration::from_mins(1))
             .timeout(Duration::from_secs(15))
@@ -206,63 +214,65 @@ struct Arrival {
     is_duplicate: bool,
 }
 
-struct Probe {
+struct PubSubRunner {
     check: PubSubCheck,
-    tokens: Tokens,
-    record: Record,
+    tokens: TokenGenerator,
+    statistics: RunStatistics,
 }
 
 #[async_trait]
-impl Check for Probe {
+impl Check for PubSubRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let run = self.record.begin();
-        let began = run.started();
-        let last = clock::before(began, cx.deadline(), CLOSE_SHARE);
-        let wait = began.checked_add(self.check.wait);
+        let run = self.statistics.begin();
+        let started = run.started();
+        let last = clock::before(started, cx.deadline(), CLOSE_TIME_DIVISOR);
+        let wait = started.checked_add(self.check.wait);
         let deadline = Deadline {
-            began,
+            started,
             at: wait.map_or(last, |wait| last.min(wait)),
         };
         let close_deadline = Deadline {
-            began,
-            at: clock::before(began, cx.deadline(), clock::ONE_TWENTIETH),
+            started,
+            at: clock::before(started, cx.deadline(), clock::ONE_TWENTIETH),
         };
         let mut others = 0;
         let subscribing = self.check.pub_sub.subscribe(&self.check.topic);
         // The subscription ends with the run, also if the run is dropped.
-        let (result, unclosed) = match deadline.limit(Step::Subscribe, subscribing).await {
-            Ok(mut messages) => {
-                let result = self.send(messages.as_mut(), deadline, &mut others).await;
-                let closing = close_deadline.limit(Step::Unsubscribe, messages.close());
-                (result, closing.await.err())
-            }
-            Err(failure) => (Err(failure), None),
-        };
-        let outcome = self.check.outcome(&result, unclosed.is_none());
+        let (result, close_error) =
+            match deadline.limit(RoundTripStep::Subscribe, subscribing).await {
+                Ok(mut messages) => {
+                    let result = self.send(messages.as_mut(), deadline, &mut others).await;
+                    let closing =
+                        close_deadline.limit(RoundTripStep::Unsubscribe, messages.close());
+                    (result, closing.await.err())
+                }
+                Err(failure) => (Err(failure), None),
+            };
+        let outcome = self.check.outcome(&result, close_error.is_none());
         let latency = result.as_ref().ok().map(|arrival| arrival.latency);
-        let mut failures = result.err().into_iter().chain(unclosed);
-        let error = failures.find_map(Failure::into_error);
+        let mut failures = result.err().into_iter().chain(close_error);
+        let error = failures.find_map(RoundTripError::into_error);
         run.finish(outcome.detail("foreign_messages", others), latency, error)
     }
 }
 
-impl Probe {
+impl PubSubRunner {
     /// Sends a message and receives it. Counts other messages in `others`.
     async fn send(
         &self,
         messages: &mut dyn Messages,
         deadline: Deadline,
         others: &mut u64,
-    ) -> Result<Arrival, Failure> {
+    ) -> Result<Arrival, RoundTripError> {
         let check = &self.check;
         let token = self.tokens.token();
         let sent = clock::instant();
         let publishing = check.pub_sub.publish(&check.topic, token.as_bytes());
-        deadline.limit(Step::Publish, publishing).await?;
+        deadline.limit(RoundTripStep::Publish, publishing).await?;
         let listening = listen(messages, token.as_bytes(), others);
         timeout_at(deadline.at.into(), listening)
             .await
-            .unwrap_or_else(|_elapsed| Err(deadline.missed(Step::Wait)))?;
+            .unwrap_or_else(|_elapsed| Err(deadline.missed(RoundTripStep::Wait)))?;
         let now = clock::instant();
         let again = listen(messages, token.as_bytes(), others);
         let again = if check.linger.is_zero() {
@@ -274,8 +284,8 @@ impl Probe {
             timeout_at(end.into(), again).await.ok()
         };
         // The message has arrived, so a later error does not matter.
-        if let Some(Err(Failure::Changed)) = again {
-            return Err(Failure::Changed);
+        if let Some(Err(RoundTripError::Changed)) = again {
+            return Err(RoundTripError::Changed);
         }
         Ok(Arrival {
             latency: now.saturating_duration_since(sent),
@@ -285,13 +295,18 @@ impl Probe {
 }
 
 /// Waits for the message that was sent. Skips others, and counts them.
-async fn listen(messages: &mut dyn Messages, sent: &[u8], others: &mut u64) -> Result<(), Failure> {
+async fn listen(
+    messages: &mut dyn Messages,
+    sent: &[u8],
+    others: &mut u64,
+) -> Result<(), RoundTripError> {
     loop {
         let message = messages.next().await;
-        let message = message.map_err(|error| Failure::Failed(Step::Wait, error))?;
-        match compare(sent, &message.ok_or(Failure::Ended)?) {
+        let message =
+            message.map_err(|error| RoundTripError::Failed(RoundTripStep::Wait, error))?;
+        match compare(sent, &message.ok_or(RoundTripError::Ended)?) {
             Comparison::Same => return Ok(()),
-            Comparison::Changed => return Err(Failure::Changed),
+            Comparison::Changed => return Err(RoundTripError::Changed),
             Comparison::Other | Comparison::NoToken => *others = others.saturating_add(1),
         }
         // Without this, a flood of messages would delay the deadline and other tasks.

@@ -11,7 +11,7 @@ use super::AdapterError;
 /// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline {
-    pub(super) began: Instant,
+    pub(super) started: Instant,
     pub(super) at: Instant,
 }
 
@@ -19,38 +19,38 @@ impl Deadline {
     /// Awaits a step until the deadline.
     pub(super) async fn limit<T>(
         self,
-        step: Step,
+        step: RoundTripStep,
         call: impl Future<Output = Result<T, AdapterError>>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, RoundTripError> {
         match timeout_at(self.at.into(), call).await {
-            Ok(done) => done.map_err(|error| Failure::Failed(step, error)),
+            Ok(done) => done.map_err(|error| RoundTripError::Failed(step, error)),
             Err(_elapsed) => Err(self.missed(step)),
         }
     }
 
-    pub(super) fn missed(self, step: Step) -> Failure {
-        Failure::Late(step, self.at.saturating_duration_since(self.began))
+    pub(super) fn missed(self, step: RoundTripStep) -> RoundTripError {
+        RoundTripError::Timeout(step, self.at.saturating_duration_since(self.started))
     }
 }
 
 /// Why a round trip failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum RoundTripError {
     /// The step timed out after this time.
-    Late(Step, Duration),
+    Timeout(RoundTripStep, Duration),
     /// The step ended with an error.
-    Failed(Step, AdapterError),
+    Failed(RoundTripStep, AdapterError),
     /// The message or value came back changed.
     Changed,
     /// The subscription ended.
     Ended,
 }
 
-impl Failure {
+impl RoundTripError {
     /// The value of the detail `result`.
     pub(super) fn result(&self) -> &'static str {
         match self {
-            Self::Late(..) => "timeout",
+            Self::Timeout(..) => "timeout",
             Self::Changed => "corrupt",
             Self::Failed(..) | Self::Ended => "failed",
         }
@@ -67,7 +67,7 @@ impl Failure {
 
 /// A step of a round trip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RoundTripStep {
     Subscribe,
     Publish,
     /// Waiting for the message to arrive, or for the value to be visible.
@@ -76,10 +76,10 @@ pub(super) enum Step {
     Put,
     Get,
     /// Deleting the key of this or an earlier run.
-    Clear,
+    Delete,
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for RoundTripStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Subscribe => "subscribing",
@@ -88,7 +88,7 @@ impl fmt::Display for Step {
             Self::Unsubscribe => "ending the subscription",
             Self::Put => "putting",
             Self::Get => "getting",
-            Self::Clear => "deleting the key of an earlier run",
+            Self::Delete => "deleting the key of an earlier run",
         })
     }
 }

@@ -11,10 +11,10 @@ const WORDS: u64 = 4;
 
 /// Generates tokens that are unique across processes.
 #[derive(Debug, Default)]
-pub(super) struct Tokens {
+pub(super) struct TokenGenerator {
     /// Its keys come from the operating system's randomness.
     random: RandomState,
-    made: AtomicU64,
+    generated: AtomicU64,
 }
 
 /// How received bytes compare with the token that was sent.
@@ -30,14 +30,14 @@ pub(super) enum Comparison {
     NoToken,
 }
 
-impl Tokens {
+impl TokenGenerator {
     /// The next token: ASCII, always of the same length.
     pub(super) fn token(&self) -> String {
-        let made = self.made.fetch_add(1, Ordering::Relaxed);
+        let generated = self.generated.fetch_add(1, Ordering::Relaxed);
         let mut token = String::from(MAGIC);
         for word in 0..WORDS {
             // Writing to a string cannot fail.
-            let _ = write!(token, "{:016x}", self.random.hash_one((made, word)));
+            let _ = write!(token, "{:016x}", self.random.hash_one((generated, word)));
         }
         token += &checksum(token.as_bytes());
         token
@@ -45,8 +45,8 @@ impl Tokens {
 
     /// A short unique name.
     pub(super) fn id(&self) -> String {
-        let made = self.made.fetch_add(1, Ordering::Relaxed);
-        format!("{:016x}", self.random.hash_one((made, WORDS)))
+        let generated = self.generated.fetch_add(1, Ordering::Relaxed);
+        format!("{:016x}", self.random.hash_one((generated, WORDS)))
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn received_bytes_are_compared() {
-        let tokens = Tokens::default();
+        let tokens = TokenGenerator::default();
         let sent = tokens.token().into_bytes();
         let flipped = |at: usize| {
             let mut bytes = sent.clone();
@@ -98,7 +98,10 @@ mod tests {
         for (received, expected) in [
             (sent.clone(), Comparison::Same),
             (tokens.token().into_bytes(), Comparison::Other),
-            (Tokens::default().token().into_bytes(), Comparison::Other),
+            (
+                TokenGenerator::default().token().into_bytes(),
+                Comparison::Other,
+            ),
             (flipped(0), Comparison::Changed),
             (flipped(sent.len() / 2), Comparison::Changed),
             (flipped(sent.len() - 1), Comparison::Changed),
@@ -115,11 +118,11 @@ mod tests {
 
     #[test]
     fn tokens_are_unique() {
-        let tokens = [Tokens::default(), Tokens::default()];
-        let made = (0..500)
+        let tokens = [TokenGenerator::default(), TokenGenerator::default()];
+        let generated = (0..500)
             .flat_map(|_| tokens.each_ref().map(|t| [t.token(), t.id()]))
             .flatten()
             .collect::<std::collections::HashSet<_>>();
-        assert_eq!(made.len(), 2000);
+        assert_eq!(generated.len(), 2000);
     }
 }

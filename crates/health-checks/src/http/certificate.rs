@@ -20,7 +20,7 @@ pub(super) struct Certificate {
 
 impl Certificate {
     /// Accepts certificates that violate RFC 5280 in other parts.
-    pub(super) fn read(der: &[u8]) -> Result<Self, Error> {
+    pub(super) fn parse(der: &[u8]) -> Result<Self, Error> {
         let certificate = CertificateInner::<Raw>::from_der(der)?;
         let content = certificate.tbs_certificate();
         Ok(Self {
@@ -37,18 +37,18 @@ impl Certificate {
 }
 
 /// Formats a Unix time as in RFC 3339.
-pub(super) fn date(since_1970: Duration) -> Option<String> {
-    let time = SystemTime::UNIX_EPOCH.checked_add(since_1970)?;
+pub(super) fn date(unix_time: Duration) -> Option<String> {
+    let time = SystemTime::UNIX_EPOCH.checked_add(unix_time)?;
     Some(Time::try_from(time).ok()?.to_string())
 }
 
 /// The days from `now` until a Unix time, rounded down to a tenth.
-pub(super) fn days_between(now: SystemTime, since_1970: Duration) -> f64 {
+pub(super) fn days_between(now: SystemTime, unix_time: Duration) -> f64 {
     let now = match now.duration_since(SystemTime::UNIX_EPOCH) {
         Ok(after) => after.as_secs_f64(),
         Err(before) => -before.duration().as_secs_f64(),
     };
-    let days = (since_1970.as_secs_f64() - now) / DAY;
+    let days = (unix_time.as_secs_f64() - now) / DAY;
     (days * 10.0).floor() / 10.0
 }
 
@@ -77,12 +77,12 @@ mod tests {
         let mut params = rcgen::CertificateParams::new(["x.example".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 2, 3);
         let own = params.self_signed(&key).unwrap();
-        let read = Certificate::read(own.der()).unwrap();
+        let read = Certificate::parse(own.der()).unwrap();
         assert!(read.is_self_signed());
         assert_eq!(read.subject, "CN=rcgen self signed cert");
         assert_eq!(date(read.not_after).unwrap(), "2031-02-03T00:00:00Z");
         for length in [0, 1, own.der().len() - 1] {
-            assert!(Certificate::read(&own.der()[..length]).is_err());
+            assert!(Certificate::parse(&own.der()[..length]).is_err());
         }
     }
 }

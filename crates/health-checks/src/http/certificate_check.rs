@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 
 use super::certificate::{date, days_between};
-use super::chain::Link;
+use super::chain::ChainCertificate;
 use super::tls::{Session, Tls, Verification};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
@@ -92,7 +92,7 @@ impl CertificateCheck {
         Ok(self)
     }
 
-    fn what(&self) -> String {
+    fn label(&self) -> String {
         if self.server_name == self.endpoint.host() {
             format!("certificate {}", self.endpoint)
         } else {
@@ -102,17 +102,17 @@ impl CertificateCheck {
 
     async fn session(&self, deadline: Instant) -> Result<Session, Outcome> {
         let stream = connect(&self.lookup, &self.endpoint, |_| false, deadline).await;
-        let stream = stream.map_err(|error| error.outcome(&self.what()))?;
+        let stream = stream.map_err(|error| error.outcome(&self.label()))?;
         let session = self
             .tls
             .handshake(&self.server_name, stream, &[], deadline)
             .await;
-        session.map_err(|failure| failure.outcome(&self.what()))
+        session.map_err(|failure| failure.outcome(&self.label()))
     }
 
     /// `first` is the certificate that expires first.
-    fn outcome(&self, first: &Link, now: SystemTime) -> Outcome {
-        let what = self.what();
+    fn outcome(&self, first: &ChainCertificate, now: SystemTime) -> Outcome {
+        let label = self.label();
         let certificate = &first.certificate;
         let subject = &certificate.subject;
         let days = days_between(now, certificate.not_after);
@@ -120,9 +120,9 @@ impl CertificateCheck {
         let mut message = if days_between(now, certificate.not_before) > 0.0 {
             status = Status::Unhealthy;
             let begin = date(certificate.not_before).unwrap_or_default();
-            format!("{what} is not valid before {begin}; check the clocks of both machines")
+            format!("{label} is not valid before {begin}; check the clocks of both machines")
         } else {
-            let expiry = match (first.is_servers, days < 0.0) {
+            let expiry = match (first.is_leaf, days < 0.0) {
                 (true, true) => format!("expired {} days ago", -days),
                 (true, false) => format!("is valid for {days} days"),
                 (false, true) => {
@@ -131,9 +131,9 @@ impl CertificateCheck {
                 (false, false) => format!("depends on `{subject}`, which is valid for {days} days"),
             };
             match status {
-                Status::Healthy => format!("{what} {expiry}"),
-                _ if days < 0.0 => format!("{what} {expiry}; renew it"),
-                _ => format!("{what} {expiry}, limit {threshold}; renew it"),
+                Status::Healthy => format!("{label} {expiry}"),
+                _ if days < 0.0 => format!("{label} {expiry}; renew it"),
+                _ => format!("{label} {expiry}, limit {threshold}; renew it"),
             }
         };
         if self.tls.verification() == Verification::NotVerified {
@@ -165,7 +165,7 @@ impl Check for CertificateCheck {
         let now = clock::wall();
         let outcome = match self.tls.first_to_expire(presented, now) {
             Some(first) => self.outcome(&first, now),
-            None => Outcome::unhealthy(format!("{} cannot be read; replace it", self.what())),
+            None => Outcome::unhealthy(format!("{} cannot be read; replace it", self.label())),
         };
         outcome
             .detail("latency_ms", latency)
@@ -191,19 +191,19 @@ mod tests {
     use super::super::certificate::Certificate;
     use super::*;
 
-    fn certificate_for(days: u64) -> (Link, SystemTime) {
+    fn certificate_for(days: u64) -> (ChainCertificate, SystemTime) {
         let end = 1_927_843_200; // 2031-02-03T00:00:00Z
-        let link = Link {
+        let leaf = ChainCertificate {
             certificate: Certificate {
                 not_before: Duration::from_secs(end - 100 * 86_400),
                 not_after: Duration::from_secs(end),
                 subject: "CN=x.example".into(),
                 issuer: "CN=R3".into(),
             },
-            is_servers: true,
+            is_leaf: true,
         };
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(end - days * 86_400);
-        (link, now)
+        (leaf, now)
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
             ),
         ] {
             let (mut first, now) = certificate_for(days);
-            first.is_servers = false;
+            first.is_leaf = false;
             first.certificate.subject = "CN=R3".into();
             let outcome = check.outcome(&first, now);
             let message = format!("certificate x.example:443 {message}");

@@ -12,18 +12,18 @@ use super::certificate::Certificate;
 
 /// A certificate and its place in the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Link {
+pub(super) struct ChainCertificate {
     pub(super) certificate: Certificate,
     /// Whether this is the server's own certificate.
-    pub(super) is_servers: bool,
+    pub(super) is_leaf: bool,
 }
 
-impl Link {
-    fn read(der: &[u8], is_servers: bool) -> Option<Self> {
-        let certificate = Certificate::read(der).ok()?;
+impl ChainCertificate {
+    fn parse(der: &[u8], is_leaf: bool) -> Option<Self> {
+        let certificate = Certificate::parse(der).ok()?;
         Some(Self {
             certificate,
-            is_servers,
+            is_leaf,
         })
     }
 }
@@ -37,31 +37,31 @@ pub(super) fn first_to_expire(
     roots: &[CertificateDer<'_>],
     algorithms: &[&dyn SignatureVerificationAlgorithm],
     now: SystemTime,
-) -> Option<Link> {
-    let (own, others) = presented.split_first()?;
-    let own_link = Link::read(own, true)?;
+) -> Option<ChainCertificate> {
+    let (leaf, others) = presented.split_first()?;
+    let parsed_leaf = ChainCertificate::parse(leaf, true)?;
     let anchors: Vec<(TrustAnchor<'_>, &CertificateDer<'_>)> = roots
         .iter()
         .filter_map(|root| Some((webpki::anchor_from_trusted_cert(root).ok()?, root)))
         .collect();
     let trusted: Vec<_> = anchors.iter().map(|(anchor, _)| anchor.clone()).collect();
-    let best = RefCell::new(None::<Link>);
+    let best = RefCell::new(None::<ChainCertificate>);
     let visit = |path: &VerifiedPath<'_>| {
         let intermediates = path
             .intermediate_certificates()
-            .filter_map(|cert| Link::read(&cert.der(), false));
+            .filter_map(|cert| ChainCertificate::parse(&cert.der(), false));
         // Two roots may have the same key, if one was renewed.
         let root = anchors
             .iter()
             .filter(|(anchor, _)| anchor == path.anchor())
-            .filter_map(|(_, root)| Link::read(root, false))
-            .max_by_key(end);
-        let first = std::iter::once(own_link.clone())
+            .filter_map(|(_, root)| ChainCertificate::parse(root, false))
+            .max_by_key(expiry);
+        let first = std::iter::once(parsed_leaf.clone())
             .chain(intermediates)
             .chain(root)
-            .min_by_key(end);
+            .min_by_key(expiry);
         let mut best = best.borrow_mut();
-        if first.as_ref().map(end) > best.as_ref().map(end) {
+        if first.as_ref().map(expiry) > best.as_ref().map(expiry) {
             *best = first;
         }
         // An error makes webpki try the next path.
@@ -71,7 +71,7 @@ pub(super) fn first_to_expire(
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
     // Always fails, because `visit` rejects every path.
-    let _ = EndEntityCert::try_from(own).ok()?.verify_for_usage(
+    let _ = EndEntityCert::try_from(leaf).ok()?.verify_for_usage(
         algorithms,
         &trusted,
         others,
@@ -81,22 +81,24 @@ pub(super) fn first_to_expire(
         Some(&visit),
     );
     // There is a path, because the handshake succeeded.
-    Some(best.into_inner().unwrap_or(own_link))
+    Some(best.into_inner().unwrap_or(parsed_leaf))
 }
 
 /// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted roots are
 /// not known.
-pub(super) fn first_to_expire_unverified(presented: &[CertificateDer<'_>]) -> Option<Link> {
-    let (own, others) = presented.split_first()?;
-    let own = Link::read(own, true)?;
+pub(super) fn first_to_expire_unverified(
+    presented: &[CertificateDer<'_>],
+) -> Option<ChainCertificate> {
+    let (leaf, others) = presented.split_first()?;
+    let leaf = ChainCertificate::parse(leaf, true)?;
     let issuer = others
         .iter()
-        .filter_map(|der| Link::read(der, false))
-        .filter(|link| link.certificate.subject == own.certificate.issuer)
-        .max_by_key(end);
-    std::iter::once(own).chain(issuer).min_by_key(end)
+        .filter_map(|der| ChainCertificate::parse(der, false))
+        .filter(|parsed| parsed.certificate.subject == leaf.certificate.issuer)
+        .max_by_key(expiry);
+    std::iter::once(leaf).chain(issuer).min_by_key(expiry)
 }
 
-fn end(link: &Link) -> Duration {
-    link.certificate.not_after
+fn expiry(parsed: &ChainCertificate) -> Duration {
+    parsed.certificate.not_after
 }

@@ -16,7 +16,7 @@ use tokio::time::timeout_at;
 use super::address_guard::is_guarded;
 use super::failure::HttpFailure;
 use super::redirect::{self, RedirectError};
-use super::request::Request;
+use super::request::RequestTemplate;
 use super::stream::ResponseStream;
 use super::tls::{ClientCertificate, Tls, Verification};
 use super::url::Url;
@@ -50,10 +50,10 @@ impl Default for Client {
     }
 }
 
-pub(super) struct Response {
+pub(super) struct FetchedResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
-    pub(super) body: Body,
+    pub(super) body: BodyPrefix,
     pub(super) remote: Option<SocketAddr>,
     pub(super) tls: Verification,
     pub(super) client_certificate: ClientCertificate,
@@ -64,7 +64,7 @@ pub(super) struct Response {
 
 /// The part of the body that was read.
 #[derive(Debug, Default)]
-pub(super) struct Body {
+pub(super) struct BodyPrefix {
     pub(super) bytes: Vec<u8>,
     pub(super) complete: bool,
 }
@@ -79,9 +79,9 @@ impl Client {
     pub(super) async fn fetch(
         &self,
         url: &Url,
-        request: &Request,
+        request: &RequestTemplate,
         deadline: Instant,
-    ) -> Result<Response, HttpFailure> {
+    ) -> Result<FetchedResponse, HttpFailure> {
         let mut response = self.send(url, request, deadline).await?;
         if self.max_redirects > 0 {
             let (mut url, mut request) = (url.clone(), request.clone());
@@ -105,9 +105,9 @@ impl Client {
     async fn send(
         &self,
         url: &Url,
-        request: &Request,
+        request: &RequestTemplate,
         deadline: Instant,
-    ) -> Result<Response, HttpFailure> {
+    ) -> Result<FetchedResponse, HttpFailure> {
         let refused = if self.allow_link_local {
             |_| false
         } else {
@@ -133,7 +133,7 @@ impl Client {
         let (head, body) = exchange(stream, request, self.max_body_bytes, deadline)
             .await
             .map_err(|failure| failure.with_client_certificate(client_certificate))?;
-        Ok(Response {
+        Ok(FetchedResponse {
             status: head.status,
             headers: head.headers,
             body,
@@ -150,10 +150,10 @@ impl Client {
 async fn exchange(
     stream: Box<dyn Stream>,
     request: http::Request<String>,
-    most: usize,
+    max_bytes: usize,
     deadline: Instant,
-) -> Result<(http::response::Parts, Body), HttpFailure> {
-    let bytes = most
+) -> Result<(http::response::Parts, BodyPrefix), HttpFailure> {
+    let bytes = max_bytes
         .saturating_mul(CHUNK_BYTES)
         .saturating_add(2 * MAX_HEAD_BYTES);
     // As tolerant as curl.
@@ -175,19 +175,19 @@ async fn exchange(
         .await
         .map_err(|_| HttpFailure::HeadTimeout)??
         .into_parts();
-    let body = timeout_at(deadline.into(), read(body, most))
+    let body = timeout_at(deadline.into(), read(body, max_bytes))
         .await
         .map_err(|_| HttpFailure::BodyTimeout)??;
     Ok((head, body))
 }
 
 /// Reads at most `max_bytes` of `body`. Returns immediately if the limit is 0.
-async fn read(mut body: Incoming, most: usize) -> hyper::Result<Body> {
-    let mut read = Body {
+async fn read(mut body: Incoming, max_bytes: usize) -> hyper::Result<BodyPrefix> {
+    let mut read = BodyPrefix {
         bytes: Vec::new(),
         complete: body.is_end_stream(),
     };
-    while most > 0 && !read.complete {
+    while max_bytes > 0 && !read.complete {
         let frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx));
         let Some(frame) = frame.await else {
             read.complete = true;
@@ -196,7 +196,7 @@ async fn read(mut body: Incoming, most: usize) -> hyper::Result<Body> {
         let Ok(data) = frame?.into_data() else {
             continue;
         };
-        let room = most - read.bytes.len();
+        let room = max_bytes - read.bytes.len();
         read.bytes.extend(data.iter().take(room));
         if data.len() > room {
             break;

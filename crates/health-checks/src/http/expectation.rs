@@ -6,7 +6,7 @@ use health_core::{Outcome, Status};
 use http::{HeaderMap, HeaderName};
 use memchr::memmem;
 
-use super::exchange::{Body, Response};
+use super::exchange::{BodyPrefix, FetchedResponse};
 use super::request::header_name;
 use super::tls::{ClientCertificate, Verification};
 use crate::invalid::InvalidCheck;
@@ -30,20 +30,20 @@ impl Default for Expectation {
 }
 
 impl Expectation {
-    pub(super) fn want_header(&mut self, name: &str, part: &str) -> Result<(), InvalidCheck> {
+    pub(super) fn expect_header(&mut self, name: &str, part: &str) -> Result<(), InvalidCheck> {
         self.headers.push((header_name(name)?, part.to_owned()));
         Ok(())
     }
 
     /// `subject` names the request in the message, such as `GET http://host/`.
-    pub(super) fn outcome(&self, what: &str, response: &Response) -> Outcome {
+    pub(super) fn outcome(&self, subject: &str, response: &FetchedResponse) -> Outcome {
         let code = response.status.as_u16();
         let message = match &response.redirected {
-            Some(url) => format!("{what} answers {code} at {url}"),
-            None => format!("{what} answers {code}"),
+            Some(url) => format!("{subject} answers {code} at {url}"),
+            None => format!("{subject} answers {code}"),
         };
-        let outcome = match self.fault(response) {
-            Some(fault) => Outcome::unhealthy(format!("{message}, {fault}")),
+        let outcome = match self.mismatch(response) {
+            Some(mismatch) => Outcome::unhealthy(format!("{message}, {mismatch}")),
             None if response.tls == Verification::NotVerified => Outcome::degraded(format!(
                 "{message}, but its certificate is not verified; give its root by `Tls::with_roots_pem`"
             )),
@@ -63,7 +63,7 @@ impl Expectation {
         outcome
     }
 
-    fn fault(&self, response: &Response) -> Option<String> {
+    fn mismatch(&self, response: &FetchedResponse) -> Option<String> {
         let status = response.status;
         if !self.statuses.contains(&status.as_u16()) {
             let expected = ranges(&self.statuses);
@@ -92,8 +92,8 @@ impl Expectation {
                 "without the expected header `{name}`; check the server"
             ));
         }
-        let wanted = self.body.as_ref()?;
-        lacks(&response.body, wanted)
+        let expected = self.body.as_ref()?;
+        body_mismatch(&response.body, expected)
     }
 }
 
@@ -118,9 +118,9 @@ fn has_header(headers: &HeaderMap, name: &HeaderName, part: &str) -> bool {
     values.any(|value| memmem::find(value.as_bytes(), part.as_bytes()).is_some())
 }
 
-fn lacks(body: &Body, wanted: &[u8]) -> Option<String> {
+fn body_mismatch(body: &BodyPrefix, expected: &[u8]) -> Option<String> {
     let length = body.bytes.len();
-    match memmem::find(&body.bytes, wanted) {
+    match memmem::find(&body.bytes, expected) {
         Some(_) => None,
         None if body.complete => {
             Some("without the expected text in its body; check the server".into())
@@ -138,16 +138,16 @@ mod tests {
     use super::super::url::Url;
     use super::*;
 
-    fn response(status: u16, body: &str) -> Response {
+    fn response(status: u16, body: &str) -> FetchedResponse {
         let mut headers = HeaderMap::new();
         headers.insert(
             "content-type",
             "application/json; charset=utf-8".parse().unwrap(),
         );
-        Response {
+        FetchedResponse {
             status: StatusCode::from_u16(status).unwrap(),
             headers,
-            body: Body {
+            body: BodyPrefix {
                 bytes: body.into(),
                 complete: true,
             },
@@ -159,7 +159,7 @@ mod tests {
         }
     }
 
-    fn with(change: impl FnOnce(&mut Response)) -> Response {
+    fn with(change: impl FnOnce(&mut FetchedResponse)) -> FetchedResponse {
         let mut response = response(200, "all ok");
         change(&mut response);
         response
@@ -174,10 +174,10 @@ mod tests {
             ..any.clone()
         };
         let mut json = any.clone();
-        json.want_header("Content-Type", "application/json")
+        json.expect_header("Content-Type", "application/json")
             .unwrap();
         let mut absent = any.clone();
-        absent.want_header("x-version", "").unwrap();
+        absent.expect_header("x-version", "").unwrap();
         let cut = |body: &str| {
             let mut response = response(200, body);
             response.body.complete = false;

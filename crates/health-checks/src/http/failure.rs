@@ -35,7 +35,7 @@ pub(super) enum HttpFailure {
 /// With TLS 1.3, a server refuses a client after the handshake, so that the first read fails.
 impl From<hyper::Error> for HttpFailure {
     fn from(error: hyper::Error) -> Self {
-        match io_error(&error).and_then(TlsFailure::refused) {
+        match io_error(&error).and_then(TlsFailure::from_wrapped) {
             Some(failure) => Self::Tls(failure),
             None => Self::Http(error),
         }
@@ -57,15 +57,15 @@ impl HttpFailure {
         }
     }
 
-    /// `what` is the start of the message.
-    pub(super) fn outcome(self, what: &str) -> Outcome {
+    /// `subject` is the start of the message.
+    pub(super) fn outcome(self, subject: &str) -> Outcome {
         match self {
-            Self::Connect(error) => error.outcome(what),
-            Self::Tls(failure) => failure.outcome(what),
+            Self::Connect(error) => error.outcome(subject),
+            Self::Tls(failure) => failure.outcome(subject),
             Self::HeadTimeout | Self::BodyTimeout => {
-                Outcome::timeout(format!("{what}: {self}")).with_error(self)
+                Outcome::timeout(format!("{subject}: {self}")).with_error(self)
             }
-            _ => Outcome::unhealthy(format!("{what}: {self}")).with_error(self),
+            _ => Outcome::unhealthy(format!("{subject}: {self}")).with_error(self),
         }
     }
 }

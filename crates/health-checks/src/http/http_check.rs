@@ -8,7 +8,7 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 
 use super::exchange::Client;
 use super::expectation::Expectation;
-use super::request::Request;
+use super::request::RequestTemplate;
 use super::tls::Tls;
 use super::url::Url;
 use crate::clock;
@@ -55,7 +55,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 #[must_use = "a check does nothing until it is registered"]
 pub struct HttpCheck {
     url: Url,
-    request: Request,
+    request: RequestTemplate,
     expectation: Expectation,
     client: Client,
 }
@@ -65,7 +65,7 @@ impl HttpCheck {
     pub fn new(url: &str) -> Result<Self, InvalidCheck> {
         let (url, credentials) =
             Url::parse(url).map_err(|error| InvalidCheck::new(NAME, error.to_string()))?;
-        let mut request = Request::default();
+        let mut request = RequestTemplate::default();
         request.authorize(credentials);
         Ok(Self {
             url,
@@ -114,7 +114,7 @@ impl HttpCheck {
 
     /// Expects a header whose value contains `part`, which may be empty.
     pub fn header_contains(mut self, name: &str, part: &str) -> Result<Self, InvalidCheck> {
-        self.expectation.want_header(name, part)?;
+        self.expectation.expect_header(name, part)?;
         Ok(self)
     }
 
@@ -136,13 +136,13 @@ impl HttpCheck {
         Ok(self)
     }
 
-    /// Follows up to `most` redirects, instead of none; at most 20.
-    pub fn redirects(mut self, most: u8) -> Result<Self, InvalidCheck> {
-        if most > MAX_REDIRECTS {
-            let problem = format!("cannot follow {most} redirects; give at most {MAX_REDIRECTS}");
+    /// Follows up to `max` redirects, instead of none; at most 20.
+    pub fn redirects(mut self, max: u8) -> Result<Self, InvalidCheck> {
+        if max > MAX_REDIRECTS {
+            let problem = format!("cannot follow {max} redirects; give at most {MAX_REDIRECTS}");
             return Err(InvalidCheck::new(NAME, problem));
         }
-        self.client.max_redirects = most;
+        self.client.max_redirects = max;
         Ok(self)
     }
 
@@ -159,7 +159,7 @@ impl HttpCheck {
         self
     }
 
-    fn what(&self) -> String {
+    fn subject(&self) -> String {
         format!("{} {}", self.request.method, self.url)
     }
 }
@@ -173,11 +173,11 @@ impl Check for HttpCheck {
             .fetch(&self.url, &self.request, deadline(cx))
             .await
         {
-            Ok(answer) => self
+            Ok(response) => self
                 .expectation
-                .outcome(&self.what(), &answer)
+                .outcome(&self.subject(), &response)
                 .detail("latency_ms", clock::since_ms(begin)),
-            Err(failure) => failure.outcome(&self.what()),
+            Err(failure) => failure.outcome(&self.subject()),
         }
     }
 }
@@ -197,7 +197,7 @@ health_core::registration_options!(HttpCheck);
 /// Omits the query, the headers and the bodies, which may contain secrets.
 impl fmt::Debug for HttpCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("HttpCheck").field(&self.what()).finish()
+        f.debug_tuple("HttpCheck").field(&self.subject()).finish()
     }
 }
 

@@ -3,7 +3,7 @@
 use http::{HeaderMap, Method, StatusCode, header::LOCATION};
 use thiserror::Error;
 
-use super::request::Request;
+use super::request::RequestTemplate;
 use super::url::{Url, UrlError};
 
 /// Each message is shown after the method and URL of the request.
@@ -22,10 +22,10 @@ pub(super) enum RedirectError {
 /// The URL and the request to send next; `None` if the response is not a redirect.
 pub(super) fn next(
     url: &Url,
-    request: &Request,
+    request: &RequestTemplate,
     status: StatusCode,
     headers: &HeaderMap,
-) -> Result<Option<(Url, Request)>, RedirectError> {
+) -> Result<Option<(Url, RequestTemplate)>, RedirectError> {
     let Some(location) = headers.get(LOCATION).filter(|_| is_redirect(status)) else {
         return Ok(None);
     };
@@ -41,7 +41,7 @@ pub(super) fn next(
         request.for_other_origin()
     };
     let request = if becomes_get(status, &request.method) {
-        request.get()
+        request.into_get()
     } else {
         request
     };
@@ -65,13 +65,13 @@ fn becomes_get(status: StatusCode, method: &Method) -> bool {
 mod tests {
     use super::*;
 
-    fn answer(
+    fn follow(
         url: &str,
         method: &str,
         status: u16,
         location: Option<&str>,
     ) -> Result<Option<(String, Method, bool)>, RedirectError> {
-        let mut request = Request::default();
+        let mut request = RequestTemplate::default();
         request.set_method(method).unwrap();
         request.set_header("x-key", "1").unwrap();
         let mut headers = HeaderMap::new();
@@ -173,8 +173,8 @@ mod tests {
                 Err(RedirectError::Location(UrlError::Unreadable)),
             ),
         ] {
-            let answer = answer(url, method, status, location);
-            assert_eq!(answer, expected, "{url} {method} {status} {location:?}");
+            let result = follow(url, method, status, location);
+            assert_eq!(result, expected, "{url} {method} {status} {location:?}");
         }
     }
 }

@@ -22,13 +22,13 @@ const FRAMING: [HeaderName; 6] = [
 ];
 
 #[derive(Clone, Default)]
-pub(super) struct Request {
+pub(super) struct RequestTemplate {
     pub(super) method: Method,
     headers: HeaderMap,
     pub(super) body: String,
 }
 
-impl Request {
+impl RequestTemplate {
     pub(super) fn set_method(&mut self, method: &str) -> Result<(), InvalidCheck> {
         let parsed = method
             .parse()
@@ -74,7 +74,7 @@ impl Request {
     }
 
     /// Converts the request into a `GET` without a body.
-    pub(super) fn get(mut self) -> Self {
+    pub(super) fn into_get(mut self) -> Self {
         self.method = Method::GET;
         self.body.clear();
         self.headers.remove(http::header::CONTENT_TYPE);
@@ -115,10 +115,10 @@ mod tests {
     #[test]
     fn headers_and_body_are_not_sent_to_another_origin() {
         let (url, _) = Url::parse("https://a:8443/x?y=1").unwrap();
-        let mut request = Request {
+        let mut request = RequestTemplate {
             body: "{}".into(),
             method: Method::POST,
-            ..Request::default()
+            ..RequestTemplate::default()
         };
         request.set_header("x-key", "1").unwrap();
         request
@@ -133,7 +133,7 @@ mod tests {
             assert_eq!(sent.headers()[name], value);
         }
 
-        let got = request.clone().get().message(&url).unwrap();
+        let got = request.clone().into_get().message(&url).unwrap();
         assert_eq!((got.method(), got.body().as_str()), (&Method::GET, ""));
         assert!(!got.headers().contains_key("content-type"));
 
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn the_header_host_can_be_set() {
         let (url, _) = Url::parse("http://10.0.0.1/").unwrap();
-        let mut request = Request::default();
+        let mut request = RequestTemplate::default();
         request.set_header("Host", "shop.example").unwrap();
         let sent = request.message(&url).unwrap();
         assert_eq!(sent.headers()["host"], "shop.example");

@@ -17,7 +17,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, SignatureScheme};
 
-use super::chain::{self, Link};
+use super::chain::{self, ChainCertificate};
 use super::tls_failure::TlsFailure;
 use super::tls_verifier::{NotVerified, Verified};
 use crate::invalid::InvalidCheck;
@@ -119,14 +119,17 @@ impl Tls {
         }
         let roots = Arc::from(roots);
         let config = verified(store, &roots).ok_or_else(refused)?;
-        Ok(Self::of(Trust { config, roots }, Verification::Verified))
+        Ok(Self::from_trust(
+            Trust { config, roots },
+            Verification::Verified,
+        ))
     }
 
     /// Uses `config`, except for its protocols (ALPN) and resumption. The detail `tls` is then `as
     /// configured`.
     pub fn with_config(config: Arc<ClientConfig>) -> Self {
         let roots = Arc::default();
-        Self::of(Trust { config, roots }, Verification::AsConfigured)
+        Self::from_trust(Trust { config, roots }, Verification::AsConfigured)
     }
 
     /// Presents a certificate to servers that request one. `certificate` is PEM: the client's own
@@ -171,13 +174,13 @@ impl Tls {
         match config(provider, Arc::new(verifier)) {
             Some(config) => {
                 let roots = Arc::default();
-                Self::of(Trust { config, roots }, Verification::NotVerified)
+                Self::from_trust(Trust { config, roots }, Verification::NotVerified)
             }
             None => Self::default(),
         }
     }
 
-    fn of(trust: Trust, verification: Verification) -> Self {
+    fn from_trust(trust: Trust, verification: Verification) -> Self {
         Self {
             verification,
             trust: Arc::new(OnceLock::from(trust)),
@@ -235,7 +238,7 @@ impl Tls {
         &self,
         presented: &[CertificateDer<'_>],
         now: SystemTime,
-    ) -> Option<Link> {
+    ) -> Option<ChainCertificate> {
         match self.trust.get() {
             Some(trust) if !trust.roots.is_empty() => {
                 let algorithms = provider().signature_verification_algorithms.all;

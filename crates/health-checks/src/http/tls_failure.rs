@@ -9,7 +9,7 @@ use thiserror::Error;
 use tokio_rustls::rustls;
 
 use rustls::pki_types::UnixTime;
-use rustls::{AlertDescription as Alert, CertificateError as Bad, Error as TlsError};
+use rustls::{AlertDescription as Alert, CertificateError, Error as TlsError};
 
 use super::certificate::{date, days_between};
 use super::tls::ClientCertificate;
@@ -40,13 +40,13 @@ pub(super) enum TlsFailure {
 
 impl From<io::Error> for TlsFailure {
     fn from(error: io::Error) -> Self {
-        Self::refused(&error).unwrap_or(Self::Broken(error))
+        Self::from_wrapped(&error).unwrap_or(Self::Broken(error))
     }
 }
 
 impl TlsFailure {
     /// Returns the TLS error inside `error`, if there is one.
-    pub(super) fn refused(error: &io::Error) -> Option<Self> {
+    pub(super) fn from_wrapped(error: &io::Error) -> Option<Self> {
         let error = error.get_ref()?.downcast_ref()?;
         Some(Self::Tls(TlsError::clone(error)))
     }
@@ -68,9 +68,9 @@ impl TlsFailure {
         }
     }
 
-    /// `what` is the start of the message.
-    pub(super) fn outcome(self, what: &str) -> Outcome {
-        let message = format!("{what}: {self}");
+    /// `subject` is the start of the message.
+    pub(super) fn outcome(self, subject: &str) -> Outcome {
+        let message = format!("{subject}: {self}");
         let outcome = match &self {
             Self::Timeout => Outcome::timeout(message),
             _ => Outcome::unhealthy(message),
@@ -86,15 +86,15 @@ impl TlsFailure {
             return None;
         };
         match authority(bad).map_or(bad, |authority| &authority.error) {
-            Bad::ExpiredContext { time, not_after } => Some(days(*time, *not_after)),
+            CertificateError::ExpiredContext { time, not_after } => Some(days(*time, *not_after)),
             _ => None,
         }
     }
 }
 
-fn authority(bad: &Bad) -> Option<&BadAuthority> {
+fn authority(bad: &CertificateError) -> Option<&BadAuthority> {
     match bad {
-        Bad::Other(other) => other.0.downcast_ref(),
+        CertificateError::Other(other) => other.0.downcast_ref(),
         _ => None,
     }
 }
@@ -132,32 +132,32 @@ fn describe(error: &TlsError) -> String {
     }
 }
 
-fn bad_certificate(which: &str, bad: &Bad) -> String {
+fn bad_certificate(which: &str, bad: &CertificateError) -> String {
     match bad {
-        Bad::ExpiredContext { time, not_after } => {
+        CertificateError::ExpiredContext { time, not_after } => {
             let days = -days(*time, *not_after);
             format!("{which} expired {days} days ago; renew it")
         }
-        Bad::Expired => "its certificate has expired; renew it".into(),
-        Bad::NotValidYetContext { not_before, .. } => {
+        CertificateError::Expired => "its certificate has expired; renew it".into(),
+        CertificateError::NotValidYetContext { not_before, .. } => {
             let begin = date(Duration::from_secs(not_before.as_secs())).unwrap_or_default();
             format!("{which} is not valid before {begin}; check the clocks of both machines")
         }
-        Bad::NotValidYet => {
+        CertificateError::NotValidYet => {
             "its certificate is not valid yet; check the clocks of both machines".into()
         }
-        Bad::NotValidForNameContext { expected, presented } => format!(
+        CertificateError::NotValidForNameContext { expected, presented } => format!(
             "its certificate is not for {}, but for {}; correct the name, or the certificate",
             expected.to_str(),
             names(presented)
         ),
-        Bad::NotValidForName => {
+        CertificateError::NotValidForName => {
             "its certificate is for another name; correct the name, or the certificate".into()
         }
-        Bad::UnknownIssuer => "its certificate is from an authority that is not trusted here, or the server does not send the intermediate certificates; give its root by `Tls::with_roots_pem`, or complete the server's chain".into(),
-        Bad::BadSignature => "its certificate is not signed by the trusted root of that name; give the root that signed it by `Tls::with_roots_pem`".into(),
-        Bad::Revoked => "its certificate is revoked; replace it".into(),
-        Bad::Other(other) if other.0.is::<SelfSigned>() => "its certificate is self-signed; give it as a root by `Tls::with_roots_pem`, or use one from an authority".into(),
+        CertificateError::UnknownIssuer => "its certificate is from an authority that is not trusted here, or the server does not send the intermediate certificates; give its root by `Tls::with_roots_pem`, or complete the server's chain".into(),
+        CertificateError::BadSignature => "its certificate is not signed by the trusted root of that name; give the root that signed it by `Tls::with_roots_pem`".into(),
+        CertificateError::Revoked => "its certificate is revoked; replace it".into(),
+        CertificateError::Other(other) if other.0.is::<SelfSigned>() => "its certificate is self-signed; give it as a root by `Tls::with_roots_pem`, or use one from an authority".into(),
         _ => "its certificate is not accepted; check the log for the reason".into(),
     }
 }
@@ -188,12 +188,12 @@ mod tests {
 
     use super::*;
 
-    fn bad(bad: Bad) -> TlsFailure {
+    fn bad(bad: CertificateError) -> TlsFailure {
         TlsFailure::Tls(TlsError::InvalidCertificate(bad))
     }
 
-    fn own(error: impl Error + Send + Sync + 'static) -> Bad {
-        Bad::Other(OtherError(Arc::new(error)))
+    fn own(error: impl Error + Send + Sync + 'static) -> CertificateError {
+        CertificateError::Other(OtherError(Arc::new(error)))
     }
 
     fn at(days: u64) -> UnixTime {
@@ -201,12 +201,12 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_and_the_remedy() {
-        let wrong_name = |presented: &[&str]| Bad::NotValidForNameContext {
+    fn messages_have_the_reason_and_the_remedy() {
+        let wrong_name = |presented: &[&str]| CertificateError::NotValidForNameContext {
             expected: ServerName::try_from("a.example").unwrap(),
             presented: presented.iter().map(ToString::to_string).collect(),
         };
-        let expired = Bad::ExpiredContext {
+        let expired = CertificateError::ExpiredContext {
             time: at(103),
             not_after: at(100),
         };
@@ -220,7 +220,10 @@ mod tests {
                 bad(expired),
                 "tls x: its certificate expired 3 days ago; renew it",
             ),
-            (bad(Bad::NotValidYet), "not valid yet; check the clocks"),
+            (
+                bad(CertificateError::NotValidYet),
+                "not valid yet; check the clocks",
+            ),
             (
                 bad(wrong_name(&[
                     "DnsName(\"b.example\")",
@@ -229,13 +232,19 @@ mod tests {
                 "not for a.example, but for b.example, 10.0.0.1; correct",
             ),
             (bad(wrong_name(&[])), "but for no name; correct"),
-            (bad(Bad::UnknownIssuer), "not trusted here"),
+            (bad(CertificateError::UnknownIssuer), "not trusted here"),
             (bad(own(SelfSigned)), "is self-signed; give it as a root"),
-            (bad(Bad::BadSignature), "give the root that signed it"),
-            (bad(Bad::Revoked), "is revoked; replace it"),
-            (bad(Bad::BadEncoding), "not accepted; check the log"),
             (
-                bad(Bad::NotValidYetContext {
+                bad(CertificateError::BadSignature),
+                "give the root that signed it",
+            ),
+            (bad(CertificateError::Revoked), "is revoked; replace it"),
+            (
+                bad(CertificateError::BadEncoding),
+                "not accepted; check the log",
+            ),
+            (
+                bad(CertificateError::NotValidYetContext {
                     time: at(1),
                     not_before: at(2),
                 }),
@@ -244,7 +253,7 @@ mod tests {
             (
                 bad(own(BadAuthority {
                     subject: "CN=X".into(),
-                    error: Bad::ExpiredContext {
+                    error: CertificateError::ExpiredContext {
                         time: at(3),
                         not_after: at(1),
                     },
@@ -304,7 +313,11 @@ mod tests {
                 "enable TLS 1.3, or ECDHE ciphers with GCM",
             ),
             (broken(), NotRequested, "breaks during"),
-            (bad(Bad::UnknownIssuer), Missing, "not trusted here"),
+            (
+                bad(CertificateError::UnknownIssuer),
+                Missing,
+                "not trusted here",
+            ),
         ] {
             let message = failure.with_client_certificate(certificate).to_string();
             assert!(message.contains(words), "{message}");
@@ -313,11 +326,16 @@ mod tests {
 
     #[test]
     fn the_days_since_a_certificate_expired_are_a_detail() {
-        let expired = Bad::ExpiredContext {
+        let expired = CertificateError::ExpiredContext {
             time: at(103),
             not_after: at(100),
         };
         assert_eq!(bad(expired).outcome("x").details()["days_left"], -3.0);
-        assert!(bad(Bad::Expired).outcome("x").details().is_empty());
+        assert!(
+            bad(CertificateError::Expired)
+                .outcome("x")
+                .details()
+                .is_empty()
+        );
     }
 }

@@ -54,7 +54,7 @@ impl ServerCertVerifier for Verified {
         let Err(error) = verified else {
             return verified;
         };
-        if let Some(error) = in_chain(&error, end_entity, intermediates) {
+        if let Some(error) = intermediate_error(&error, end_entity, intermediates) {
             return Err(error);
         }
         if !is_untrusted(&error) {
@@ -65,7 +65,7 @@ impl ServerCertVerifier for Verified {
             verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
             return Ok(ServerCertVerified::assertion());
         }
-        match Certificate::read(end_entity) {
+        match Certificate::parse(end_entity) {
             Ok(certificate) if certificate.is_self_signed() => {
                 let other = OtherError(Arc::new(SelfSigned));
                 Err(TlsError::InvalidCertificate(CertificateError::Other(other)))
@@ -111,7 +111,7 @@ fn is_untrusted(error: &TlsError) -> bool {
 }
 
 /// Names the intermediate certificate that is expired or not valid yet. webpki reports only the date.
-fn in_chain(
+fn intermediate_error(
     error: &TlsError,
     end_entity: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
@@ -128,12 +128,12 @@ fn in_chain(
         }
         _ => false,
     };
-    if Certificate::read(end_entity).is_ok_and(|own| is_invalid(&own)) {
+    if Certificate::parse(end_entity).is_ok_and(|own| is_invalid(&own)) {
         return None;
     }
     let authority = intermediates
         .iter()
-        .filter_map(|der| Certificate::read(der).ok())
+        .filter_map(|der| Certificate::parse(der).ok())
         .find(is_invalid)?;
     let bad = BadAuthority {
         subject: authority.subject,

@@ -83,10 +83,10 @@ impl Url {
     pub(super) fn redirected(&self, location: &[u8]) -> Result<Self, UrlError> {
         let location = encoded(location);
         let location = UriReferenceStr::new(&location).map_err(|_| UrlError::Unreadable)?;
-        let here = format!("{}{}", self.origin(), self.path);
-        let here = UriAbsoluteStr::new(&here).map_err(|_| UrlError::Unreadable)?;
-        let there = location.resolve_against(here).to_string();
-        Ok(Self::parse(&there)?.0)
+        let base = format!("{}{}", self.origin(), self.path);
+        let base = UriAbsoluteStr::new(&base).map_err(|_| UrlError::Unreadable)?;
+        let resolved = location.resolve_against(base).to_string();
+        Ok(Self::parse(&resolved)?.0)
     }
 
     pub(super) fn endpoint(&self) -> &Endpoint {
@@ -259,8 +259,8 @@ mod tests {
 
     #[test]
     fn locations_are_resolved() {
-        let here = url("https://a:8443/x/y?q=1");
-        for (location, there) in [
+        let base = url("https://a:8443/x/y?q=1");
+        for (location, resolved) in [
             ("https://b/z", "https://b/z"),
             ("//b/z", "https://b/z"),
             ("/z", "https://a:8443/z"),
@@ -275,27 +275,27 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                here.redirected(location.as_bytes()).unwrap().to_string(),
-                there,
+                base.redirected(location.as_bytes()).unwrap().to_string(),
+                resolved,
                 "{location}"
             );
         }
-        assert_eq!(here.redirected(b"?r=2").unwrap().path(), "/x/y?r=2");
+        assert_eq!(base.redirected(b"?r=2").unwrap().path(), "/x/y?r=2");
         for bad in ["ftp://b/", "https://", "%", "http://b:0/"] {
-            assert!(here.redirected(bad.as_bytes()).is_err(), "{bad}");
+            assert!(base.redirected(bad.as_bytes()).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn origins() {
-        let here = url("https://a.example/x");
+        let base = url("https://a.example/x");
         for (other, same) in [
             ("https://A.example:443/y", true),
             ("http://a.example:443/x", false),
             ("https://a.example:444/x", false),
             ("https://b.example/x", false),
         ] {
-            assert_eq!(here.has_origin_of(&url(other)), same, "{other}");
+            assert_eq!(base.has_origin_of(&url(other)), same, "{other}");
         }
     }
 }

@@ -46,9 +46,9 @@ pub(crate) enum ConnectError {
 }
 
 impl ConnectError {
-    /// `what` is the start of the message.
-    pub(crate) fn outcome(self, what: &str) -> Outcome {
-        let message = format!("{what}: {self}");
+    /// `subject` is the start of the message.
+    pub(crate) fn outcome(self, subject: &str) -> Outcome {
+        let message = format!("{subject}: {self}");
         let outcome = match self {
             Self::NameTimeout | Self::Timeout(_) => Outcome::timeout(message),
             _ => Outcome::unhealthy(message),
@@ -65,7 +65,7 @@ pub(crate) async fn connect(
     refused: fn(IpAddr) -> bool,
     deadline: Instant,
 ) -> Result<TcpStream, ConnectError> {
-    first(lookup, endpoint, refused, deadline, async |address| {
+    try_addresses(lookup, endpoint, refused, deadline, async |address| {
         TcpStream::connect(address).await
     })
     .await
@@ -78,7 +78,7 @@ pub(crate) async fn probe(
     endpoint: &Endpoint,
     deadline: Instant,
 ) -> Result<SocketAddr, ConnectError> {
-    first(
+    try_addresses(
         lookup,
         endpoint,
         |_| false,
@@ -114,7 +114,7 @@ fn close_with_reset(socket: &TcpSocket) {
 
 /// Calls `connect` for one address after the other until it succeeds. Each address gets an equal
 /// share of the remaining time, so that the next one is tried if one drops packets.
-async fn first<T>(
+async fn try_addresses<T>(
     lookup: &Lookup,
     endpoint: &Endpoint,
     refused: fn(IpAddr) -> bool,

@@ -77,9 +77,9 @@ impl DnsCheck {
             .iter()
             .find(|address| !answers.contains(address));
         let outcome = if count < self.at_least {
-            let least = self.at_least;
+            let min = self.at_least;
             Outcome::unhealthy(format!(
-                "{name} has {count} addresses; at least {least} are required"
+                "{name} has {count} addresses; at least {min} are required"
             ))
         } else if let Some(missing) = missing {
             Outcome::unhealthy(format!(

@@ -57,13 +57,13 @@ impl TcpCheck {
 impl Check for TcpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
-        let what = format!("tcp {}", self.endpoint);
+        let subject = format!("tcp {}", self.endpoint);
         match probe(&self.lookup, &self.endpoint, deadline(cx)).await {
             Ok(address) => Outcome::healthy()
-                .with_message(format!("{what} accepts connections"))
+                .with_message(format!("{subject} accepts connections"))
                 .detail("latency_ms", clock::since_ms(begin))
                 .detail("remote_address", address.to_string()),
-            Err(error) => error.outcome(&what),
+            Err(error) => error.outcome(&subject),
         }
     }
 }

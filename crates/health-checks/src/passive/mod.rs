@@ -9,16 +9,16 @@ use std::time::{Duration, Instant};
 
 use health_core::{Outcome, Registration, Status, check_fn};
 
-use self::sliding_window::{Counts, SlidingWindow};
+use self::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
+use crate::duration::{HumanDuration, millis};
 use crate::invalid::InvalidCheck;
-use crate::limits::{Figure, Limits, figure, fine_percent};
-use crate::span::{Span, millis};
+use crate::limits::{HumanNumber, Limits, figure, fine_percent};
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_mins(1);
-const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
-const LONGEST_WINDOW: Duration = Duration::from_hours(24);
+const MIN_WINDOW: Duration = Duration::from_secs(1);
+const MAX_WINDOW: Duration = Duration::from_hours(24);
 /// With fewer samples, a single error would be more than 5 %.
 const MIN_SAMPLES: u32 = 20;
 const ERROR_LIMITS: Limits = Limits::rising(0.01, 0.05);
@@ -100,12 +100,12 @@ impl RateCheck {
     /// Sets the length of the window, from 1 s to 24 h; 60 s by default. Call it before
     /// [`recorder`](Self::recorder): recorders that exist already keep the previous window.
     pub fn window(mut self, length: Duration) -> Result<Self, InvalidCheck> {
-        if !(SHORTEST_WINDOW..=LONGEST_WINDOW).contains(&length) {
+        if !(MIN_WINDOW..=MAX_WINDOW).contains(&length) {
             return Err(InvalidCheck::new(
                 NAME,
                 format!(
                     "cannot watch a window of {}; give 1 s to 24 h",
-                    Span(length)
+                    HumanDuration(length)
                 ),
             ));
         }
@@ -146,7 +146,7 @@ impl RateCheck {
                 NAME,
                 format!(
                     "cannot judge the quantile {}; give one over 0, at most 1",
-                    Figure(quantile)
+                    HumanNumber(quantile)
                 ),
             ));
         }
@@ -168,7 +168,7 @@ impl RateCheck {
         self.recorder.clone()
     }
 
-    fn outcome(&self, counts: &Counts) -> Outcome {
+    fn outcome(&self, counts: &SampleStats) -> Outcome {
         let (samples, errors) = (counts.samples, counts.errors);
         let error_rate = (samples > 0).then(|| figure(errors) / figure(samples));
         let (status, message) = match (error_rate, counts.quantile(self.quantile)) {
@@ -199,7 +199,7 @@ impl RateCheck {
         let latency = format!(
             "{} % within {}, limit {latency_limit} s",
             fine_percent(self.quantile),
-            Span(latency)
+            HumanDuration(latency)
         );
         (by_errors.max(by_latency), format!("{errors}; {latency}"))
     }
@@ -210,7 +210,7 @@ impl RateCheck {
         } else {
             self.idle
         };
-        let window = Span(self.window);
+        let window = HumanDuration(self.window);
         let message = match (samples, errors) {
             (0, _) => format!("no traffic within {window}, nothing to judge"),
             (_, 0) => format!(
@@ -276,7 +276,7 @@ impl RateRecorder {
         self.window().record(now, ok, latency);
     }
 
-    fn counts(&self) -> Counts {
+    fn counts(&self) -> SampleStats {
         let now = self.now();
         self.window().counts(now)
     }

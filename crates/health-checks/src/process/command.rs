@@ -12,17 +12,17 @@ use async_trait::async_trait;
 use health_core::{Check, CheckContext, Outcome, Registration};
 use tokio::sync::Semaphore;
 
-use super::group::Running;
+use super::group::RunningCommand;
 use super::plugin;
 use super::program::{self, StartError};
 use crate::clock;
+use crate::duration::millis;
 use crate::invalid::InvalidCheck;
 use crate::path::absolute;
-use crate::span::millis;
 
 const NAME: &str = "command";
 /// A command is not started more often than this.
-const LEAST_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// How much of a run's time is reserved for killing and reaping the command, which takes a while on
 /// a busy machine.
 const KILL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -77,7 +77,7 @@ pub struct CommandCheck {
 
 impl CommandCheck {
     /// Runs `program`: a name to be found in `PATH`, or a path. A relative path starts from the
-    /// present working directory. The program need not exist yet.
+    /// current working directory. The program need not exist yet.
     pub fn new(program: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let program = program.into();
         let bytes = program.as_os_str().as_bytes();
@@ -158,12 +158,12 @@ impl CommandCheck {
     }
 
     /// Builds the command. May block while it searches for the program.
-    fn make(&self) -> Result<Command, StartError> {
+    fn build(&self) -> Result<Command, StartError> {
         let own = self.env.iter().rev().find(|(key, _)| key == "PATH");
         let path = own
             .map(|(_, path)| path.clone())
             .or_else(|| std::env::var_os("PATH"))
-            .unwrap_or_else(|| program::USUAL_PATH.into());
+            .unwrap_or_else(|| program::DEFAULT_PATH.into());
         let mut command = Command::new(program::find(&self.program, &path)?);
         command
             .args(&self.args)
@@ -180,14 +180,14 @@ impl CommandCheck {
 
 impl From<CommandCheck> for Registration {
     fn from(check: CommandCheck) -> Self {
-        let run = CommandRun {
+        let run = CommandRunner {
             name: file_name(&check.program),
             command: Arc::new(check),
             permits: Arc::new(Semaphore::new(1)),
         };
         Registration::new(NAME, run)
             .description("an external command")
-            .least_interval(LEAST_INTERVAL)
+            .least_interval(MIN_INTERVAL)
             .every(Duration::from_mins(1))
             .timeout(Duration::from_secs(10))
     }
@@ -208,7 +208,7 @@ impl fmt::Debug for CommandCheck {
     }
 }
 
-struct CommandRun {
+struct CommandRunner {
     /// The program's name, for messages.
     name: String,
     command: Arc<CommandCheck>,
@@ -217,7 +217,7 @@ struct CommandRun {
 }
 
 #[async_trait]
-impl Check for CommandRun {
+impl Check for CommandRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
         let until = tokio::time::Instant::from_std(clock::shortly_before(
@@ -234,7 +234,7 @@ impl Check for CommandRun {
             ));
         };
         let command = Arc::clone(&self.command);
-        let mut running = match Running::start(move || command.make(), permit) {
+        let mut running = match RunningCommand::start(move || command.build(), permit) {
             Ok(running) => running,
             Err(error) => return plugin::not_started(&self.name, error),
         };

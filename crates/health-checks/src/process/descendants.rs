@@ -26,7 +26,7 @@ const SHELL: [&str; 3] = ["/bin/sh", "-c", r#"read -r _ && exec "$0" "$@""#];
 
 #[derive(Debug)]
 pub(super) struct Descendants {
-    number: u64,
+    marker: u64,
     /// The processes that must not be killed by the search: the command itself, and all that ran
     /// before it.
     others: HashSet<Pid>,
@@ -35,20 +35,20 @@ pub(super) struct Descendants {
 }
 
 impl Descendants {
-    /// Starts `command` with a new number. `configure` sets its output and process group.
+    /// Starts `command` with a new marker. `configure` sets its output and process group.
     pub(super) fn spawn(
         mut command: Command,
         configure: impl Fn(&mut Command),
     ) -> io::Result<(Child, Self)> {
         let mut descendants = Self {
             // At least 2^62: as a limit in microseconds, more than 100,000 years.
-            number: 1 << 62 | RandomState::new().hash_one(VARIABLE) >> 2,
+            marker: 1 << 62 | RandomState::new().hash_one(VARIABLE) >> 2,
             others: processes().collect(),
             killed: Mutex::default(),
         };
-        command.env(VARIABLE, descendants.number.to_string());
+        command.env(VARIABLE, descendants.marker.to_string());
         configure(&mut command);
-        let waiting = waiting(&command).map(|mut shell| {
+        let waiting = wrap_in_shell(&command).map(|mut shell| {
             configure(&mut shell);
             shell.stdin(Stdio::piped()).spawn()
         });
@@ -68,10 +68,10 @@ impl Descendants {
     }
 
     /// Marks a process by `RLIMIT_RTTIME`. The limit affects only real-time processes, and the
-    /// number is so high that none reaches it.
+    /// marker is so high that none reaches it.
     fn set_limit(&self, pid: Pid) {
         let limit = Rlimit {
-            current: Some(self.number),
+            current: Some(self.marker),
             maximum: getrlimit(Resource::Rttime).maximum,
         };
         let _ = prlimit(Some(pid), Resource::Rttime, limit);
@@ -84,12 +84,12 @@ impl Descendants {
         loop {
             let before = killed.len();
             for pid in self.candidates() {
-                if killed.contains_key(&pid) || !self.holds(pid) {
+                if killed.contains_key(&pid) || !self.is_marked(pid) {
                     continue;
                 }
                 let process = pidfd_open(pid, PidfdFlags::empty()).ok();
                 // Checked again, because another process may have got the same pid.
-                if self.holds(pid) {
+                if self.is_marked(pid) {
                     // The process may have ended.
                     let _ = match &process {
                         Some(process) => pidfd_send_signal(process, Signal::KILL),
@@ -132,21 +132,21 @@ impl Descendants {
         processes().filter(|pid| !self.others.contains(pid))
     }
 
-    fn holds(&self, pid: Pid) -> bool {
+    fn is_marked(&self, pid: Pid) -> bool {
         ["limits", "environ"].into_iter().any(|file| {
             fs::read(format!("/proc/{}/{file}", pid.as_raw_nonzero()))
-                .is_ok_and(|text| String::from_utf8_lossy(&text).contains(&self.number.to_string()))
+                .is_ok_and(|text| String::from_utf8_lossy(&text).contains(&self.marker.to_string()))
         })
     }
 }
 
 /// Wraps `command` in [`SHELL`]. Returns `None` if the command is neither a script with an interpreter nor a
 /// binary: a shell would run such a file itself, and an empty one would pass.
-fn waiting(command: &Command) -> Option<Command> {
+fn wrap_in_shell(command: &Command) -> Option<Command> {
     let [shell, arguments @ ..] = SHELL;
-    let mut begin = [0; 4];
-    let read = fs::File::open(command.get_program()).and_then(|mut file| file.read(&mut begin));
-    let is_program = read.is_ok() && (begin.starts_with(b"#!") || begin == *b"\x7fELF");
+    let mut magic = [0; 4];
+    let read = fs::File::open(command.get_program()).and_then(|mut file| file.read(&mut magic));
+    let is_program = read.is_ok() && (magic.starts_with(b"#!") || magic == *b"\x7fELF");
     if !is_program {
         return None;
     }

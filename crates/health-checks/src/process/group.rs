@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::descendants::Descendants;
 use super::program::StartError;
-use super::streams::{self, Written};
+use super::streams::{self, CapturedOutput};
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,33 +29,33 @@ pub(super) enum Exit {
 /// A command that has ended. The processes that it started are killed, and reaped if they became
 /// children of this process.
 #[derive(Debug)]
-pub(super) struct Ended {
+pub(super) struct FinishedCommand {
     pub(super) exit: Exit,
-    pub(super) written: io::Result<Written>,
+    pub(super) output: io::Result<CapturedOutput>,
 }
 
 /// A running command. Dropping this kills it and the processes that it started.
 #[derive(Debug)]
-pub(super) struct Running {
-    group: Arc<Group>,
-    ended: oneshot::Receiver<Result<Ended, StartError>>,
+pub(super) struct RunningCommand {
+    group: Arc<ProcessGroup>,
+    ended: oneshot::Receiver<Result<FinishedCommand, StartError>>,
 }
 
-impl Running {
-    /// Starts the command that `make` returns. `make` may block. `permit` is released when all
+impl RunningCommand {
+    /// Starts the command that `build` returns. `build` may block. `permit` is released when all
     /// processes have ended. That may be long after the drop: a process that waits for a disk in
     /// the kernel cannot be killed.
     pub(super) fn start(
-        make: impl FnOnce() -> Result<Command, StartError> + Send + 'static,
+        build: impl FnOnce() -> Result<Command, StartError> + Send + 'static,
         permit: OwnedSemaphorePermit,
     ) -> Result<Self, StartError> {
-        let group = Arc::new(Group::default());
+        let group = Arc::new(ProcessGroup::default());
         let (sender, ended) = oneshot::channel();
         let owned = Arc::clone(&group);
         Builder::new()
             .name("health-command".to_owned())
             .spawn(move || {
-                let ended = make().and_then(|command| run(command, &owned));
+                let ended = build().and_then(|command| run(command, &owned));
                 drop(permit);
                 // The receiver is gone if the run was dropped.
                 let _ = sender.send(ended);
@@ -65,7 +65,7 @@ impl Running {
     }
 
     /// Waits until the command has ended; `None` if its thread panicked. Cancel safe.
-    pub(super) async fn ended(&mut self) -> Option<Result<Ended, StartError>> {
+    pub(super) async fn ended(&mut self) -> Option<Result<FinishedCommand, StartError>> {
         (&mut self.ended).await.ok()
     }
 
@@ -75,7 +75,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningCommand {
     fn drop(&mut self) {
         self.group.kill();
     }
@@ -92,9 +92,9 @@ enum State {
 }
 
 #[derive(Debug, Default)]
-struct Group(Mutex<State>);
+struct ProcessGroup(Mutex<State>);
 
-impl Group {
+impl ProcessGroup {
     fn kill(&self) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match &*state {
@@ -132,7 +132,7 @@ fn kill_group(leader: Pid) {
 }
 
 /// Blocks until the command has ended.
-fn run(command: Command, group: &Arc<Group>) -> Result<Ended, StartError> {
+fn run(command: Command, group: &Arc<ProcessGroup>) -> Result<FinishedCommand, StartError> {
     let program = Path::new(command.get_program()).to_owned();
     let (end_reader, end_writer) = io::pipe().map_err(StartError::Pipe)?;
     let (mut child, descendants) = Descendants::spawn(command, |command| {
@@ -161,10 +161,10 @@ fn run(command: Command, group: &Arc<Group>) -> Result<Ended, StartError> {
             return Err(StartError::Thread(error));
         }
     };
-    let written = streams::read(child.stdout.take(), child.stderr.take(), &end_reader);
+    let output = streams::read(child.stdout.take(), child.stderr.take(), &end_reader);
     if !matches!(
-        &written,
-        Ok(Written {
+        &output,
+        Ok(CapturedOutput {
             is_too_long: false,
             ..
         })
@@ -173,7 +173,7 @@ fn run(command: Command, group: &Arc<Group>) -> Result<Ended, StartError> {
     }
     let _ = watcher.join();
     let exit = reap(leader, &descendants);
-    Ok(Ended { exit, written })
+    Ok(FinishedCommand { exit, output })
 }
 
 /// Waits until the leader has ended, without reaping it.
@@ -190,14 +190,14 @@ fn reap(leader: Pid, descendants: &Descendants) -> Exit {
     let mut exit = Exit::Lost;
     loop {
         match waitpgid(leader, WaitOptions::empty()) {
-            Ok(Some((pid, status))) if pid == leader => exit = exit_of(status),
+            Ok(Some((pid, status))) if pid == leader => exit = decode_status(status),
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(_) => return exit,
         }
     }
 }
 
-fn exit_of(status: WaitStatus) -> Exit {
+fn decode_status(status: WaitStatus) -> Exit {
     match (status.exit_status(), status.terminating_signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, Some(signal)) => Exit::Signal(signal),

@@ -3,32 +3,32 @@
 
 use health_core::{Outcome, Status};
 
-use super::group::{Ended, Exit};
+use super::group::{Exit, FinishedCommand};
 use super::perfdata;
 use super::program::StartError;
-use super::streams::Written;
+use super::streams::CapturedOutput;
 
 /// How many bytes of the output are in the message.
 const MAX_LINE: usize = 512;
 
-pub(super) fn outcome(program: &str, ended: Ended) -> Outcome {
-    let written = match ended.written {
-        Ok(written) => written,
+pub(super) fn outcome(program: &str, ended: FinishedCommand) -> Outcome {
+    let output = match ended.output {
+        Ok(output) => output,
         Err(error) => {
             return Outcome::unhealthy(format!("{program}: its output cannot be read"))
                 .with_error(error);
         }
     };
-    let stderr = stderr(&written);
-    if written.is_too_long {
+    let stderr = stderr(&output);
+    if output.is_too_long {
         return Outcome::unhealthy(format!(
             "{program} wrote more than 1 MiB and was killed; let it write one line"
         ));
     }
-    let text = String::from_utf8_lossy(&written.stdout);
+    let text = String::from_utf8_lossy(&output.stdout);
     let (line, values) = split(&text);
     let outcome = match ended.exit {
-        Exit::Code(code) => by_code(program, code, line).detail("exit_code", code),
+        Exit::Code(code) => exit_code_outcome(program, code, line).detail("exit_code", code),
         Exit::Signal(signal) => {
             Outcome::unhealthy(format!("{program} was killed by signal {signal}"))
                 .detail("signal", signal)
@@ -51,11 +51,11 @@ pub(super) fn outcome(program: &str, ended: Ended) -> Outcome {
 }
 
 /// The outcome of a program that was killed at its deadline.
-pub(super) fn killed(program: &str, seconds: f64, ended: &Ended) -> Outcome {
+pub(super) fn killed(program: &str, seconds: f64, ended: &FinishedCommand) -> Outcome {
     let outcome = Outcome::timeout(format!(
         "{program} did not end within {seconds:.1} s and was killed"
     ));
-    match ended.written.as_ref().ok().and_then(stderr) {
+    match ended.output.as_ref().ok().and_then(stderr) {
         Some(stderr) => outcome.with_error(stderr),
         None => outcome,
     }
@@ -81,7 +81,7 @@ pub(super) fn not_started(program: &str, error: StartError) -> Outcome {
     Outcome::unhealthy(format!("{program}: {advice}")).with_error(error)
 }
 
-fn by_code(program: &str, code: i32, line: &str) -> Outcome {
+fn exit_code_outcome(program: &str, code: i32, line: &str) -> Outcome {
     // UNKNOWN proves nothing, so it is not healthy.
     let (status, state) = match code {
         0 => (Status::Healthy, "ok"),
@@ -129,8 +129,8 @@ fn split(text: &str) -> (&str, String) {
 }
 
 /// Formats stderr for the log; `None` if it is empty.
-fn stderr(written: &Written) -> Option<String> {
-    let text = String::from_utf8_lossy(&written.stderr);
+fn stderr(output: &CapturedOutput) -> Option<String> {
+    let text = String::from_utf8_lossy(&output.stderr);
     let text = text.trim();
     (!text.is_empty()).then(|| format!("stderr: {text}"))
 }
@@ -138,16 +138,16 @@ fn stderr(written: &Written) -> Option<String> {
 /// Converts arbitrary output into an outcome.
 #[cfg(fuzzing)]
 pub fn fuzz(code: i32, stdout: &[u8], stderr: &[u8]) -> Outcome {
-    let written = Written {
+    let output = CapturedOutput {
         stdout: stdout.to_vec(),
         stderr: stderr.to_vec(),
         is_too_long: false,
     };
     outcome(
         "fuzz",
-        Ended {
+        FinishedCommand {
             exit: Exit::Code(code),
-            written: Ok(written),
+            output: Ok(output),
         },
     )
 }
@@ -160,15 +160,15 @@ mod tests {
 
     use super::*;
 
-    fn ended(exit: Exit, stdout: &str, stderr: &str) -> Ended {
-        let written = Written {
+    fn ended(exit: Exit, stdout: &str, stderr: &str) -> FinishedCommand {
+        let output = CapturedOutput {
             stdout: stdout.into(),
             stderr: stderr.into(),
             is_too_long: false,
         };
-        Ended {
+        FinishedCommand {
             exit,
-            written: Ok(written),
+            output: Ok(output),
         }
     }
 
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn invalid_utf_8_is_replaced_and_long_lines_are_cut() {
         let mut bytes = ended(Exit::Code(1), "", "");
-        bytes.written.as_mut().unwrap().stdout = vec![b'a', 0xff, b'b'];
+        bytes.output.as_mut().unwrap().stdout = vec![b'a', 0xff, b'b'];
         assert_eq!(outcome("p", bytes).message(), "a\u{fffd}b");
         let long = "ä".repeat(MAX_LINE);
         let shown = outcome("p", ended(Exit::Code(1), &long, ""));
@@ -277,9 +277,9 @@ mod tests {
     #[test]
     fn a_flood_and_unreadable_output_are_unhealthy() {
         let mut flood = ended(Exit::Code(0), "OK", "");
-        flood.written.as_mut().unwrap().is_too_long = true;
+        flood.output.as_mut().unwrap().is_too_long = true;
         let mut broken = ended(Exit::Code(0), "", "");
-        broken.written = Err(io::Error::other("x"));
+        broken.output = Err(io::Error::other("x"));
         for (end, word) in [(flood, "1 MiB"), (broken, "cannot be read")] {
             let outcome = outcome("p", end);
             assert_eq!(outcome.status(), Status::Unhealthy);

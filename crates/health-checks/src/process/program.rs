@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 /// The search path if the service has no `PATH`.
-pub(super) const USUAL_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+pub(super) const DEFAULT_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 #[derive(Debug, Error)]
 pub(super) enum StartError {
@@ -68,7 +68,7 @@ mod tests {
             ("/bin/sh", "", Some("/bin/sh")),
             ("sh", "", None),
             ("sh", "bin:.", None),
-            ("no-such-program", USUAL_PATH, None),
+            ("no-such-program", DEFAULT_PATH, None),
             ("/no/such", "/bin", None),
         ] {
             let file = find(Path::new(program), OsStr::new(path)).ok();

@@ -16,7 +16,7 @@ const NO_WAIT: Timespec = Timespec {
 };
 
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct CapturedOutput {
     pub(super) stdout: Vec<u8>,
     pub(super) stderr: Vec<u8>,
     /// Whether a stream exceeded [`MAX_READ`].
@@ -32,7 +32,7 @@ pub(super) fn read(
     stdout: Option<ChildStdout>,
     stderr: Option<ChildStderr>,
     ended: &PipeReader,
-) -> io::Result<Written> {
+) -> io::Result<CapturedOutput> {
     let mut stdout = Stream::new(stdout);
     let mut stderr = Stream::new(stderr);
     let mut has_ended = false;
@@ -52,7 +52,7 @@ pub(super) fn read(
             break;
         }
     }
-    Ok(Written {
+    Ok(CapturedOutput {
         is_too_long: stdout.is_too_long() || stderr.is_too_long(),
         stdout: stdout.kept,
         stderr: stderr.kept,

@@ -62,7 +62,7 @@ impl Version {
 
 /// Where a hierarchy is mounted, and which part of it.
 #[derive(Debug, PartialEq, Eq)]
-struct Mounted {
+struct CgroupMount {
     version: Version,
     /// The group that is mounted at `point`.
     root: PathBuf,
@@ -75,11 +75,11 @@ struct Mounted {
 pub(crate) struct MemoryGroups {
     /// `/`, or a temporary directory in tests.
     root: PathBuf,
-    found: Mutex<Option<Found>>,
+    found: Mutex<Option<GroupPaths>>,
 }
 
 #[derive(Debug)]
-struct Found {
+struct GroupPaths {
     membership: String,
     version: Version,
     /// From the innermost outwards, as far as they are visible here.
@@ -118,12 +118,12 @@ impl MemoryGroups {
         Ok(fullest)
     }
 
-    fn find(&self, membership: String) -> io::Result<Option<Found>> {
+    fn find(&self, membership: String) -> io::Result<Option<GroupPaths>> {
         let Some(mounts) = read(&self.root.join("proc/self/mountinfo"))? else {
             return Ok(None);
         };
         let mounts = visible(mounts.lines().filter_map(parse_mount));
-        let Some((point, group, version)) = place(&membership, &mounts) else {
+        let Some((point, group, version)) = locate_group(&membership, &mounts) else {
             return Ok(None);
         };
         let within = |path: &Path| {
@@ -136,7 +136,7 @@ impl MemoryGroups {
             .take_while(|directory| directory.starts_with(point))
             .map(within)
             .collect();
-        Ok(Some(Found {
+        Ok(Some(GroupPaths {
             membership,
             version,
             directories,
@@ -193,8 +193,8 @@ fn parse(text: &str) -> Option<u64> {
 }
 
 /// Removes mounts that are covered by a later one at the same point.
-fn visible(mounts: impl Iterator<Item = Mounted>) -> Vec<Mounted> {
-    let mut visible: Vec<Mounted> = Vec::new();
+fn visible(mounts: impl Iterator<Item = CgroupMount>) -> Vec<CgroupMount> {
+    let mut visible: Vec<CgroupMount> = Vec::new();
     for mount in mounts {
         visible.retain(|earlier| earlier.point != mount.point);
         visible.push(mount);
@@ -204,20 +204,23 @@ fn visible(mounts: impl Iterator<Item = Mounted>) -> Vec<Mounted> {
 
 /// The mount point of the hierarchy that accounts for memory, the path of this process's group
 /// below it, and the version. If version 1 accounts for memory, version 2 does not.
-fn place<'a>(membership: &str, mounts: &'a [Mounted]) -> Option<(&'a Path, PathBuf, Version)> {
+fn locate_group<'a>(
+    membership: &str,
+    mounts: &'a [CgroupMount],
+) -> Option<(&'a Path, PathBuf, Version)> {
     [Version::One, Version::Two]
         .into_iter()
         .find_map(|version| {
             let group = group(membership, version)?;
-            let mut of_version = mounts.iter().filter(|mount| mount.version == version);
-            let shown = |mount: &'a Mounted| {
+            let mut candidates = mounts.iter().filter(|mount| mount.version == version);
+            let shown = |mount: &'a CgroupMount| {
                 let below = group.strip_prefix(&mount.root).ok()?;
                 // The path of a group outside of the cgroup namespace begins with `..`.
                 let plain = !below.starts_with("..");
                 plain.then(|| (mount.point.as_path(), below.to_owned(), version))
             };
-            let first = of_version.clone().next()?;
-            of_version
+            let first = candidates.clone().next()?;
+            candidates
                 .find_map(shown)
                 // In some containers the path is that on the host, and only the container's own
                 // group is mounted.
@@ -240,7 +243,7 @@ fn group(membership: &str, version: Version) -> Option<PathBuf> {
 
 /// One line of `/proc/self/mountinfo`, if it mounts a hierarchy that may limit memory:
 /// `31 23 0:28 ROOT POINT OPTIONS … - KIND SOURCE SUPER-OPTIONS`.
-fn parse_mount(line: &str) -> Option<Mounted> {
+fn parse_mount(line: &str) -> Option<CgroupMount> {
     let (mount, file_system) = line.split_once(" - ")?;
     let mut fields = mount.split(' ').skip(3);
     let path = |field: &str| PathBuf::from(&*String::from_utf8_lossy(&unescape(field.as_bytes())));
@@ -252,7 +255,7 @@ fn parse_mount(line: &str) -> Option<Mounted> {
         "cgroup" if fields.nth(1)?.split(',').any(|name| name == "memory") => Version::One,
         _ => return None,
     };
-    Some(Mounted {
+    Some(CgroupMount {
         version,
         root,
         point,
@@ -323,7 +326,7 @@ mod tests {
     }
 
     /// A machine with these files, and with the cgroups of a process in `/proc/self`.
-    fn seen_by(membership: &str, mounts: &[&str], files: &str) -> tempfile::TempDir {
+    fn machine_with_process(membership: &str, mounts: &[&str], files: &str) -> tempfile::TempDir {
         let machine = machine(files);
         let own = machine.path().join("proc/self");
         fs::create_dir_all(&own).unwrap();
@@ -334,7 +337,7 @@ mod tests {
 
     /// The memory and the limit of the fullest group.
     fn fullest(membership: &str, mounts: &[&str], files: &str) -> Option<(u64, u64)> {
-        let machine = seen_by(membership, mounts, files);
+        let machine = machine_with_process(membership, mounts, files);
         let group = MemoryGroups::new(machine.path()).fullest(MACHINE).unwrap();
         group.map(|group| (group.used, group.limit))
     }
@@ -502,7 +505,7 @@ mod tests {
                      sys/fs/cgroup/a/memory.current = 1
                      sys/fs/cgroup/b/memory.max = 7
                      sys/fs/cgroup/b/memory.current = 1";
-        let machine = seen_by("0::/a", &[MOUNT_2], files);
+        let machine = machine_with_process("0::/a", &[MOUNT_2], files);
         let groups = MemoryGroups::new(machine.path());
         let limit = || groups.fullest(MACHINE).unwrap().unwrap().limit;
         assert_eq!(limit(), 1000);

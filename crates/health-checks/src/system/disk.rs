@@ -68,7 +68,7 @@ pub struct DiskCheck {
     mount_point_required: bool,
 }
 
-struct Measured {
+struct DiskMeasurement {
     space: Space,
     write_error: Option<io::Error>,
 }
@@ -84,21 +84,21 @@ enum DiskError {
 }
 
 impl DiskCheck {
-    /// Watches the file system that holds `path`. A relative path starts from the present working
+    /// Watches the file system that holds `path`. A relative path starts from the current working
     /// directory.
     pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
-        Ok(Self::at(WatchedPath::new(NAME, path)?))
+        Ok(Self::from_path(WatchedPath::new(NAME, path)?))
     }
 
     /// Watches the file system that holds `/`.
     pub fn root() -> Self {
-        Self::at(WatchedPath {
+        Self::from_path(WatchedPath {
             written: "/".into(),
             absolute: "/".into(),
         })
     }
 
-    fn at(path: WatchedPath) -> Self {
+    fn from_path(path: WatchedPath) -> Self {
         Self {
             path,
             limits: LIMITS,
@@ -143,7 +143,7 @@ impl DiskCheck {
         self
     }
 
-    fn measure(&self, known_mount: &Mutex<Option<Mount>>) -> Result<Measured, DiskError> {
+    fn measure(&self, known_mount: &Mutex<Option<Mount>>) -> Result<DiskMeasurement, DiskError> {
         let path = self.path.absolute.as_path();
         let space = space::measure(path);
         let mount = Mount::holding(path).ok();
@@ -172,12 +172,12 @@ impl DiskCheck {
         } else {
             write_error(path)
         };
-        Ok(Measured { space, write_error })
+        Ok(DiskMeasurement { space, write_error })
     }
 
-    fn outcome(&self, measured: Result<Measured, DiskError>) -> Outcome {
+    fn outcome(&self, measured: Result<DiskMeasurement, DiskError>) -> Outcome {
         let disk = self.path.written.display();
-        let Measured { space, write_error } = match measured {
+        let DiskMeasurement { space, write_error } = match measured {
             Ok(measured) => measured,
             Err(error) => {
                 let advice = match &error {
@@ -192,7 +192,7 @@ impl DiskCheck {
             }
         };
         let used = space.used_fraction();
-        let mut worst = Finding::new("", used, self.limits);
+        let mut worst = Usage::new("", used, self.limits);
         let mut outcome = Outcome::healthy()
             .detail("used_percent", percent(used))
             .detail("total_bytes", space.total_bytes)
@@ -201,7 +201,7 @@ impl DiskCheck {
         if let (Some(Inodes { total, available }), Some(limits)) = (space.inodes, self.inode_limits)
         {
             let used = used_fraction(total, available);
-            let inodes = Finding::new("inodes ", used, limits);
+            let inodes = Usage::new("inodes ", used, limits);
             if inodes.status > worst.status {
                 worst = inodes;
             }
@@ -225,11 +225,11 @@ impl DiskCheck {
                 .with_message(format!("disk {disk} {problem}"))
                 .with_error(error);
         }
-        let Finding { what, .. } = worst;
+        let Usage { label, .. } = worst;
         let (used, limit) = (percent(worst.used), percent(worst.limit));
         outcome
             .with_status(worst.status)
-            .with_message(format!("disk {disk} {what}{used} % used, limit {limit} %"))
+            .with_message(format!("disk {disk} {label}{used} % used, limit {limit} %"))
     }
 }
 
@@ -249,18 +249,18 @@ fn write_problem(error: &io::Error, full: bool) -> Option<&'static str> {
 }
 
 /// The usage of space or inodes, compared with its limits.
-struct Finding {
-    what: &'static str,
+struct Usage {
+    label: &'static str,
     used: f64,
     status: Status,
     limit: f64,
 }
 
-impl Finding {
-    fn new(what: &'static str, used: f64, limits: Limits) -> Self {
+impl Usage {
+    fn new(label: &'static str, used: f64, limits: Limits) -> Self {
         let (status, limit) = limits.judge(used);
         Self {
-            what,
+            label,
             used,
             status,
             limit,
@@ -306,8 +306,8 @@ mod tests {
         }
     }
 
-    fn writable(space: Space) -> Measured {
-        Measured {
+    fn writable(space: Space) -> DiskMeasurement {
+        DiskMeasurement {
             space,
             write_error: None,
         }
@@ -490,7 +490,7 @@ mod tests {
             (QuotaExceeded, 500, "quota"),
             (Other, 500, "refuses writes"),
         ] {
-            let outcome = disk.outcome(Ok(Measured {
+            let outcome = disk.outcome(Ok(DiskMeasurement {
                 space: space(1000, available),
                 write_error: Some(kind.into()),
             }));

@@ -10,9 +10,9 @@ use humantime::format_duration;
 use thiserror::Error;
 
 use crate::clock;
+use crate::duration::{MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
 use crate::path::WatchedPath;
-use crate::span::{LONGEST, SHORTEST, checked};
 
 const NAME: &str = "file-age";
 /// How far the clock that dated a file may be ahead of this machine's.
@@ -52,7 +52,7 @@ pub struct FileAgeCheck {
 }
 
 #[derive(Debug)]
-struct File {
+struct FileInfo {
     modified: SystemTime,
     size_bytes: u64,
     /// Its name, and how many files there are, if it is the newest of a directory.
@@ -73,9 +73,9 @@ enum FileError {
 
 impl FileAgeCheck {
     /// Watches one file, which may be no older than `max_age`. Links are followed. A relative path
-    /// starts from the present working directory.
+    /// starts from the current working directory.
     pub fn new(path: impl Into<PathBuf>, max_age: Duration) -> Result<Self, InvalidCheck> {
-        Self::with(path.into(), max_age, false)
+        Self::from_parts(path.into(), max_age, false)
     }
 
     /// Watches a directory, whose newest file may be no older than `max_age`. Files in directories
@@ -84,11 +84,16 @@ impl FileAgeCheck {
         directory: impl Into<PathBuf>,
         max_age: Duration,
     ) -> Result<Self, InvalidCheck> {
-        Self::with(directory.into(), max_age, true)
+        Self::from_parts(directory.into(), max_age, true)
     }
 
-    fn with(path: PathBuf, max_age: Duration, is_directory: bool) -> Result<Self, InvalidCheck> {
-        let max_age = checked(NAME, "a maximum age", max_age, SHORTEST..=LONGEST)?;
+    fn from_parts(
+        path: PathBuf,
+        max_age: Duration,
+        is_directory: bool,
+    ) -> Result<Self, InvalidCheck> {
+        let max_age =
+            validate_duration(NAME, "a maximum age", max_age, MIN_DURATION..=MAX_DURATION)?;
         Ok(Self {
             path: WatchedPath::new(NAME, path)?,
             is_directory,
@@ -101,8 +106,8 @@ impl FileAgeCheck {
 
     /// Degraded above `age`, which is at most the maximum age.
     pub fn degraded_above(mut self, age: Duration) -> Result<Self, InvalidCheck> {
-        let range = SHORTEST..=self.unhealthy_above;
-        self.degraded_above = checked(NAME, "the age of a degraded file", age, range)?;
+        let range = MIN_DURATION..=self.unhealthy_above;
+        self.degraded_above = validate_duration(NAME, "the age of a degraded file", age, range)?;
         Ok(self)
     }
 
@@ -119,7 +124,7 @@ impl FileAgeCheck {
         self
     }
 
-    fn find(&self) -> Result<File, FileError> {
+    fn find(&self) -> Result<FileInfo, FileError> {
         if self.is_directory {
             return self.newest();
         }
@@ -127,14 +132,14 @@ impl FileAgeCheck {
         if metadata.is_dir() {
             return Err(FileError::Directory);
         }
-        Ok(File {
+        Ok(FileInfo {
             modified: metadata.modified()?,
             size_bytes: metadata.len(),
             newest: None,
         })
     }
 
-    fn newest(&self) -> Result<File, FileError> {
+    fn newest(&self) -> Result<FileInfo, FileError> {
         let mut newest: Option<(SystemTime, String, Metadata)> = None;
         let mut files = 0;
         for (number, entry) in fs::read_dir(&self.path.absolute)?.enumerate() {
@@ -164,14 +169,14 @@ impl FileAgeCheck {
             }
         }
         let (modified, name, metadata) = newest.ok_or(FileError::Empty)?;
-        Ok(File {
+        Ok(FileInfo {
             modified,
             size_bytes: metadata.len(),
             newest: Some((name, files)),
         })
     }
 
-    fn outcome(&self, found: Result<File, FileError>, now: SystemTime) -> Outcome {
+    fn outcome(&self, found: Result<FileInfo, FileError>, now: SystemTime) -> Outcome {
         let path = self.path.written.display();
         let file = match found {
             Ok(file) => file,
@@ -180,7 +185,7 @@ impl FileAgeCheck {
                 return Outcome::unhealthy(format!("{path}: {advice}")).with_error(error);
             }
         };
-        let what = if self.is_directory {
+        let subject = if self.is_directory {
             format!("the newest file in {path}")
         } else {
             format!("file {path}")
@@ -197,18 +202,18 @@ impl FileAgeCheck {
             (Status::Healthy, self.unhealthy_above)
         };
         let outcome = if ahead > MAX_AHEAD {
-            let ahead = seconds(ahead);
+            let ahead = format_age(ahead);
             Outcome::unhealthy(format!(
-                "{what} is dated {ahead} ahead; correct the clock, or write the file again"
+                "{subject} is dated {ahead} ahead; correct the clock, or write the file again"
             ))
         } else if file.size_bytes < self.min_bytes {
-            let (size, least) = (file.size_bytes, self.min_bytes);
+            let (size, min) = (file.size_bytes, self.min_bytes);
             Outcome::unhealthy(format!(
-                "{what} has {size} bytes; at least {least} are required"
+                "{subject} has {size} bytes; at least {min} are required"
             ))
         } else {
-            let (age, limit) = (seconds(age), seconds(limit));
-            Outcome::new(status, format!("{what} is {age} old, limit {limit}"))
+            let (age, limit) = (format_age(age), format_age(limit));
+            Outcome::new(status, format!("{subject} is {age} old, limit {limit}"))
         };
         let outcome = outcome
             .detail("age_seconds", age.as_secs())
@@ -239,7 +244,7 @@ impl FileAgeCheck {
 }
 
 /// Formats as in `1day 2h`. A duration below a second is shown in milliseconds.
-fn seconds(duration: Duration) -> humantime::FormattedDuration {
+fn format_age(duration: Duration) -> humantime::FormattedDuration {
     if duration < Duration::from_secs(1) {
         let ms = u64::from(duration.subsec_millis());
         return format_duration(Duration::from_millis(ms));
@@ -268,8 +273,8 @@ mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_hours(500_000)
     }
 
-    fn file(modified: SystemTime, size_bytes: u64) -> File {
-        File {
+    fn file(modified: SystemTime, size_bytes: u64) -> FileInfo {
+        FileInfo {
             modified,
             size_bytes,
             newest: None,
@@ -342,7 +347,7 @@ mod tests {
     #[test]
     fn the_newest_of_a_directory() {
         let check = FileAgeCheck::newest_in("/d", HOUR).unwrap();
-        let newest = File {
+        let newest = FileInfo {
             newest: Some(("monday.gz".to_owned(), 7)),
             ..file(now() - HOUR, 5)
         };

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn not_measured_is_not_healthy() {
+    fn a_failed_measurement_is_unhealthy() {
         let outcome = MachineMemoryCheck::new().outcome(Err(io::ErrorKind::Other.into()));
         assert_eq!(outcome.status(), Status::Unhealthy);
         assert!(outcome.error().is_some());

@@ -10,7 +10,7 @@ use super::cgroup::MemoryGroups;
 use super::machine_memory::Ram;
 use super::own_memory;
 use crate::invalid::InvalidCheck;
-use crate::limits::{Figure, figure};
+use crate::limits::{HumanNumber, figure};
 
 const NAME: &str = "memory";
 /// One MB in bytes: a million, not 2^20.
@@ -45,12 +45,12 @@ const FRACTION: f64 = 0.9;
 #[derive(Clone, Debug, PartialEq)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct MemoryCheck {
-    limit: Limit,
+    limit: MemoryLimit,
     degraded_above: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Limit {
+enum MemoryLimit {
     Bytes(u64),
     /// A fraction of the memory limit of the cgroup.
     Cgroup(f64),
@@ -58,7 +58,7 @@ enum Limit {
 
 /// The result of a measurement.
 #[derive(Clone, Copy, Debug)]
-struct Measured {
+struct MemoryMeasurement {
     used_bytes: u64,
     limit_bytes: u64,
     /// `cgroup` or `machine` if the limit is a fraction.
@@ -69,7 +69,7 @@ impl Default for MemoryCheck {
     /// Compares with 0.9 of the memory limit of this process's cgroup; see
     /// [`of_cgroup`](Self::of_cgroup).
     fn default() -> Self {
-        Self::with(Limit::Cgroup(FRACTION))
+        Self::from_limit(MemoryLimit::Cgroup(FRACTION))
     }
 }
 
@@ -82,7 +82,7 @@ impl MemoryCheck {
                 NAME,
                 format!(
                     "a limit of {} MB is invalid; give a positive number of megabytes",
-                    Figure(limit_mb)
+                    HumanNumber(limit_mb)
                 ),
             ));
         }
@@ -102,7 +102,7 @@ impl MemoryCheck {
                 "a limit of 0 bytes is invalid; give a positive number",
             ));
         }
-        Ok(Self::with(Limit::Bytes(limit_bytes)))
+        Ok(Self::from_limit(MemoryLimit::Bytes(limit_bytes)))
     }
 
     /// Compares with a fraction of the memory limit of this process's cgroup (version 1 or 2).
@@ -123,14 +123,14 @@ impl MemoryCheck {
                 NAME,
                 format!(
                     "a limit of {} of all memory is invalid; give a fraction over 0, at most 1",
-                    Figure(fraction)
+                    HumanNumber(fraction)
                 ),
             ));
         }
-        Ok(Self::with(Limit::Cgroup(fraction)))
+        Ok(Self::from_limit(MemoryLimit::Cgroup(fraction)))
     }
 
-    fn with(limit: Limit) -> Self {
+    fn from_limit(limit: MemoryLimit) -> Self {
         Self {
             limit,
             degraded_above: DEGRADED_ABOVE,
@@ -144,7 +144,7 @@ impl MemoryCheck {
                 NAME,
                 format!(
                     "cannot be degraded above {} of its limit; give a fraction over 0, at most 1",
-                    Figure(fraction)
+                    HumanNumber(fraction)
                 ),
             ));
         }
@@ -159,29 +159,29 @@ impl MemoryCheck {
         }
     }
 
-    fn measure(&self, groups: &MemoryGroups) -> Result<Measured, Outcome> {
+    fn measure(&self, groups: &MemoryGroups) -> Result<MemoryMeasurement, Outcome> {
         let own_memory = || own_memory::read().map_err(unmeasured("memory of this process"));
         let fraction = match self.limit {
-            Limit::Bytes(limit_bytes) => {
-                return Ok(Measured {
+            MemoryLimit::Bytes(limit_bytes) => {
+                return Ok(MemoryMeasurement {
                     used_bytes: own_memory()?,
                     limit_bytes,
                     limit_of: None,
                 });
             }
-            Limit::Cgroup(fraction) => fraction,
+            MemoryLimit::Cgroup(fraction) => fraction,
         };
         let machine = Ram::read().map_err(unmeasured("memory of the machine"))?;
         let machine = machine.total;
         let group = groups.fullest(machine);
         let group = group.map_err(unmeasured("memory of the cgroup"))?;
         Ok(match group {
-            Some(group) => Measured {
+            Some(group) => MemoryMeasurement {
                 used_bytes: group.used,
                 limit_bytes: part(group.limit, fraction),
                 limit_of: Some("cgroup"),
             },
-            None => Measured {
+            None => MemoryMeasurement {
                 used_bytes: own_memory()?,
                 limit_bytes: part(machine, fraction),
                 limit_of: Some("machine"),
@@ -199,18 +199,18 @@ impl MemoryCheck {
         }
     }
 
-    fn outcome(&self, measured: Measured) -> Outcome {
-        let Measured {
+    fn outcome(&self, measured: MemoryMeasurement) -> Outcome {
+        let MemoryMeasurement {
             used_bytes,
             limit_bytes,
             limit_of,
         } = measured;
-        let whose = match limit_of {
+        let subject = match limit_of {
             Some("cgroup") => "memory of the cgroup",
             _ => "memory",
         };
-        let (used, limit) = (shown(used_bytes), shown(limit_bytes));
-        let message = format!("{whose} {used} MB used, limit {limit} MB");
+        let (used, limit) = (format_megabytes(used_bytes), format_megabytes(limit_bytes));
+        let message = format!("{subject} {used} MB used, limit {limit} MB");
         Outcome::new(self.judge(used_bytes, limit_bytes), message)
             .detail("used_bytes", used_bytes)
             .detail("limit_bytes", limit_bytes)
@@ -219,8 +219,8 @@ impl MemoryCheck {
     }
 }
 
-fn unmeasured(what: &'static str) -> impl Fn(io::Error) -> Outcome {
-    move |error| Outcome::unhealthy(format!("{what} cannot be measured")).with_error(error)
+fn unmeasured(subject: &'static str) -> impl Fn(io::Error) -> Outcome {
+    move |error| Outcome::unhealthy(format!("{subject} cannot be measured")).with_error(error)
 }
 
 /// Megabytes with one decimal.
@@ -229,7 +229,7 @@ fn megabytes(bytes: u64) -> f64 {
 }
 
 /// Megabytes for a message, with a decimal below 10.
-fn shown(bytes: u64) -> String {
+fn format_megabytes(bytes: u64) -> String {
     let megabytes = megabytes(bytes);
     let decimals = usize::from(megabytes < 10.0);
     format!("{megabytes:.decimals$}")
@@ -262,8 +262,12 @@ health_core::registration_options!(MemoryCheck);
 mod tests {
     use super::*;
 
-    fn measured(used_bytes: u64, limit_bytes: u64, limit_of: Option<&'static str>) -> Measured {
-        Measured {
+    fn measured(
+        used_bytes: u64,
+        limit_bytes: u64,
+        limit_of: Option<&'static str>,
+    ) -> MemoryMeasurement {
+        MemoryMeasurement {
             used_bytes,
             limit_bytes,
             limit_of,
@@ -343,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn not_measured_is_not_healthy() {
+    fn a_failed_measurement_is_unhealthy() {
         let root = tempfile::tempdir().unwrap();
         // A directory, so that the file cannot be read.
         std::fs::create_dir_all(root.path().join("proc/self/cgroup")).unwrap();

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_has_a_name_of_its_own() {
+    fn default_checks_have_distinct_names() {
         let mut names: Vec<String> = defaults()
             .iter()
             .map(|registration| registration.spec().name.clone())

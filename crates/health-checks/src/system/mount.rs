@@ -36,8 +36,8 @@ impl Mount {
 #[cfg(target_os = "linux")]
 fn file_system(path: &Path) -> Option<String> {
     use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
-    let answer = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
-    let id = format!("{} ", answer.stx_mnt_id);
+    let stat = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
+    let id = format!("{} ", stat.stx_mnt_id);
     let mounts = std::fs::read("/proc/self/mountinfo").ok()?;
     let mounts = String::from_utf8_lossy(&mounts);
     let mount = mounts.lines().find(|mount| mount.starts_with(&id))?;
@@ -80,10 +80,10 @@ fn is_mount_point(path: &Path, parent: &Path) -> io::Result<bool> {
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
-        if let Ok(answer) = statx(CWD, path, AtFlags::empty(), StatxFlags::empty())
-            && (answer.stx_attributes_mask).contains(StatxAttributes::MOUNT_ROOT)
+        if let Ok(stat) = statx(CWD, path, AtFlags::empty(), StatxFlags::empty())
+            && (stat.stx_attributes_mask).contains(StatxAttributes::MOUNT_ROOT)
         {
-            return Ok(answer.stx_attributes.contains(StatxAttributes::MOUNT_ROOT));
+            return Ok(stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT));
         }
     }
     Ok(path.metadata()?.dev() != parent.metadata()?.dev())

@@ -49,12 +49,12 @@ pub struct PressureCheck {
     name: &'static str,
     resource: &'static str,
     file: &'static str,
-    share: Share,
+    kind: StallKind,
     limits: Limits,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Share {
+enum StallKind {
     /// At least one task waited.
     Some,
     /// All tasks that had work waited.
@@ -68,7 +68,7 @@ impl PressureCheck {
             name: "pressure-cpu",
             resource: "CPU",
             file: "/proc/pressure/cpu",
-            share: Share::Some,
+            kind: StallKind::Some,
             limits: Limits::rising(0.8, 0.95),
         }
     }
@@ -79,7 +79,7 @@ impl PressureCheck {
             name: "pressure-memory",
             resource: "memory",
             file: "/proc/pressure/memory",
-            share: Share::Full,
+            kind: StallKind::Full,
             limits: Limits::rising(0.2, 0.6),
         }
     }
@@ -90,14 +90,15 @@ impl PressureCheck {
             name: "pressure-io",
             resource: "I/O",
             file: "/proc/pressure/io",
-            share: Share::Full,
+            kind: StallKind::Full,
             limits: Limits::rising(0.5, 0.8),
         }
     }
 
     /// Whether the kernel measures this pressure.
     pub fn available(&self) -> bool {
-        self.read().is_ok_and(|text| self.judged(&text).is_some())
+        self.read()
+            .is_ok_and(|text| self.last_minute(&text).is_some())
     }
 
     /// Degraded and unhealthy from these fractions of the time, instead of those in the table.
@@ -111,12 +112,12 @@ impl PressureCheck {
         std::fs::read_to_string(self.file)
     }
 
-    fn judged(&self, text: &str) -> Option<f64> {
-        let share = match self.share {
-            Share::Some => "some",
-            Share::Full => "full",
+    fn last_minute(&self, text: &str) -> Option<f64> {
+        let kind = match self.kind {
+            StallKind::Some => "some",
+            StallKind::Full => "full",
         };
-        average(text, share, "avg60=")
+        average(text, kind, "avg60=")
     }
 
     fn outcome(&self, text: io::Result<String>) -> Outcome {
@@ -131,22 +132,22 @@ impl PressureCheck {
             Ok(text) => text,
             Err(error) => return unavailable().with_error(error),
         };
-        let Some(waited) = self.judged(&text) else {
+        let Some(waited) = self.last_minute(&text) else {
             return unavailable();
         };
         let (status, limit) = self.limits.judge(waited / 100.0);
-        let tasks = match self.share {
-            Share::Some => "some tasks",
-            Share::Full => "all tasks",
+        let tasks = match self.kind {
+            StallKind::Some => "some tasks",
+            StallKind::Full => "all tasks",
         };
         let limit = percent(limit);
         let message =
             format!("{resource} pressure: {tasks} waited {waited} % of the time, limit {limit} %");
         let mut outcome = Outcome::new(status, message);
-        for share in ["some", "full"] {
+        for kind in ["some", "full"] {
             for (time, key) in [("10s", "avg10="), ("60s", "avg60="), ("300s", "avg300=")] {
-                let key_of_detail = format!("{share}_{time}_percent");
-                outcome = outcome.detail_if_known(key_of_detail, average(&text, share, key));
+                let detail = format!("{kind}_{time}_percent");
+                outcome = outcome.detail_if_known(detail, average(&text, kind, key));
             }
         }
         outcome
@@ -168,9 +169,9 @@ health_core::registration_options!(PressureCheck);
 
 /// Reads a percentage from lines of `some avg10=0.12 avg60=1.00 avg300=0.50 total=123`, and the
 /// same for `full`.
-fn average(text: &str, share: &str, key: &str) -> Option<f64> {
+fn average(text: &str, kind: &str, key: &str) -> Option<f64> {
     let mut lines = text.lines();
-    let mut fields = lines.find_map(|line| line.strip_prefix(share))?.split(' ');
+    let mut fields = lines.find_map(|line| line.strip_prefix(kind))?.split(' ');
     let percent = fields.find_map(|field| field.strip_prefix(key))?;
     percent.parse().ok().filter(|p| (0.0..=100.0).contains(p))
 }

@@ -38,20 +38,20 @@ pub(super) const NO_SIZE: io::ErrorKind = io::ErrorKind::Unsupported;
 /// as long as the file system takes to answer.
 #[cfg(unix)]
 pub(crate) fn measure(path: &Path) -> io::Result<Space> {
-    let answer = rustix::fs::statvfs(path)?;
-    if answer.f_blocks == 0 {
+    let stat = rustix::fs::statvfs(path)?;
+    if stat.f_blocks == 0 {
         return Err(NO_SIZE.into());
     }
     Ok(Space {
-        total_bytes: answer.f_blocks.saturating_mul(answer.f_frsize),
-        used_bytes: answer
+        total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+        used_bytes: stat
             .f_blocks
-            .saturating_sub(answer.f_bfree)
-            .saturating_mul(answer.f_frsize),
-        available_bytes: answer.f_bavail.saturating_mul(answer.f_frsize),
-        inodes: (answer.f_files > 0).then_some(Inodes {
-            total: answer.f_files,
-            available: answer.f_favail,
+            .saturating_sub(stat.f_bfree)
+            .saturating_mul(stat.f_frsize),
+        available_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+        inodes: (stat.f_files > 0).then_some(Inodes {
+            total: stat.f_files,
+            available: stat.f_favail,
         }),
     })
 }

@@ -41,7 +41,7 @@ pub(crate) fn write_error(path: &Path) -> Option<io::Error> {
 
 #[cfg(unix)]
 pub(crate) fn is_mounted_read_only(path: &Path) -> bool {
-    statvfs(path).is_ok_and(|answer| answer.f_flag.contains(StatVfsMountFlags::RDONLY))
+    statvfs(path).is_ok_and(|stat| stat.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
 #[cfg(not(unix))]

@@ -34,10 +34,10 @@ pub enum Fault {
 /// The faults of one kind of call; by default there are none. Clones share them, so a test can change them at
 /// any time.
 #[derive(Clone, Debug, Default)]
-pub struct Faults(Arc<Mutex<Plan>>);
+pub struct Faults(Arc<Mutex<FaultPlan>>);
 
 #[derive(Debug, Default)]
-struct Plan {
+struct FaultPlan {
     script: VecDeque<Fault>,
     then: Fault,
 }
@@ -50,7 +50,7 @@ impl Faults {
 
     /// Injects one of these faults into each call, and then always `then`.
     pub fn script(&self, faults: impl IntoIterator<Item = Fault>, then: Fault) {
-        *self.plan() = Plan {
+        *self.plan() = FaultPlan {
             script: faults.into_iter().collect(),
             then,
         };
@@ -62,7 +62,7 @@ impl Faults {
         next.unwrap_or(plan.then)
     }
 
-    fn plan(&self) -> MutexGuard<'_, Plan> {
+    fn plan(&self) -> MutexGuard<'_, FaultPlan> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

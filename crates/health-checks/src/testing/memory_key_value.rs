@@ -24,7 +24,7 @@ use crate::distributed::{AdapterError, KeyValue};
 /// | `HangAfter` | the value is stored, and the call never returns | as `Hang` | the key is deleted, and the call never returns |
 #[derive(Clone, Debug, Default)]
 pub struct MemoryKeyValue {
-    values: Arc<Mutex<BTreeMap<String, Stored>>>,
+    values: Arc<Mutex<BTreeMap<String, StoredValue>>>,
     on_put: Faults,
     on_get: Faults,
     on_delete: Faults,
@@ -32,7 +32,7 @@ pub struct MemoryKeyValue {
 
 /// The value of a key, and one that is not visible yet.
 #[derive(Debug, Default)]
-struct Stored {
+struct StoredValue {
     visible: Option<Vec<u8>>,
     delayed: Option<(Instant, Vec<u8>)>,
 }
@@ -58,7 +58,7 @@ impl MemoryKeyValue {
         self.values().keys().cloned().collect()
     }
 
-    fn values(&self) -> MutexGuard<'_, BTreeMap<String, Stored>> {
+    fn values(&self) -> MutexGuard<'_, BTreeMap<String, StoredValue>> {
         self.values.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -69,7 +69,7 @@ impl MemoryKeyValue {
         match due {
             Some(due) => stored.delayed = Some((due, value)),
             None => {
-                *stored = Stored {
+                *stored = StoredValue {
                     visible: Some(value),
                     delayed: None,
                 }

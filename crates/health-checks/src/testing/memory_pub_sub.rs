@@ -32,11 +32,11 @@ pub struct MemoryPubSub {
 #[derive(Debug)]
 struct Subscriber {
     topic: String,
-    sender: UnboundedSender<Sent>,
+    sender: UnboundedSender<QueuedMessage>,
 }
 
 #[derive(Clone, Debug)]
-struct Sent {
+struct QueuedMessage {
     bytes: Vec<u8>,
     due: Option<Instant>,
 }
@@ -68,7 +68,7 @@ impl MemoryPubSub {
     fn send(&self, topic: &str, bytes: &[u8], delay: Option<Duration>) {
         let due = delay.and_then(|delay| clock::instant().checked_add(delay));
         let bytes = bytes.to_vec();
-        let sent = Sent { bytes, due };
+        let sent = QueuedMessage { bytes, due };
         for subscriber in self.subscribers().iter() {
             if subscriber.topic == topic {
                 // Fails if the subscription has just ended.
@@ -97,7 +97,7 @@ impl PubSub for MemoryPubSub {
             messages,
             fault,
             waiting: None,
-            again: None,
+            duplicate: None,
         }))
     }
 
@@ -124,18 +124,18 @@ impl PubSub for MemoryPubSub {
 }
 
 struct Subscription {
-    messages: UnboundedReceiver<Sent>,
+    messages: UnboundedReceiver<QueuedMessage>,
     fault: Fault,
     /// A message that was received, but is not due yet.
-    waiting: Option<Sent>,
+    waiting: Option<QueuedMessage>,
     /// The duplicate that the next call returns.
-    again: Option<Vec<u8>>,
+    duplicate: Option<Vec<u8>>,
 }
 
 #[async_trait]
 impl Messages for Subscription {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError> {
-        if let Some(bytes) = self.again.take() {
+        if let Some(bytes) = self.duplicate.take() {
             return Ok(Some(bytes));
         }
         loop {
@@ -154,7 +154,7 @@ impl Messages for Subscription {
                 Fault::Drop => {}
                 Fault::Corrupt => return Ok(Some(corrupt(&bytes))),
                 Fault::Duplicate => {
-                    self.again = Some(bytes.clone());
+                    self.duplicate = Some(bytes.clone());
                     return Ok(Some(bytes));
                 }
                 _ => return Ok(Some(bytes)),

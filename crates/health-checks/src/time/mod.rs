@@ -10,18 +10,18 @@ use async_trait::async_trait;
 use health_core::{Check, CheckContext, Outcome, Registration};
 use tokio::task::JoinSet;
 
-use self::sntp::{Answer, NoAnswer};
+use self::sntp::{ClockSample, SntpError};
 use crate::clock;
+use crate::duration::HumanDuration;
 use crate::endpoint::Endpoint;
 use crate::invalid::InvalidCheck;
 use crate::limits::Limits;
 use crate::lookup::Lookup;
-use crate::span::Span;
 
 const NAME: &str = "ntp-drift";
 const PORT: u16 = 123;
 /// RFC 4330, section 10: a client must not send requests to a server more often.
-const LEAST_INTERVAL: Duration = Duration::from_secs(15);
+const MIN_INTERVAL: Duration = Duration::from_secs(15);
 /// Milliseconds. Protocols that order events by clocks commonly tolerate a tenth of a second.
 /// `CockroachDB`, the strictest of the well-known databases, tolerates half a second by default.
 const LIMITS: Limits = Limits::rising(100.0, 500.0);
@@ -56,7 +56,7 @@ const RESERVE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct NtpDriftCheck {
-    servers: Vec<Arc<Server>>,
+    servers: Vec<Arc<NtpServer>>,
     limits: Limits,
 }
 
@@ -65,7 +65,7 @@ impl NtpDriftCheck {
     pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Result<Self, InvalidCheck> {
         let mut parsed = Vec::new();
         for (number, server) in (1..).zip(servers) {
-            let Some(server) = Server::parse(server.as_ref()) else {
+            let Some(server) = NtpServer::parse(server.as_ref()) else {
                 // Not shown, as it may be a URL with a password.
                 let problem = format!("server {number} is not a host; give `host` or `host:port`");
                 return Err(InvalidCheck::new(NAME, problem));
@@ -90,7 +90,7 @@ impl NtpDriftCheck {
         Ok(self)
     }
 
-    fn outcome(&self, results: Vec<(&str, Result<Answer, NoAnswer>)>) -> Outcome {
+    fn outcome(&self, results: Vec<(&str, Result<ClockSample, SntpError>)>) -> Outcome {
         let servers = results.len();
         let (mut answers, mut failed, mut errors) = (Vec::new(), Vec::new(), Vec::new());
         for (server, result) in results {
@@ -127,7 +127,7 @@ impl NtpDriftCheck {
     }
 
     /// The verdict on the median of `answers`, of which there is at least one.
-    fn judge(&self, answers: &[(&str, Answer)]) -> Outcome {
+    fn judge(&self, answers: &[(&str, ClockSample)]) -> Outcome {
         let mut offsets: Vec<f64> = answers.iter().map(|(_, answer)| answer.offset_ms).collect();
         offsets.sort_by(f64::total_cmp);
         let middle = |index: usize| offsets.get(index).copied().unwrap_or(f64::NAN);
@@ -147,7 +147,10 @@ impl NtpDriftCheck {
 
         let (status, limit) = self.limits.judge(median.abs());
         let side = if median > 0.0 { "behind" } else { "ahead of" };
-        let (drift, limit) = (Span::of_ms(median.abs()), Span::of_ms(limit));
+        let (drift, limit) = (
+            HumanDuration::from_millis(median.abs()),
+            HumanDuration::from_millis(limit),
+        );
         let wrong = if names.is_empty() {
             String::new()
         } else {
@@ -171,7 +174,7 @@ impl From<NtpDriftCheck> for Registration {
     fn from(check: NtpDriftCheck) -> Self {
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
-            .least_interval(LEAST_INTERVAL)
+            .least_interval(MIN_INTERVAL)
             .every(Duration::from_mins(5))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
@@ -184,11 +187,11 @@ health_core::registration_options!(NtpDriftCheck);
 #[async_trait]
 impl Check for NtpDriftCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let until = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
+        let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
         let mut requests = JoinSet::new();
         for (index, server) in self.servers.iter().enumerate() {
             let server = Arc::clone(server);
-            requests.spawn(async move { (index, server.query(until).await) });
+            requests.spawn(async move { (index, server.query(deadline).await) });
         }
         let mut results = requests.join_all().await;
         results.sort_by_key(|(index, _)| *index);
@@ -202,7 +205,7 @@ impl Check for NtpDriftCheck {
 }
 
 #[derive(Debug)]
-struct Server {
+struct NtpServer {
     /// As the user wrote it.
     name: String,
     endpoint: Endpoint,
@@ -211,12 +214,12 @@ struct Server {
     paused_until: Mutex<Option<Instant>>,
 }
 
-impl Server {
+impl NtpServer {
     /// Reads `host`, `host:port`, or an address with or without a port.
     fn parse(text: &str) -> Option<Self> {
         let endpoint = match text.parse::<Ipv6Addr>() {
             Ok(_) => Endpoint::new(&format!("[{text}]"), PORT),
-            Err(_) => Endpoint::new(text, PORT).or_else(|| Endpoint::read(text)),
+            Err(_) => Endpoint::new(text, PORT).or_else(|| Endpoint::try_parse(text)),
         };
         Some(Self {
             name: text.to_owned(),
@@ -226,15 +229,15 @@ impl Server {
         })
     }
 
-    async fn query(&self, until: Instant) -> Result<Answer, NoAnswer> {
+    async fn query(&self, deadline: Instant) -> Result<ClockSample, SntpError> {
         let paused = *self.paused_until();
         if paused.is_some_and(|end| clock::instant() < end) {
-            return Err(NoAnswer::Paused);
+            return Err(SntpError::Paused);
         }
-        let result = sntp::query(&self.endpoint, &self.lookup, until).await;
+        let result = sntp::query(&self.endpoint, &self.lookup, deadline).await;
         let pause = match result {
-            Err(NoAnswer::TooManyRequests) => Some(Duration::from_hours(1)),
-            Err(NoAnswer::Denied) => Some(Duration::from_hours(24)),
+            Err(SntpError::TooManyRequests) => Some(Duration::from_hours(1)),
+            Err(SntpError::Denied) => Some(Duration::from_hours(24)),
             _ => None,
         };
         *self.paused_until() = pause.map(|pause| clock::instant() + pause);
@@ -261,12 +264,12 @@ mod tests {
         let names: Vec<String> = (1..=offsets.len()).map(|n| format!("ntp{n}")).collect();
         let check = NtpDriftCheck::new(&names).unwrap();
         let results = names.iter().zip(offsets).map(|(name, offset)| {
-            let answer = Answer {
+            let answer = ClockSample {
                 offset_ms: *offset,
                 uncertainty_ms: 5.0,
             };
             let result = (!offset.is_nan()).then_some(answer);
-            (name.as_str(), result.ok_or(NoAnswer::Timeout))
+            (name.as_str(), result.ok_or(SntpError::Timeout))
         });
         check.outcome(results.collect())
     }
@@ -326,7 +329,7 @@ mod tests {
             ("2001:db8::1", "2001:db8::1", 123),
             ("[2001:db8::1]:1123", "2001:db8::1", 1123),
         ] {
-            let server = Server::parse(text).unwrap();
+            let server = NtpServer::parse(text).unwrap();
             let endpoint = server.endpoint;
             assert_eq!((endpoint.host(), endpoint.port()), (host, port), "{text}");
         }

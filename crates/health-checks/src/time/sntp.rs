@@ -35,7 +35,7 @@ const MAX_ADDRESSES: usize = 2;
 
 /// A measurement of a server's clock.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Answer {
+pub(super) struct ClockSample {
     /// The server's clock minus this machine's.
     pub(super) offset_ms: f64,
     /// The maximum error of the offset: half of the round trip, and the error that the server
@@ -44,7 +44,7 @@ pub(super) struct Answer {
 }
 
 #[derive(Debug, Error)]
-pub(super) enum NoAnswer {
+pub(super) enum SntpError {
     #[error("its name cannot be resolved")]
     Name(#[source] io::Error),
     #[error("not reachable")]
@@ -52,7 +52,7 @@ pub(super) enum NoAnswer {
     #[error("no answer in time")]
     Timeout,
     #[error("it does not answer the request")]
-    NotAnAnswer,
+    UnrelatedPacket,
     #[error("it asks for fewer requests (kiss code RATE)")]
     TooManyRequests,
     #[error("it denies its service (kiss code DENY or RSTR)")]
@@ -70,22 +70,25 @@ pub(super) enum NoAnswer {
 pub(super) async fn query(
     server: &Endpoint,
     lookup: &Lookup,
-    until: Instant,
-) -> Result<Answer, NoAnswer> {
-    let addresses = timeout_at(until.into(), lookup.addresses(server.host(), server.port()))
-        .await
-        .map_err(|_| NoAnswer::Name(io::ErrorKind::TimedOut.into()))?
-        .map_err(NoAnswer::Name)?;
-    let mut result = Err(NoAnswer::Name(io::ErrorKind::NotFound.into()));
+    deadline: Instant,
+) -> Result<ClockSample, SntpError> {
+    let addresses = timeout_at(
+        deadline.into(),
+        lookup.addresses(server.host(), server.port()),
+    )
+    .await
+    .map_err(|_| SntpError::Name(io::ErrorKind::TimedOut.into()))?
+    .map_err(SntpError::Name)?;
+    let mut result = Err(SntpError::Name(io::ErrorKind::NotFound.into()));
     for (address, left) in addresses.iter().zip((1..=MAX_ADDRESSES).rev()) {
         // An address that does not answer leaves time for the next.
         let shares = u32::try_from(left.min(addresses.len())).unwrap_or(1);
         let now = clock::instant();
-        let share = until.saturating_duration_since(now) / shares;
+        let share = deadline.saturating_duration_since(now) / shares;
         result = query_address(*address, now + share).await;
         if !matches!(
             result,
-            Err(NoAnswer::Unreachable(_) | NoAnswer::Timeout | NoAnswer::NotAnAnswer)
+            Err(SntpError::Unreachable(_) | SntpError::Timeout | SntpError::UnrelatedPacket)
         ) {
             break;
         }
@@ -93,30 +96,35 @@ pub(super) async fn query(
     result
 }
 
-async fn query_address(address: SocketAddr, until: Instant) -> Result<Answer, NoAnswer> {
-    let socket = connect(address).await.map_err(NoAnswer::Unreachable)?;
+async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSample, SntpError> {
+    let socket = connect(address).await.map_err(SntpError::Unreachable)?;
     // Sent instead of the client's time, which another host could guess.
     let cookie = RandomState::new().hash_one(address);
     let (wall, begin) = (clock::wall(), clock::instant());
     let sent = socket.send(&request(cookie)).await;
-    sent.map_err(NoAnswer::Unreachable)?;
-    let mut timeout = NoAnswer::Timeout;
+    sent.map_err(SntpError::Unreachable)?;
+    let mut timeout = SntpError::Timeout;
     loop {
         let mut datagram = [0; LENGTH];
-        let Ok(received) = timeout_at(until.into(), socket.recv(&mut datagram)).await else {
+        let Ok(received) = timeout_at(deadline.into(), socket.recv(&mut datagram)).await else {
             return Err(timeout);
         };
-        let length = received.map_err(NoAnswer::Unreachable)?;
+        let length = received.map_err(SntpError::Unreachable)?;
         // Measured by the monotonic clock, because the wall clock may be set during the query.
         let now = wall + clock::instant().saturating_duration_since(begin);
         let answer = if length == LENGTH {
-            read(&datagram, cookie, Timestamp::of(wall), Timestamp::of(now))
+            read(
+                &datagram,
+                cookie,
+                Timestamp::from_system_time(wall),
+                Timestamp::from_system_time(now),
+            )
         } else {
-            Err(NoAnswer::NotAnAnswer)
+            Err(SntpError::UnrelatedPacket)
         };
         match answer {
             // The real answer may still arrive.
-            Err(NoAnswer::NotAnAnswer) => timeout = NoAnswer::NotAnAnswer,
+            Err(SntpError::UnrelatedPacket) => timeout = SntpError::UnrelatedPacket,
             answer => return answer,
         }
     }
@@ -139,7 +147,7 @@ async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
 struct Timestamp(u64);
 
 impl Timestamp {
-    fn of(time: SystemTime) -> Self {
+    fn from_system_time(time: SystemTime) -> Self {
         let unix = time
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
@@ -170,7 +178,7 @@ fn read(
     cookie: u64,
     sent: Timestamp,
     received: Timestamp,
-) -> Result<Answer, NoAnswer> {
+) -> Result<ClockSample, SntpError> {
     let word = |at: usize, length: usize| {
         let bytes = packet.iter().skip(at).take(length);
         bytes.fold(0, |word, byte| word << 8 | u64::from(*byte))
@@ -178,32 +186,32 @@ fn read(
     let (leap, version, mode) = (packet[0] >> 6, packet[0] >> 3 & 0b111, packet[0] & 0b111);
     // Checked first, so that another host cannot forge a kiss code.
     if word(24, 8) != cookie || mode != SERVER_MODE || !(3..=4).contains(&version) {
-        return Err(NoAnswer::NotAnAnswer);
+        return Err(SntpError::UnrelatedPacket);
     }
     let stratum = packet[1];
     if stratum == 0 {
         return Err(match &packet[12..16] {
-            b"RATE" => NoAnswer::TooManyRequests,
-            b"DENY" | b"RSTR" => NoAnswer::Denied,
-            _ => NoAnswer::Unsynchronized,
+            b"RATE" => SntpError::TooManyRequests,
+            b"DENY" | b"RSTR" => SntpError::Denied,
+            _ => SntpError::Unsynchronized,
         });
     }
     let (receive, transmit) = (Timestamp(word(32, 8)), Timestamp(word(40, 8)));
     if leap == ALARM || stratum >= UNSYNCHRONIZED || receive.0 == 0 || transmit.0 == 0 {
-        return Err(NoAnswer::Unsynchronized);
+        return Err(SntpError::Unsynchronized);
     }
     // Root delay and dispersion are seconds in 16.16 fixed point.
     let ms = |at| Timestamp(word(at, 4) << 16).ms_since(Timestamp(0));
     let distance_ms = ms(4) / 2.0 + ms(8);
     if distance_ms >= MAX_DISTANCE_MS {
-        return Err(NoAnswer::Inaccurate);
+        return Err(SntpError::Inaccurate);
     }
     let taken_ms = transmit.ms_since(receive);
     let round_trip_ms = received.ms_since(sent) - taken_ms;
     if taken_ms < 0.0 || round_trip_ms < -CLOCK_RESOLUTION_MS {
-        return Err(NoAnswer::Contradictory);
+        return Err(SntpError::Contradictory);
     }
-    Ok(Answer {
+    Ok(ClockSample {
         offset_ms: f64::midpoint(receive.ms_since(sent), transmit.ms_since(received)),
         uncertainty_ms: round_trip_ms.max(0.0) / 2.0 + distance_ms,
     })
@@ -233,7 +241,7 @@ mod tests {
         packet
     }
 
-    fn read_at(packet: &[u8; LENGTH], sent: u64) -> Result<Answer, NoAnswer> {
+    fn read_at(packet: &[u8; LENGTH], sent: u64) -> Result<ClockSample, SntpError> {
         let received = Timestamp(sent.wrapping_add(22 * MS));
         read(packet, COOKIE, Timestamp(sent), received)
     }
@@ -269,11 +277,11 @@ mod tests {
         let mut forged_kiss = kiss(b"DENY");
         forged_kiss[24] ^= 1;
         for (what, packet, refused) in [
-            ("wrong origin", bytes(24, &[0; 8]), "NotAnAnswer"),
-            ("a forged kiss code", forged_kiss, "NotAnAnswer"),
-            ("a request", bytes(0, &[CLIENT]), "NotAnAnswer"),
-            ("a broadcast", bytes(0, &[0b00_100_101]), "NotAnAnswer"),
-            ("version 7", bytes(0, &[0b00_111_100]), "NotAnAnswer"),
+            ("wrong origin", bytes(24, &[0; 8]), "UnrelatedPacket"),
+            ("a forged kiss code", forged_kiss, "UnrelatedPacket"),
+            ("a request", bytes(0, &[CLIENT]), "UnrelatedPacket"),
+            ("a broadcast", bytes(0, &[0b00_100_101]), "UnrelatedPacket"),
+            ("version 7", bytes(0, &[0b00_111_100]), "UnrelatedPacket"),
             ("rate", kiss(b"RATE"), "TooManyRequests"),
             ("deny", kiss(b"DENY"), "Denied"),
             ("restrict", kiss(b"RSTR"), "Denied"),

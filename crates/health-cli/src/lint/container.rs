@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::request::Request;
+use super::request::ProbeRequest;
 use crate::arguments::parse_duration;
 
 /// The default deadline of `health-shutdown`.
@@ -16,9 +16,9 @@ const GRACE: Duration = Duration::from_secs(30);
 
 pub(super) struct Container {
     pub(super) name: String,
-    pub(super) liveness: Option<Probe>,
-    pub(super) readiness: Option<Probe>,
-    pub(super) startup: Option<Probe>,
+    pub(super) liveness: Option<ProbeSpec>,
+    pub(super) readiness: Option<ProbeSpec>,
+    pub(super) startup: Option<ProbeSpec>,
     /// The time until SIGKILL, including the `preStop` hook.
     pub(super) grace: Duration,
     /// The grace period of the liveness probe, if it sets its own.
@@ -31,9 +31,9 @@ pub(super) struct Container {
     pub(super) deadline: Duration,
 }
 
-pub(super) struct Probe {
+pub(super) struct ProbeSpec {
     pub(super) field: &'static str,
-    pub(super) request: Option<Request>,
+    pub(super) request: Option<ProbeRequest>,
     pub(super) initial_delay: u64,
     pub(super) period: u64,
     pub(super) timeout: u64,
@@ -50,23 +50,23 @@ impl Container {
 
     fn new(pod: &Value, container: &Value) -> Self {
         let settings = settings(container);
-        let setting = |is_it: fn(&str) -> bool| {
+        let setting = |matches: fn(&str) -> bool| {
             // An argument may be `--drain-delay=$(DRAIN_DELAY)`: then the variable has the value.
-            let mut found = settings.iter().filter(|(name, _)| is_it(name));
+            let mut found = settings.iter().filter(|(name, _)| matches(name));
             found.find_map(|(_, value)| parse_duration(value).ok())
         };
         let deadline = setting(|it| it == "deadline" || it.ends_with("shutdown-deadline"));
         let deadline = deadline.unwrap_or(DEADLINE);
         let drain_delay = setting(|it| it.ends_with("drain-delay"));
-        let grace = |of: &Value| {
-            let seconds = of["terminationGracePeriodSeconds"].as_u64();
+        let grace = |spec: &Value| {
+            let seconds = spec["terminationGracePeriodSeconds"].as_u64();
             seconds.map(Duration::from_secs)
         };
         Self {
             name: container["name"].as_str().unwrap_or("?").to_owned(),
-            liveness: Probe::new(container, "livenessProbe"),
-            readiness: Probe::new(container, "readinessProbe"),
-            startup: Probe::new(container, "startupProbe"),
+            liveness: ProbeSpec::new(container, "livenessProbe"),
+            readiness: ProbeSpec::new(container, "readinessProbe"),
+            startup: ProbeSpec::new(container, "startupProbe"),
             grace: grace(pod).unwrap_or(GRACE),
             liveness_grace: grace(&container["livenessProbe"]),
             pre_stop: sleep(&container["lifecycle"]["preStop"]),
@@ -75,13 +75,13 @@ impl Container {
         }
     }
 
-    pub(super) fn probes(&self) -> impl Iterator<Item = &Probe> {
+    pub(super) fn probes(&self) -> impl Iterator<Item = &ProbeSpec> {
         let probes = [&self.startup, &self.readiness, &self.liveness];
         probes.into_iter().flatten()
     }
 }
 
-impl Probe {
+impl ProbeSpec {
     fn new(container: &Value, field: &'static str) -> Option<Self> {
         let spec = container.get(field).filter(|it| it.is_object())?;
         // Kubernetes treats 0 as unset.
@@ -91,7 +91,7 @@ impl Probe {
         };
         Some(Self {
             field,
-            request: Request::new(spec),
+            request: ProbeRequest::new(spec),
             initial_delay: number("initialDelaySeconds", 0),
             period: number("periodSeconds", 10),
             timeout: number("timeoutSeconds", 1),
@@ -100,7 +100,7 @@ impl Probe {
     }
 
     /// How long the probe must fail before Kubernetes acts.
-    pub(super) fn patience(&self) -> u64 {
+    pub(super) fn detection_seconds(&self) -> u64 {
         self.period.saturating_mul(self.threshold)
     }
 }

@@ -40,7 +40,7 @@ const THIS_HOST: [&str; 8] = [
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum ProbeRequest {
     /// The path of an HTTP request.
     Http(String),
     /// The name of a gRPC service.
@@ -51,7 +51,7 @@ pub(super) enum Request {
     Command(String),
 }
 
-impl Request {
+impl ProbeRequest {
     /// `None` for a probe that only connects.
     pub(super) fn new(probe: &Value) -> Option<Self> {
         let (http, grpc) = (&probe["httpGet"], &probe["grpc"]);
@@ -63,7 +63,7 @@ impl Request {
             return Some(Self::Grpc(service.to_owned()));
         }
         let command: Vec<&str> = words(&probe["exec"]["command"]).collect();
-        Self::of_command(&command)
+        Self::from_command(&command)
     }
 
     fn http(path: &str) -> Self {
@@ -74,7 +74,7 @@ impl Request {
     }
 
     /// Returns `None` for a command that queries a database in its own container.
-    fn of_command(command: &[&str]) -> Option<Self> {
+    fn from_command(command: &[&str]) -> Option<Self> {
         let runs = |programs: &[&str]| {
             let mut names = command.iter().filter_map(|word| word.rsplit('/').next());
             names.any(|name| programs.contains(&name))
@@ -88,10 +88,10 @@ impl Request {
             return Some(Self::Grpc(option(&["service"]).unwrap_or_default()));
         }
         // `health probe` requests `/health` if a URL has no path.
-        let is_ours = command.contains(&"probe");
-        let default_path = if is_ours { "/health" } else { "/" };
+        let is_health_probe = command.contains(&"probe");
+        let default_path = if is_health_probe { "/health" } else { "/" };
         let mut words = command.iter();
-        if let Some(request) = words.find_map(|word| Self::of_target(word, default_path)) {
+        if let Some(request) = words.find_map(|word| Self::from_target(word, default_path)) {
             return Some(request);
         }
         if runs(&DATABASE_CLIENTS) {
@@ -104,7 +104,7 @@ impl Request {
 
     /// The request for an argument like `http://localhost:8080/ready`, `localhost:8080/ready`,
     /// `unix:/run/node.sock:/ready` or `grpc:localhost:50051/liveness`.
-    fn of_target(word: &str, default_path: &str) -> Option<Self> {
+    fn from_target(word: &str, default_path: &str) -> Option<Self> {
         let word = word.trim_start_matches(['"', '\'']);
         // Cuts off the rest of a script, as in `urlopen('http://localhost/ready')`.
         let end = |text: &str| {
@@ -156,7 +156,7 @@ fn is_this_host(host: &str) -> bool {
 }
 
 /// Omits the text of a command, which may contain a password.
-impl fmt::Display for Request {
+impl fmt::Display for ProbeRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Http(path) => f.write_str(path),

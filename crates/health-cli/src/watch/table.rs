@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 
 use anstyle::{AnsiColor, Style};
 
-use crate::report::{Check, is_healthy};
-use crate::verdict::one_line;
+use crate::probe_result::one_line;
+use crate::report::{RemoteCheck, is_healthy};
 
 /// How long a change is highlighted.
-const HIGHLIGHTED: Duration = Duration::from_secs(10);
+const HIGHLIGHT_TIME: Duration = Duration::from_secs(10);
 /// Longer texts do not fit on any screen.
 const MAX_CHARS: usize = 500;
 
 /// A node, one of its checks, or the phase of its shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Row {
+pub(super) struct WatchRow {
     node: String,
     /// Empty for the node itself.
     name: String,
@@ -27,8 +27,8 @@ pub(super) struct Row {
     changed: Option<Instant>,
 }
 
-impl Row {
-    pub(super) fn of_node(node: &str, status: &str, message: &str) -> Self {
+impl WatchRow {
+    pub(super) fn for_node(node: &str, status: &str, message: &str) -> Self {
         Self {
             node: node.to_owned(),
             name: String::new(),
@@ -39,11 +39,11 @@ impl Row {
         }
     }
 
-    pub(super) fn of_check(node: &str, check: &Check) -> Self {
+    pub(super) fn for_check(node: &str, check: &RemoteCheck) -> Self {
         Self {
             name: one_line(&check.name, MAX_CHARS),
             is_shown: check.is_lag || !check.is_healthy(),
-            ..Self::of_node(
+            ..Self::for_node(
                 node,
                 &check.status,
                 check.message.as_deref().unwrap_or_default(),
@@ -51,16 +51,16 @@ impl Row {
         }
     }
 
-    pub(super) fn of_phase(node: &str, phase: &str, message: &str) -> Self {
+    pub(super) fn for_phase(node: &str, phase: &str, message: &str) -> Self {
         Self {
             name: "shutdown".to_owned(),
-            ..Self::of_node(node, phase, message)
+            ..Self::for_node(node, phase, message)
         }
     }
 
     fn is_highlighted(&self, now: Instant) -> bool {
         let age = self.changed.map(|at| now.saturating_duration_since(at));
-        age.is_some_and(|age| age < HIGHLIGHTED)
+        age.is_some_and(|age| age < HIGHLIGHT_TIME)
     }
 
     fn label(&self) -> String {
@@ -83,7 +83,7 @@ impl Row {
 
 /// The rows of each node.
 #[derive(Debug)]
-pub(super) struct Table(Vec<Vec<Row>>);
+pub(super) struct Table(Vec<Vec<WatchRow>>);
 
 impl Table {
     pub(super) fn new(nodes: usize) -> Self {
@@ -92,7 +92,12 @@ impl Table {
 
     /// Replaces the rows of a node. Returns a line for each row whose status changed, and for each new row
     /// that is shown.
-    pub(super) fn update(&mut self, node: usize, mut rows: Vec<Row>, now: Instant) -> Vec<String> {
+    pub(super) fn update(
+        &mut self,
+        node: usize,
+        mut rows: Vec<WatchRow>,
+        now: Instant,
+    ) -> Vec<String> {
         let Some(node) = self.0.get_mut(node) else {
             return Vec::new();
         };
@@ -124,17 +129,18 @@ impl Table {
         has_colors: bool,
         now: Instant,
     ) -> Vec<String> {
-        let is_shown = |row: &&Row| row.is_shown || row.is_highlighted(now);
-        let mut nodes: Vec<&Vec<Row>> = self.0.iter().collect();
+        let is_shown = |row: &&WatchRow| row.is_shown || row.is_highlighted(now);
+        let mut nodes: Vec<&Vec<WatchRow>> = self.0.iter().collect();
         if nodes.iter().copied().flatten().filter(is_shown).count() >= height {
-            nodes.sort_by_key(|rows| match rows.first().map(Row::color) {
+            nodes.sort_by_key(|rows| match rows.first().map(WatchRow::color) {
                 Some(AnsiColor::Red) => 0,
                 Some(AnsiColor::Yellow) => 1,
                 _ => 2,
             });
         }
-        let rows: Vec<&Row> = nodes.into_iter().flatten().filter(is_shown).collect();
-        let widest = |text: fn(&Row) -> usize| rows.iter().map(|row| text(row)).max().unwrap_or(0);
+        let rows: Vec<&WatchRow> = nodes.into_iter().flatten().filter(is_shown).collect();
+        let widest =
+            |text: fn(&WatchRow) -> usize| rows.iter().map(|row| text(row)).max().unwrap_or(0);
         let names = widest(|row| row.label().chars().count());
         let names = names.min(columns / 3).max("NODE".len());
         let statuses = widest(|row| row.status.chars().count()).clamp("STATUS".len(), 15);
@@ -180,21 +186,21 @@ mod tests {
     use super::*;
     use crate::clock;
 
-    fn check(name: &str, status: &str, message: &str) -> Row {
-        let check = Check {
+    fn check(name: &str, status: &str, message: &str) -> WatchRow {
+        let check = RemoteCheck {
             name: name.to_owned(),
             status: status.to_owned(),
             message: Some(message.to_owned()),
             is_lag: name.starts_with("lag"),
         };
-        Row::of_check("a:80", &check)
+        WatchRow::for_check("a:80", &check)
     }
 
     #[test]
-    fn changes_are_told_and_marked_for_a_while() {
+    fn changes_are_listed_and_highlighted_for_a_while() {
         let rows = |status: &str, disk: &str| {
             vec![
-                Row::of_node("a:80", status, "1 of 3"),
+                WatchRow::for_node("a:80", status, "1 of 3"),
                 check("disk", disk, "full\x1b[2J\nnow"),
                 check("lag:b", "healthy", "lag 2 s"),
                 check("memory", "healthy", ""),
@@ -203,7 +209,7 @@ mod tests {
         let start = clock::now();
         let mut table = Table::new(2);
         let mut first = table.update(0, rows("healthy", "healthy"), start);
-        let unreachable = vec![Row::of_node("b:80", "unreachable", "refused")];
+        let unreachable = vec![WatchRow::for_node("b:80", "unreachable", "refused")];
         first.extend(table.update(1, unreachable, start));
         let expected = [
             "a:80: healthy: 1 of 3",
@@ -232,7 +238,7 @@ mod tests {
         table.update(0, rows("healthy", "healthy"), start);
         let lines = table.draw((80, 24), false, start);
         assert!(lines[2].starts_with("*   disk  healthy"), "{lines:?}");
-        let later = start + HIGHLIGHTED;
+        let later = start + HIGHLIGHT_TIME;
         table.update(0, rows("healthy", "healthy"), later);
         let lines = table.draw((80, 24), false, later);
         assert!(lines.iter().all(|line| !line.starts_with('*')), "{lines:?}");
@@ -245,7 +251,7 @@ mod tests {
         let mut table = Table::new(9);
         let long = "é".repeat(200);
         for node in 0..9 {
-            table.update(node, vec![Row::of_node(&long, &long, &long)], now);
+            table.update(node, vec![WatchRow::for_node(&long, &long, &long)], now);
         }
         for (columns, height) in [(80, 5), (120, 5), (20, 24)] {
             let lines = table.draw((columns, height), false, now);
@@ -269,7 +275,7 @@ mod tests {
         .into_iter()
         .enumerate()
         {
-            table.update(index, vec![Row::of_node(node, status, "")], now);
+            table.update(index, vec![WatchRow::for_node(node, status, "")], now);
         }
         let nodes = |height| {
             let lines = table.draw((80, height), false, now);

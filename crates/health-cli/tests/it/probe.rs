@@ -24,8 +24,8 @@ const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nup";
 /// Runs `health probe`, and returns its exit code and its line of output.
 fn probe(arguments: &[&str]) -> (i32, String) {
     // A loaded machine may take longer than the default.
-    let patient = ["probe", "--timeout", "1m"];
-    let output = health(&[&patient, arguments].concat());
+    let long_timeout = ["probe", "--timeout", "1m"];
+    let output = health(&[&long_timeout, arguments].concat());
     let line = String::from_utf8(output.stdout.clone()).unwrap();
     assert_eq!(line.lines().count(), 1, "{output:?}");
     (output.status.code().unwrap(), line.trim_end().to_owned())
@@ -64,7 +64,7 @@ async fn the_reason_names_the_checks_of_a_node_that_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_grpc_service_is_asked_by_name() {
+async fn a_grpc_service_is_probed_by_name() {
     let health = Health::new();
     let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
     db.set_unhealthy("down");
@@ -85,7 +85,7 @@ async fn a_grpc_service_is_asked_by_name() {
 }
 
 #[test]
-fn a_server_without_grpc_is_told_from_one_that_is_down() {
+fn a_server_without_grpc_has_its_own_reason() {
     let port = raw::serve_text(OK);
     let (code, line) = probe(&[&format!("grpc:localhost:{port}")]);
     assert_eq!(code, 1);
@@ -205,7 +205,7 @@ fn a_service_that_comes_up_is_waited_for() {
 }
 
 #[test]
-fn without_time_to_wait_it_asks_once() {
+fn a_wait_of_zero_still_probes_once() {
     let url = format!("http://127.0.0.1:{}/", raw::serve_text(OK));
     assert_eq!(probe(&[&url, "--wait", "0s"]).0, 0);
 }
@@ -223,7 +223,7 @@ fn a_server_that_hangs_fails_in_time() {
 }
 
 #[test]
-fn wrong_usage_is_told_from_a_failure() {
+fn wrong_usage_exits_with_code_2() {
     for arguments in [
         &["probe"][..],
         &["probe", "local\nhost:80"],

@@ -30,7 +30,7 @@ fn interrupt(mut child: Child) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_followed_through_its_life() {
+async fn changes_are_printed_from_startup_to_shutdown() {
     let passes = Arc::new(AtomicBool::new(true));
     let health = Health::new();
     let result = Arc::clone(&passes);

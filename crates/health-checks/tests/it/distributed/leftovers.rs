@@ -28,10 +28,10 @@ async fn the_key_of_a_dropped_run_is_deleted_by_the_next_run() {
     let store = MemoryKeyValue::default();
     let registration: Registration = KeyValueCheck::new(store.clone()).into();
     let check = Monitored::start(registration.wrap(DropsRuns));
-    for cut in [store.on_put(), store.on_get(), store.on_delete()] {
-        cut.always(Fault::HangAfter);
+    for faults in [store.on_put(), store.on_get(), store.on_delete()] {
+        faults.always(Fault::HangAfter);
         assert!(!check.run_now().await.healthy());
-        cut.always(Fault::None);
+        faults.always(Fault::None);
         assert!(store.keys().len() <= 1, "{:?}", store.keys());
         let state = check.run_now().await;
         assert!(state.healthy(), "{state:?}");
@@ -120,7 +120,7 @@ async fn a_put_without_an_answer_is_deleted_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_name_of_a_key_tells_where_it_comes_from() {
+async fn a_key_has_the_prefix_the_time_and_an_id() {
     let store = MemoryKeyValue::default();
     store.on_delete().always(Fault::Drop);
     let check = KeyValueCheck::new(store.clone())

@@ -15,7 +15,7 @@ use crate::support::detail;
 /// A broker that replaces each message by others, and whose subscriptions end in a given way.
 struct Misbehaving {
     inner: MemoryPubSub,
-    instead: fn(&[u8]) -> Vec<Vec<u8>>,
+    replace: fn(&[u8]) -> Vec<Vec<u8>>,
     /// The pause before each message that is received.
     pause: Duration,
     end: End,
@@ -23,7 +23,7 @@ struct Misbehaving {
 
 #[derive(Clone, Copy, PartialEq)]
 enum End {
-    Well,
+    Normally,
     /// The subscription ends before a message arrives.
     AtOnce,
     NextFails,
@@ -35,12 +35,12 @@ enum End {
 }
 
 impl Misbehaving {
-    fn new(instead: fn(&[u8]) -> Vec<Vec<u8>>) -> Self {
+    fn new(replace: fn(&[u8]) -> Vec<Vec<u8>>) -> Self {
         Self {
             inner: MemoryPubSub::default(),
-            instead,
+            replace,
             pause: Duration::ZERO,
-            end: End::Well,
+            end: End::Normally,
         }
     }
 
@@ -63,7 +63,7 @@ impl PubSub for Misbehaving {
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
-        for message in (self.instead)(message) {
+        for message in (self.replace)(message) {
             self.inner.publish(topic, &message).await?;
         }
         Ok(())
@@ -106,7 +106,7 @@ impl Messages for MisbehavingMessages {
 async fn subscriptions_that_end_badly() {
     use CheckStatus::{Degraded, Healthy, Unhealthy};
     for (end, status, cause, message) in [
-        (End::Well, Healthy, Cause::Reported, "the message took"),
+        (End::Normally, Healthy, Cause::Reported, "the message took"),
         (
             End::AtOnce,
             Unhealthy,

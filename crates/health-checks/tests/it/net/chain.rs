@@ -142,7 +142,7 @@ async fn certificates_that_are_not_needed_do_not_count() {
 }
 
 #[tokio::test]
-async fn of_two_paths_the_one_that_is_valid_for_longer_counts() {
+async fn the_path_that_is_valid_for_longest_counts() {
     let (server, new, old) = (
         Party::new("localhost"),
         Party::new("New"),

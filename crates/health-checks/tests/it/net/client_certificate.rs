@@ -48,10 +48,10 @@ fn with(tls: &Tls, identity: &Identity) -> Tls {
 
 #[tokio::test]
 async fn a_missing_client_certificate_is_named_as_the_reason() {
-    let (authority, stranger) = (Authority::new(), Authority::named("Another Root"));
+    let (authority, untrusted) = (Authority::new(), Authority::named("Another Root"));
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let known = with(&tls, &authority.issue("client", 60));
-    let unknown = with(&tls, &stranger.issue("client", 60));
+    let unknown = with(&tls, &untrusted.issue("client", 60));
     for version in ["-tls1_2", "-tls1_3"] {
         let server = strict(&authority, version);
         assert_unhealthy(&run_once(check(server.port, &tls)).await, MISSING);

@@ -88,7 +88,7 @@ async fn first_unexpected(answers: Vec<Vec<u8>>, expected: bool) -> Option<Strin
 }
 
 #[tokio::test]
-async fn old_and_odd_answers_are_accepted() {
+async fn nonstandard_responses_are_accepted() {
     let lengths = ["content-length: 2\r\n", ""];
     let mut answers: Vec<_> = HEADS
         .iter()
@@ -111,7 +111,7 @@ async fn old_and_odd_answers_are_accepted() {
 }
 
 #[tokio::test]
-async fn where_the_check_is_stricter_than_curl() {
+async fn some_responses_that_curl_accepts_are_refused() {
     let answers = REFUSED.map(|answer| answer.as_bytes().to_vec());
     assert_eq!(first_unexpected(answers.to_vec(), false).await, None);
 }

@@ -151,8 +151,8 @@ async fn link_local_addresses_are_refused() {
     ] {
         let state = run_once(HttpCheck::new(url).unwrap()).await;
         assert_unhealthy(&state, "link-local or a metadata service's");
-        let leads = format!("HTTP/1.1 302 x\r\nlocation: {url}\r\ncontent-length: 0\r\n\r\n");
-        let state = run_once(http(raw::serve_text(leads)).redirects(5).unwrap()).await;
+        let redirect = format!("HTTP/1.1 302 x\r\nlocation: {url}\r\ncontent-length: 0\r\n\r\n");
+        let state = run_once(http(raw::serve_text(redirect)).redirects(5).unwrap()).await;
         assert_unhealthy(&state, "link-local or a metadata service's");
     }
 }
@@ -174,11 +174,13 @@ async fn secrets_are_not_sent_to_another_origin() {
         *heads.lock().unwrap() += &head;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
     });
-    let leads = raw::serve_text(format!(
+    let redirect = raw::serve_text(format!(
         "HTTP/1.1 307 x\r\nlocation: http://127.0.0.1:{other}/there\r\ncontent-length: 0\r\n\r\n"
     ));
-    let check =
-        HttpCheck::new(&format!("http://user:hunter2@127.0.0.1:{leads}/?q=hunter2")).unwrap();
+    let check = HttpCheck::new(&format!(
+        "http://user:hunter2@127.0.0.1:{redirect}/?q=hunter2"
+    ))
+    .unwrap();
     let check = check
         .header("x-api-key", "hunter2")
         .unwrap()

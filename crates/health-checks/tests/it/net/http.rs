@@ -148,19 +148,19 @@ async fn credentials_are_sent_and_not_shown() {
         let status = if known { "200 OK" } else { "401 Unauthorized" };
         let _ = write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
     });
-    let secretive = |port: u16| -> Registration {
+    let with_secrets = |port: u16| -> Registration {
         let url = format!("http://user:hunter2@127.0.0.1:{port}/x?key=hunter2");
         let check = HttpCheck::new(&url).unwrap();
         check.header("x-api-key", "hunter2").unwrap().into()
     };
-    assert_healthy(&run_once(secretive(port)).await);
+    assert_healthy(&run_once(with_secrets(port)).await);
 
     let hung_up = raw::serve(drop);
     let noise = raw::serve_text("hunter");
     let lost = raw::serve_text("HTTP/1.1 302 x\r\nlocation: gopher://user:hunter2@x/\r\n\r\n");
     let closed = crate::server::free_port();
     for port in [port, hung_up, noise, lost, closed] {
-        let words = super::all_output(secretive(port)).await;
+        let words = super::all_output(with_secrets(port)).await;
         assert!(
             !words.contains("hunter2") && !words.contains("dXNlcj"),
             "{words}"

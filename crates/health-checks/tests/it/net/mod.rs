@@ -19,7 +19,7 @@ use std::time::Duration;
 use health_core::{CheckState, CheckStatus, Registration, integration::Cause};
 use health_testkit::raw;
 
-use crate::harness::{Monitored, RecordedOutcomes, WAIT_LIMIT};
+use crate::harness::{RecordedOutcomes, WAIT_LIMIT};
 use crate::support::detail;
 
 /// The timeout of runs that are expected to time out.

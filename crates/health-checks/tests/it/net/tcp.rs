@@ -20,13 +20,13 @@ fn listener() -> (TcpListener, u16) {
 }
 
 /// A listener with a full queue. It drops packets as a firewall does.
-pub(crate) struct Full {
+pub(crate) struct FullListener {
     listener: TcpListener,
     port: u16,
     waiting: Vec<Socket>,
 }
 
-impl Full {
+impl FullListener {
     pub(crate) fn new() -> Self {
         Self::at(Ipv4Addr::LOCALHOST, 0)
     }
@@ -101,7 +101,7 @@ async fn a_name_is_resolved() {
 
 #[tokio::test]
 async fn a_port_that_drops_packets_times_out_and_recovers() {
-    let mut full = Full::new();
+    let mut full = FullListener::new();
     let monitored = Monitored::start(tcp(full.port).timeout(SHORT));
     full.fill();
     let state = monitored

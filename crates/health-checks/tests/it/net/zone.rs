@@ -8,7 +8,7 @@ use health_checks::http::HttpCheck;
 use health_checks::net::TcpCheck;
 use health_core::Registration;
 
-use super::tcp::Full;
+use super::tcp::FullListener;
 use super::{assert_healthy, assert_unhealthy, detail, run_once};
 use crate::harness::{alone_with_network, result, until};
 use crate::support::secs;
@@ -124,7 +124,7 @@ fn a_dead_first_address_does_not_hide_the_next() {
 async fn dead_first() {
     let _zone = Zone::serve();
     let port = server();
-    let mut full = Full::at(Ipv4Addr::new(127, 0, 0, 3), port);
+    let mut full = FullListener::at(Ipv4Addr::new(127, 0, 0, 3), port);
     full.fill();
     let alive = format!("{ALIVE}:{port}");
     for name in ["refused.x.test", "dropped.x.test"] {

@@ -1,6 +1,6 @@
 //! External commands: real plugins, and commands that misbehave.
 #![cfg(unix)]
 
-mod ends;
+mod cleanup;
+mod outcomes;
 mod plugins;
-mod remains;

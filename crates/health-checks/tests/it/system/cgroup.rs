@@ -15,14 +15,14 @@ const LIMIT: u64 = 256 << 20;
 const ALLOCATED: usize = 160 << 20;
 
 /// A cgroup with a memory limit.
-struct Group {
+struct Cgroup {
     path: PathBuf,
     limit_file: &'static str,
 }
 
-impl Group {
+impl Cgroup {
     /// The group that the process `id` creates.
-    fn of(id: u32) -> Self {
+    fn for_process(id: u32) -> Self {
         let one = Path::new("/sys/fs/cgroup/memory");
         let (top, limit_file) = if one.join("cgroup.procs").exists() {
             (one, "memory.limit_in_bytes")
@@ -35,7 +35,7 @@ impl Group {
         }
     }
 
-    fn make(&self) -> std::io::Result<()> {
+    fn create(&self) -> std::io::Result<()> {
         fs::create_dir(&self.path)?;
         self.limit(LIMIT)
     }
@@ -60,8 +60,8 @@ impl Group {
 fn the_limit_of_a_real_cgroup_holds() {
     // Set in the process that `alone` starts below. The group belongs to its parent.
     let child = std::env::var_os("HEALTH_CHECKS_TEST_ALONE").is_some();
-    let group = Group::of(std::process::id());
-    if !child && let Err(error) = group.make() {
+    let group = Cgroup::for_process(std::process::id());
+    if !child && let Err(error) = group.create() {
         let _ = fs::remove_dir(&group.path);
         // Shown by `--nocapture`, as CI runs it.
         eprintln!(
@@ -84,7 +84,7 @@ fn the_limit_of_a_real_cgroup_holds() {
 
 #[tokio::main(flavor = "current_thread")]
 async fn inside() {
-    let group = Group::of(std::os::unix::process::parent_id());
+    let group = Cgroup::for_process(std::os::unix::process::parent_id());
     let memory = Monitored::start(MemoryCheck::of_cgroup(0.5).unwrap());
     let outside = memory.run_now().await;
     assert_ne!(detail(&outside, "limit_bytes"), LIMIT / 2, "{outside:?}");

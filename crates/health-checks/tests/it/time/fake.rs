@@ -11,11 +11,11 @@ const NTP_TO_UNIX: u64 = 2_208_988_800;
 
 /// What a server does with a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Answers {
+pub(super) enum Reply {
     /// Answers with a clock that is ahead by this many milliseconds.
     Ahead(i64),
     Kiss([u8; 4]),
-    Unsynchronised,
+    Unsynchronized,
     Silent,
     Garbage,
     WrongOrigin,
@@ -28,22 +28,22 @@ pub(super) enum Answers {
 }
 
 /// A server on loopback, until it is dropped.
-pub(super) struct Fake {
+pub(super) struct FakeNtpServer {
     pub(super) address: SocketAddr,
     requests: Arc<AtomicUsize>,
-    over: Arc<AtomicBool>,
+    stopped: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Fake {
-    pub(super) fn start(answers: Answers) -> Self {
+impl FakeNtpServer {
+    pub(super) fn start(answers: Reply) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = socket.local_addr().unwrap();
-        let (requests, over) = (
+        let (requests, stopped) = (
             Arc::new(AtomicUsize::new(0)),
             Arc::new(AtomicBool::new(false)),
         );
-        let (count, end) = (Arc::clone(&requests), Arc::clone(&over));
+        let (count, end) = (Arc::clone(&requests), Arc::clone(&stopped));
         let thread = std::thread::spawn(move || {
             let mut buffer = [0; 512];
             loop {
@@ -59,7 +59,7 @@ impl Fake {
         Self {
             address,
             requests,
-            over,
+            stopped,
             thread: Some(thread),
         }
     }
@@ -70,9 +70,9 @@ impl Fake {
     }
 }
 
-impl Drop for Fake {
+impl Drop for FakeNtpServer {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::SeqCst);
+        self.stopped.store(true, Ordering::SeqCst);
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         socket.send_to(&[0], self.address).unwrap();
         // A panic in the thread has failed the test already.
@@ -80,7 +80,7 @@ impl Drop for Fake {
     }
 }
 
-fn answer(answers: Answers, socket: &UdpSocket, client: SocketAddr, request: &[u8; 48]) {
+fn answer(answers: Reply, socket: &UdpSocket, client: SocketAddr, request: &[u8; 48]) {
     // The client may be gone.
     let send = |datagram: &[u8]| drop(socket.send_to(datagram, client));
     let wrong_origin = |ahead_ms| {
@@ -89,33 +89,33 @@ fn answer(answers: Answers, socket: &UdpSocket, client: SocketAddr, request: &[u
         packet
     };
     match answers {
-        Answers::Ahead(ahead_ms) => send(&packet(request, ahead_ms)),
-        Answers::Kiss(code) => {
+        Reply::Ahead(ahead_ms) => send(&packet(request, ahead_ms)),
+        Reply::Kiss(code) => {
             let mut packet = packet(request, 0);
             packet[0] |= 0b11 << 6;
             packet[1] = 0;
             packet[12..16].copy_from_slice(&code);
             send(&packet);
         }
-        Answers::Unsynchronised => {
+        Reply::Unsynchronized => {
             let mut packet = packet(request, 0);
             packet[0] |= 0b11 << 6;
             send(&packet);
         }
-        Answers::Silent => {}
-        Answers::Garbage => send(b"no time at all"),
-        Answers::WrongOrigin => send(&wrong_origin(0)),
-        Answers::FromElsewhere => {
+        Reply::Silent => {}
+        Reply::Garbage => send(b"no time at all"),
+        Reply::WrongOrigin => send(&wrong_origin(0)),
+        Reply::FromElsewhere => {
             let elsewhere = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
             elsewhere.send_to(&packet(request, 0), client).unwrap();
         }
-        Answers::AfterStrays => {
+        Reply::AfterStrays => {
             send(b"");
             send(&[0xff; 400]);
             send(&wrong_origin(7_200_000));
             send(&packet(request, 0));
         }
-        Answers::Flood => {
+        Reply::Flood => {
             for _ in 0..10_000 {
                 send(&[0xff; 48]);
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use health_checks::time::NtpDriftCheck;
 use health_core::{CheckState, CheckStatus, Registration};
 
-use super::fake::{Answers, Fake};
+use super::fake::{FakeNtpServer, Reply};
 use crate::harness::{Monitored, alone, leak_runs, leaks_nothing, pass, result};
 use crate::support::block_on;
 
@@ -17,21 +17,21 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const DEGRADED: Duration = Duration::from_mins(1);
 const UNHEALTHY: Duration = Duration::from_mins(30);
 
-fn drift(servers: &[Fake]) -> Registration {
+fn drift(servers: &[FakeNtpServer]) -> Registration {
     NtpDriftCheck::new(servers.iter().map(|server| server.address.to_string()))
         .and_then(|check| check.limits(DEGRADED, UNHEALTHY))
         .unwrap()
         .timeout(TIMEOUT)
 }
 
-fn start(answers: &[Answers]) -> Vec<Fake> {
+fn start(answers: &[Reply]) -> Vec<FakeNtpServer> {
     answers
         .iter()
-        .map(|answers| Fake::start(*answers))
+        .map(|answers| FakeNtpServer::start(*answers))
         .collect()
 }
 
-async fn run(answers: &[Answers]) -> Arc<CheckState> {
+async fn run(answers: &[Reply]) -> Arc<CheckState> {
     result(drift(&start(answers))).await
 }
 
@@ -41,8 +41,8 @@ fn number(state: &CheckState, key: &str) -> f64 {
 
 #[tokio::test]
 async fn the_median_of_the_drifts_counts() {
-    use Answers::{AfterStrays, Ahead};
     use CheckStatus::{Degraded, Healthy, Unhealthy};
+    use Reply::{AfterStrays, Ahead};
     const HOURS: i64 = 7_200_000;
     const MINUTES: i64 = 300_000;
     for (answers, status, drift_ms) in [
@@ -79,11 +79,7 @@ async fn the_median_of_the_drifts_counts() {
 
 #[tokio::test]
 async fn a_single_wrong_clock_is_named() {
-    let servers = start(&[
-        Answers::Ahead(0),
-        Answers::Ahead(7_200_000),
-        Answers::Ahead(0),
-    ]);
+    let servers = start(&[Reply::Ahead(0), Reply::Ahead(7_200_000), Reply::Ahead(0)]);
     let state = result(drift(&servers)).await;
     let named = format!("; wrong clocks: {}", servers[1].address);
     assert!(state.message.ends_with(&named), "{state:?}");
@@ -95,17 +91,17 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
     // All cases run at the same time, because some wait for a timeout.
     let mut cases = tokio::task::JoinSet::new();
     for (answers, reason) in [
-        (Answers::Kiss(*b"RATE"), "kiss code RATE"),
-        (Answers::Kiss(*b"DENY"), "denies its service"),
-        (Answers::Unsynchronised, "not synchronized"),
-        (Answers::Silent, "no answer in time"),
-        (Answers::Garbage, "does not answer the request"),
-        (Answers::WrongOrigin, "does not answer the request"),
-        (Answers::FromElsewhere, "no answer in time"),
-        (Answers::Flood, "does not answer the request"),
+        (Reply::Kiss(*b"RATE"), "kiss code RATE"),
+        (Reply::Kiss(*b"DENY"), "denies its service"),
+        (Reply::Unsynchronized, "not synchronized"),
+        (Reply::Silent, "no answer in time"),
+        (Reply::Garbage, "does not answer the request"),
+        (Reply::WrongOrigin, "does not answer the request"),
+        (Reply::FromElsewhere, "no answer in time"),
+        (Reply::Flood, "does not answer the request"),
     ] {
         cases.spawn(async move {
-            let state = run(&[answers, answers, Answers::Ahead(0)]).await;
+            let state = run(&[answers, answers, Reply::Ahead(0)]).await;
             let shown = format!("{answers:?}: {state:?}");
             assert_eq!(state.status, CheckStatus::Unhealthy, "{shown}");
             assert!(
@@ -116,7 +112,7 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
         });
         cases.spawn(async move {
             // The other two servers are enough.
-            let state = run(&[answers, Answers::Ahead(0), Answers::Ahead(0)]).await;
+            let state = run(&[answers, Reply::Ahead(0), Reply::Ahead(0)]).await;
             assert_eq!(state.status, CheckStatus::Healthy, "{answers:?}: {state:?}");
             let failed = &state.details.as_ref().unwrap()["failed"];
             assert!(failed[0].as_str().unwrap().contains(reason), "{failed}");
@@ -146,7 +142,7 @@ async fn unreachable_servers() {
 #[tokio::test]
 async fn a_name_is_resolved_and_its_addresses_are_tried() {
     // With IPv6 the name also stands for ::1, where no server answers.
-    let server = Fake::start(Answers::Ahead(0));
+    let server = FakeNtpServer::start(Reply::Ahead(0));
     let name = format!("localhost:{}", server.address.port());
     let check = NtpDriftCheck::new([name])
         .and_then(|check| check.limits(DEGRADED, UNHEALTHY))
@@ -157,7 +153,7 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
 
 #[tokio::test]
 async fn after_a_kiss_of_death_the_server_is_not_queried() {
-    let servers = start(&[Answers::Kiss(*b"RATE")]);
+    let servers = start(&[Reply::Kiss(*b"RATE")]);
     let check = drift(&servers)
         .every(Duration::from_hours(1000))
         .jitter(Duration::ZERO);
@@ -177,7 +173,7 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
 #[test]
 fn many_runs_leak_nothing() {
     alone("time::ntp::many_runs_leak_nothing", || {
-        let servers = start(&[Answers::Ahead(0), Answers::AfterStrays, Answers::Ahead(0)]);
+        let servers = start(&[Reply::Ahead(0), Reply::AfterStrays, Reply::Ahead(0)]);
         block_on(leaks_nothing(drift(&servers)));
         assert_eq!(servers[0].requests(), usize::try_from(leak_runs()).unwrap());
     });
@@ -191,6 +187,6 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.interval, Duration::from_mins(5));
     assert_eq!(spec.timeout, Duration::from_secs(5));
     assert!(spec.shared_dependency);
-    let hasty = registration.every(Duration::from_millis(1));
-    assert_eq!(hasty.spec().interval, Duration::from_secs(15));
+    let too_frequent = registration.every(Duration::from_millis(1));
+    assert_eq!(too_frequent.spec().interval, Duration::from_secs(15));
 }

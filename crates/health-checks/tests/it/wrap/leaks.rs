@@ -6,7 +6,7 @@ use std::time::Duration;
 use health_checks::wrap::{Wrap, all_of, any_of, quorum};
 use health_core::{Outcome, Registration, Status, check_fn};
 
-use super::{Act, bad, good, half, part};
+use super::{Behavior, degraded, healthy, part, unhealthy};
 use crate::harness::{alone, leaks_nothing};
 use crate::support::{block_on, secs};
 
@@ -26,29 +26,33 @@ fn alternating(name: &str) -> Registration {
 }
 
 fn hanging(name: &str) -> Registration {
-    part(name, Act::Hang).timeout(Duration::from_millis(1))
+    part(name, Behavior::Hang).timeout(Duration::from_millis(1))
 }
 
 fn wrapped() -> Vec<Registration> {
     vec![
-        part("invert", bad()).invert(),
-        part("map_status", bad()).map_status(|_| Status::Healthy),
-        part("slow", good()).slow_is_degraded(secs(60)),
+        part("invert", unhealthy()).invert(),
+        part("map_status", unhealthy()).map_status(|_| Status::Healthy),
+        part("slow", healthy()).slow_is_degraded(secs(60)),
         any_of(
             "any_of",
             [
-                part("a", good()),
+                part("a", healthy()),
                 alternating("b"),
                 hanging("c"),
-                part("d", Act::Panic),
+                part("d", Behavior::Panic),
             ],
         )
         .unwrap(),
-        all_of("all_of", [part("a", good()), part("b", good())]).unwrap(),
+        all_of("all_of", [part("a", healthy()), part("b", healthy())]).unwrap(),
         quorum(
             "quorum",
             2,
-            [part("a", good()), part("b", half()), part("c", good())],
+            [
+                part("a", healthy()),
+                part("b", degraded()),
+                part("c", healthy()),
+            ],
         )
         .unwrap(),
     ]

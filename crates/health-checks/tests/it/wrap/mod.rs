@@ -11,38 +11,38 @@ use health_core::{Outcome, Registration, check_fn};
 
 /// What one run does.
 #[derive(Clone, Debug)]
-enum Act {
+enum Behavior {
     Return(Outcome),
     After(Duration, Outcome),
     Hang,
     Panic,
     /// Hangs, and panics when it is dropped.
-    PanicLate,
+    PanicOnDrop,
 }
 
-struct PanicsLate;
+struct PanicsOnDrop;
 
-impl Drop for PanicsLate {
+impl Drop for PanicsOnDrop {
     fn drop(&mut self) {
         panic!("dropped on purpose");
     }
 }
 
-/// A check that does `act` in each run.
-fn part(name: &str, act: Act) -> Registration {
+/// A check that does `behavior` in each run.
+fn part(name: &str, behavior: Behavior) -> Registration {
     check_fn(name, move |_| {
-        let act = act.clone();
+        let behavior = behavior.clone();
         async move {
-            match act {
-                Act::Return(outcome) => outcome,
-                Act::After(pause, outcome) => {
+            match behavior {
+                Behavior::Return(outcome) => outcome,
+                Behavior::After(pause, outcome) => {
                     tokio::time::sleep(pause).await;
                     outcome
                 }
-                Act::Hang => pending().await,
-                Act::Panic => panic!("on purpose"),
-                Act::PanicLate => {
-                    let _late = PanicsLate;
+                Behavior::Hang => pending().await,
+                Behavior::Panic => panic!("on purpose"),
+                Behavior::PanicOnDrop => {
+                    let _guard = PanicsOnDrop;
                     pending().await
                 }
             }
@@ -50,14 +50,14 @@ fn part(name: &str, act: Act) -> Registration {
     })
 }
 
-fn good() -> Act {
-    Act::Return(Outcome::healthy())
+fn healthy() -> Behavior {
+    Behavior::Return(Outcome::healthy())
 }
 
-fn half() -> Act {
-    Act::Return(Outcome::degraded("half"))
+fn degraded() -> Behavior {
+    Behavior::Return(Outcome::degraded("half"))
 }
 
-fn bad() -> Act {
-    Act::Return(Outcome::unhealthy("refused").with_error("10.0.0.7: refused"))
+fn unhealthy() -> Behavior {
+    Behavior::Return(Outcome::unhealthy("refused").with_error("10.0.0.7: refused"))
 }

@@ -4,55 +4,74 @@ use health_checks::wrap::{all_of, any_of, quorum};
 use health_core::{CheckStatus, Outcome, Registration, integration::Cause};
 use tokio::time::{Instant, sleep};
 
-use super::{Act, bad, good, half, part};
+use super::{Behavior, degraded, healthy, part, unhealthy};
 use crate::harness::{Monitored, result};
 use crate::support::{detail, secs};
 
-fn parts(acts: &[Act]) -> Vec<Registration> {
-    let named = (0..).zip(acts);
+fn parts(behaviors: &[Behavior]) -> Vec<Registration> {
+    let named = (0..).zip(behaviors);
     named
-        .map(|(number, act)| part(&format!("p{number}"), act.clone()))
+        .map(|(number, behavior)| part(&format!("p{number}"), behavior.clone()))
         .collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_kind_of_whole() {
+async fn any_quorum_and_all_combine_the_statuses() {
     use CheckStatus::{Degraded, Healthy, Unhealthy};
-    for (acts, any, two, all) in [
-        ([good(), good(), good()], Healthy, Healthy, Healthy),
-        ([good(), half(), good()], Healthy, Healthy, Degraded),
-        ([good(), bad(), half()], Healthy, Degraded, Unhealthy),
-        ([bad(), Act::Panic, good()], Healthy, Unhealthy, Unhealthy),
+    for (behaviors, any, two, all) in [
+        ([healthy(), healthy(), healthy()], Healthy, Healthy, Healthy),
         (
-            [Act::Hang, Act::PanicLate, good()],
+            [healthy(), degraded(), healthy()],
+            Healthy,
+            Healthy,
+            Degraded,
+        ),
+        (
+            [healthy(), unhealthy(), degraded()],
+            Healthy,
+            Degraded,
+            Unhealthy,
+        ),
+        (
+            [unhealthy(), Behavior::Panic, healthy()],
             Healthy,
             Unhealthy,
             Unhealthy,
         ),
         (
-            [Act::PanicLate, Act::PanicLate, Act::Panic],
+            [Behavior::Hang, Behavior::PanicOnDrop, healthy()],
+            Healthy,
+            Unhealthy,
+            Unhealthy,
+        ),
+        (
+            [
+                Behavior::PanicOnDrop,
+                Behavior::PanicOnDrop,
+                Behavior::Panic,
+            ],
             Unhealthy,
             Unhealthy,
             Unhealthy,
         ),
     ] {
         for (registration, status) in [
-            (any_of("w", parts(&acts)), any),
-            (quorum("w", 2, parts(&acts)), two),
-            (all_of("w", parts(&acts)), all),
+            (any_of("w", parts(&behaviors)), any),
+            (quorum("w", 2, parts(&behaviors)), two),
+            (all_of("w", parts(&behaviors)), all),
         ] {
             let state = result(registration.unwrap()).await;
-            assert_eq!(state.status, status, "{acts:?}: {state:?}");
+            assert_eq!(state.status, status, "{behaviors:?}: {state:?}");
             assert_eq!(state.cause, Cause::Reported, "{state:?}");
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_part_is_seen() {
-    let acts = [good(), bad(), Act::Hang, Act::Panic];
-    let mut parts = parts(&acts);
-    parts[2] = part("p2", Act::Hang).timeout(secs(2));
+async fn each_part_has_a_detail() {
+    let behaviors = [healthy(), unhealthy(), Behavior::Hang, Behavior::Panic];
+    let mut parts = parts(&behaviors);
+    parts[2] = part("p2", Behavior::Hang).timeout(secs(2));
     let state = result(quorum("w", 2, parts).unwrap()).await;
     assert_eq!(
         &*state.message,
@@ -76,10 +95,10 @@ async fn each_part_is_seen() {
 
 #[tokio::test(start_paused = true)]
 async fn parts_run_at_the_same_time() {
-    let slow = || Act::After(secs(3), Outcome::healthy());
-    let acts = [(); 32].map(|()| slow());
+    let slow = || Behavior::After(secs(3), Outcome::healthy());
+    let behaviors = [(); 32].map(|()| slow());
     let begin = Instant::now();
-    let state = result(all_of("w", parts(&acts)).unwrap()).await;
+    let state = result(all_of("w", parts(&behaviors)).unwrap()).await;
     assert!(state.healthy(), "{state:?}");
     assert_eq!(state.details_dropped, 0, "all parts fit into the details");
     // The clock is paused. The first run takes 3 s, and the requested one at most 3 s.
@@ -88,16 +107,20 @@ async fn parts_run_at_the_same_time() {
 
 #[tokio::test(start_paused = true)]
 async fn parts_that_panic_when_they_are_dropped_do_not_end_the_process() {
-    let acts = [Act::PanicLate, Act::PanicLate, Act::PanicLate];
-    let check = Monitored::start(all_of("w", parts(&acts)).unwrap());
+    let behaviors = [
+        Behavior::PanicOnDrop,
+        Behavior::PanicOnDrop,
+        Behavior::PanicOnDrop,
+    ];
+    let check = Monitored::start(all_of("w", parts(&behaviors)).unwrap());
     sleep(secs(1)).await;
     check.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn wholes_may_be_parts() {
-    let inner = any_of("inner", parts(&[Act::Hang, good()])).unwrap();
-    let outer = all_of("outer", [inner, part("other", good())]).unwrap();
+async fn combined_checks_can_be_nested() {
+    let inner = any_of("inner", parts(&[Behavior::Hang, healthy()])).unwrap();
+    let outer = all_of("outer", [inner, part("other", healthy())]).unwrap();
     let state = result(outer).await;
     assert!(state.healthy(), "{state:?}");
     assert_eq!(
@@ -108,9 +131,13 @@ async fn wholes_may_be_parts() {
 
 #[test]
 fn invalid_combinations_are_refused_by_name() {
-    let many = |count: usize| (0..count).map(|n| part(&format!("p{n}"), good())).collect();
+    let many = |count: usize| {
+        (0..count)
+            .map(|n| part(&format!("p{n}"), healthy()))
+            .collect()
+    };
     let none: Vec<Registration> = Vec::new();
-    let twice = || [part("p", good()), part("p", good())];
+    let twice = || [part("p", healthy()), part("p", healthy())];
     let three: Vec<Registration> = many(3);
     let refused: [(Result<Registration, _>, &str); 5] = [
         (any_of("w", none), "`w` has no parts"),
@@ -123,7 +150,7 @@ fn invalid_combinations_are_refused_by_name() {
         let refused = refused.err().unwrap().to_string();
         assert!(refused.contains(words), "{refused}");
     }
-    let timed = parts(&[good(), good()]).into_iter().zip([3, 20]);
+    let timed = parts(&[healthy(), healthy()]).into_iter().zip([3, 20]);
     let timed = timed.map(|(part, seconds)| part.timeout(secs(seconds)));
     assert_eq!(all_of("w", timed).unwrap().spec().timeout, secs(21));
 }

@@ -7,14 +7,14 @@ use health_core::{Outcome, Status};
 
 use super::AdapterError;
 use crate::clock;
-use crate::span::millis;
+use crate::duration::millis;
 
 /// The number of runs in the success rate.
 const RECENT: u32 = 100;
 
 /// The runs of one check so far.
 #[derive(Debug, Default)]
-pub(super) struct Record(Mutex<Runs>);
+pub(super) struct RunStatistics(Mutex<Runs>);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Runs {
@@ -48,11 +48,11 @@ impl Runs {
     }
 }
 
-impl Record {
+impl RunStatistics {
     /// Begins a run. A run that is dropped before it finishes counts as failed.
-    pub(super) fn begin(&self) -> Run<'_> {
-        Run {
-            record: self,
+    pub(super) fn begin(&self) -> RunGuard<'_> {
+        RunGuard {
+            statistics: self,
             started: clock::instant(),
             finished: false,
         }
@@ -68,13 +68,13 @@ impl Record {
 
 /// A run that has not finished.
 #[must_use = "a run that is dropped counts as failed"]
-pub(super) struct Run<'a> {
-    record: &'a Record,
+pub(super) struct RunGuard<'a> {
+    statistics: &'a RunStatistics,
     started: Instant,
     finished: bool,
 }
 
-impl Run<'_> {
+impl RunGuard<'_> {
     pub(super) fn started(&self) -> Instant {
         self.started
     }
@@ -88,7 +88,7 @@ impl Run<'_> {
         error: Option<AdapterError>,
     ) -> Outcome {
         self.finished = true;
-        let runs = self.record.add(outcome.status() != Status::Unhealthy);
+        let runs = self.statistics.add(outcome.status() != Status::Unhealthy);
         let outcome = match error {
             Some(error) => outcome.with_error(error),
             None => outcome,
@@ -104,10 +104,10 @@ impl Run<'_> {
     }
 }
 
-impl Drop for Run<'_> {
+impl Drop for RunGuard<'_> {
     fn drop(&mut self) {
         if !self.finished {
-            self.record.add(false);
+            self.statistics.add(false);
         }
     }
 }
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_hundred_runs_rate() {
+    fn the_success_rate_covers_the_last_hundred_runs() {
         let mut runs = Runs::default();
         for _ in 0..1000 {
             runs.add(false, UNIX_EPOCH);
@@ -155,9 +155,9 @@ mod tests {
 
     #[test]
     fn a_dropped_run_counts_as_failed() {
-        let record = Record::default();
-        drop(record.begin());
-        let outcome = record.begin().finish(Outcome::healthy(), None, None);
+        let statistics = RunStatistics::default();
+        drop(statistics.begin());
+        let outcome = statistics.begin().finish(Outcome::healthy(), None, None);
         assert_eq!(outcome.details()["success_rate"], 0.5);
         assert_eq!(outcome.details()["consecutive_failures"], 0);
         assert!(!outcome.details().contains_key("latency_ms"));

@@ -7,23 +7,23 @@ use std::time::Duration;
 use crate::invalid::InvalidCheck;
 
 /// The default range of a duration option: from a nanosecond to a century.
-pub(crate) const SHORTEST: Duration = Duration::from_nanos(1);
-pub(crate) const LONGEST: Duration = Duration::from_hours(100 * 365 * 24);
+pub(crate) const MIN_DURATION: Duration = Duration::from_nanos(1);
+pub(crate) const MAX_DURATION: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// Displays a duration in a message: `2.5 s`, `350 ms`, `0.12 ms`.
-pub(crate) struct Span(pub(crate) Duration);
+pub(crate) struct HumanDuration(pub(crate) Duration);
 
-impl Span {
+impl HumanDuration {
     /// NaN and negative numbers are displayed as more than a century.
-    pub(crate) fn of_ms(ms: f64) -> Self {
+    pub(crate) fn from_millis(ms: f64) -> Self {
         Self(Duration::try_from_secs_f64(ms / 1e3).unwrap_or(Duration::MAX))
     }
 }
 
-impl fmt::Display for Span {
+impl fmt::Display for HumanDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = millis(self.0);
-        if self.0 > LONGEST {
+        if self.0 > MAX_DURATION {
             f.write_str("more than a century")
         } else if ms >= 1000.0 {
             write!(f, "{} s", ms.round() / 1000.0)
@@ -36,38 +36,38 @@ impl fmt::Display for Span {
 }
 
 /// Returns `duration` if it is in `range`. `subject`, such as `a latency`, names it in the error.
-pub(crate) fn checked(
+pub(crate) fn validate_duration(
     check: &'static str,
-    what: &str,
-    span: Duration,
+    subject: &str,
+    duration: Duration,
     range: RangeInclusive<Duration>,
 ) -> Result<Duration, InvalidCheck> {
-    if range.contains(&span) {
-        return Ok(span);
+    if range.contains(&duration) {
+        return Ok(duration);
     }
-    let (least, most) = range.into_inner();
-    let least = if least == SHORTEST {
+    let (min, max) = range.into_inner();
+    let min = if min == MIN_DURATION {
         "more than 0".to_owned()
     } else {
-        format!("at least {}", Span(least))
+        format!("at least {}", HumanDuration(min))
     };
-    let most = if most == LONGEST {
+    let max = if max == MAX_DURATION {
         "a century".to_owned()
     } else {
-        Span(most).to_string()
+        HumanDuration(max).to_string()
     };
     Err(InvalidCheck::new(
         check,
         format!(
-            "{what} cannot be {}; give {least}, at most {most}",
-            Span(span)
+            "{subject} cannot be {}; give {min}, at most {max}",
+            HumanDuration(duration)
         ),
     ))
 }
 
 /// Converts to milliseconds for a detail, rounded to microseconds.
-pub(crate) fn millis(span: Duration) -> f64 {
-    (span.as_secs_f64() * 1e6).round() / 1e3
+pub(crate) fn millis(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
 #[cfg(test)]
@@ -76,12 +76,12 @@ mod tests {
 
     #[test]
     fn durations_out_of_range_are_refused() {
-        for (span, range, expected) in [
-            (SHORTEST, SHORTEST..=LONGEST, None),
-            (LONGEST, SHORTEST..=LONGEST, None),
+        for (duration, range, expected) in [
+            (MIN_DURATION, MIN_DURATION..=MAX_DURATION, None),
+            (MAX_DURATION, MIN_DURATION..=MAX_DURATION, None),
             (
                 Duration::ZERO,
-                SHORTEST..=LONGEST,
+                MIN_DURATION..=MAX_DURATION,
                 Some("x: a latency cannot be 0 ms; give more than 0, at most a century"),
             ),
             (
@@ -92,8 +92,8 @@ mod tests {
                 ),
             ),
         ] {
-            let checked = checked("x", "a latency", span, range);
-            let refused = checked.err().map(|refused| refused.to_string());
+            let result = validate_duration("x", "a latency", duration, range);
+            let refused = result.err().map(|refused| refused.to_string());
             assert_eq!(refused.as_deref(), expected);
         }
     }
@@ -111,7 +111,10 @@ mod tests {
             (10_000_000_000, "10 s"),
             (u64::MAX, "more than a century"),
         ] {
-            assert_eq!(Span(Duration::from_nanos(nanos)).to_string(), shown);
+            assert_eq!(
+                HumanDuration(Duration::from_nanos(nanos)).to_string(),
+                shown
+            );
         }
         for (ms, shown) in [
             (0.0, "0 ms"),
@@ -120,7 +123,7 @@ mod tests {
             (f64::MAX, "more than a century"),
             (f64::NAN, "more than a century"),
         ] {
-            assert_eq!(Span::of_ms(ms).to_string(), shown);
+            assert_eq!(HumanDuration::from_millis(ms).to_string(), shown);
         }
     }
 }

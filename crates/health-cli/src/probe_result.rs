@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use crate::report::Report;
+use crate::report::RemoteReport;
 
 /// Longer texts are truncated.
 const MAX_REASON_CHARS: usize = 1000;
 const MAX_CHECK_CHARS: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Verdict {
+pub(crate) struct ProbeResult {
     pub(crate) passing: bool,
     /// One printable line.
     pub(crate) reason: String,
 }
 
-impl Verdict {
+impl ProbeResult {
     pub(crate) fn passing(reason: impl AsRef<str>) -> Self {
         Self {
             passing: true,
@@ -33,18 +33,18 @@ impl Verdict {
         }
     }
 
-    pub(crate) fn late(limit: Duration) -> Self {
+    pub(crate) fn timed_out(limit: Duration) -> Self {
         Self::failing(format!("no answer within {limit:?}"))
     }
 
-    pub(crate) fn failed(failure: &(dyn Error + 'static)) -> Self {
-        let causes = std::iter::successors(Some(failure), |error| (**error).source());
+    pub(crate) fn from_error(error: &(dyn Error + 'static)) -> Self {
+        let causes = std::iter::successors(Some(error), |error| (**error).source());
         let causes: Vec<_> = causes.map(ToString::to_string).collect();
         Self::failing(causes.join(": "))
     }
 
     /// Statuses from 200 to 399 pass, as in Kubernetes.
-    pub(crate) fn of_http(status: StatusCode, body: &[u8]) -> Self {
+    pub(crate) fn from_http(status: StatusCode, body: &[u8]) -> Self {
         let passing = (200..400).contains(&status.as_u16());
         let reason = match describe(body) {
             Some(text) => format!("{status}: {text}"),
@@ -59,7 +59,7 @@ impl Verdict {
 
 /// Summarizes a body by its failing checks, or else by its message or its text.
 fn describe(body: &[u8]) -> Option<String> {
-    let Some(report) = Report::read(body) else {
+    let Some(report) = RemoteReport::parse(body) else {
         let text = String::from_utf8_lossy(body);
         // The Kubernetes text format marks failing checks with `[-]`.
         let failing: Vec<&str> = text.lines().filter(|it| it.starts_with("[-]")).collect();
@@ -83,12 +83,12 @@ fn describe(body: &[u8]) -> Option<String> {
 }
 
 /// Removes line breaks and unprintable characters from `text`, and truncates it to `max_chars`.
-pub(crate) fn one_line(text: &str, most: usize) -> String {
+pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
     let printable = |c: &char| matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1;
     let words = text.split_whitespace();
     let words = words.map(|word| word.chars().filter(printable).collect::<String>());
     let line = words.collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(most) {
+    match line.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}…", line.get(..end).unwrap_or_default()),
         None => line,
     }
@@ -99,9 +99,9 @@ mod tests {
     use super::*;
 
     fn reason(body: &str) -> String {
-        let verdict = Verdict::of_http(StatusCode::SERVICE_UNAVAILABLE, body.as_bytes());
-        assert!(!verdict.passing);
-        let reason = verdict.reason.strip_prefix("503 Service Unavailable");
+        let result = ProbeResult::from_http(StatusCode::SERVICE_UNAVAILABLE, body.as_bytes());
+        assert!(!result.passing);
+        let reason = result.reason.strip_prefix("503 Service Unavailable");
         reason.unwrap().to_owned()
     }
 
@@ -115,7 +115,11 @@ mod tests {
             (503, false),
         ] {
             let status = StatusCode::from_u16(code).unwrap();
-            assert_eq!(Verdict::of_http(status, b"").passing, passing, "{code}");
+            assert_eq!(
+                ProbeResult::from_http(status, b"").passing,
+                passing,
+                "{code}"
+            );
         }
     }
 
@@ -148,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bodies_are_shown_if_they_say_anything() {
+    fn other_bodies_are_shown_unless_empty_or_html() {
         for (body, expected) in [
             ("", ""),
             ("database is down\n", ": database is down"),

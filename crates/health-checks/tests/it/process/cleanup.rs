@@ -55,7 +55,7 @@ fn children() -> Vec<String> {
     processes(4, std::process::id())
 }
 
-fn gone(file: &Path) {
+fn wait_for_empty_group(file: &Path) {
     let group: u32 = fs::read_to_string(file).unwrap().trim().parse().unwrap();
     // Orphans are reaped by `init`, but not at once.
     until("the end of the group", || processes(5, group).is_empty());
@@ -63,7 +63,7 @@ fn gone(file: &Path) {
 
 /// A script that writes its process group to `file`, and starts processes that would survive if
 /// only their parent was killed.
-fn family(file: &Path, last: &str) -> String {
+fn process_tree(file: &Path, last: &str) -> String {
     format!(
         "echo $$ > {0}.new; sleep 600 & (sleep 600 & sleep 600 & wait) & \
          (setsid true; sleep 600 >/dev/null 2>&1 &); mv {0}.new {0}; {last}",
@@ -123,12 +123,12 @@ fn the_whole_group_is_killed_at_the_deadline() {
     in_own_process("the_whole_group_is_killed_at_the_deadline", async || {
         let directory = TempDir::new().unwrap();
         let file = directory.path().join("group");
-        let text = family(&file, "trap '' TERM INT HUP; sleep 600");
+        let text = process_tree(&file, "trap '' TERM INT HUP; sleep 600");
         let monitored = Monitored::start(script(&text).timeout(Duration::from_secs(2)));
         let state = monitored.run_now().await;
         assert_eq!(state.cause, Cause::Timeout, "{state:?}");
         until("the end of all children", || children().is_empty());
-        gone(&file);
+        wait_for_empty_group(&file);
         monitored.stop().await;
     });
 }
@@ -140,19 +140,19 @@ fn processes_that_a_command_leaves_are_killed_and_delay_nothing() {
         async || {
             let directory = TempDir::new().unwrap();
             let file = directory.path().join("group");
-            let monitored = Monitored::start(script(&family(&file, "echo fine; exit 1")));
+            let monitored = Monitored::start(script(&process_tree(&file, "echo fine; exit 1")));
             let state = monitored.run_now().await;
             // The remaining processes keep the pipes open, but the check does not wait for them.
             assert_eq!((state.cause, &*state.message), (Cause::Reported, "fine"));
             assert!(children().is_empty(), "{:?}", children());
-            gone(&file);
+            wait_for_empty_group(&file);
             monitored.stop().await;
         },
     );
 }
 
 /// Commands whose processes leave their process group.
-const LEAVERS: [&str; 6] = [
+const DETACHING_COMMANDS: [&str; 6] = [
     "timeout 600 sleep 600 &",
     "timeout 0.1 sh -c 'sleep 600 & sleep 600'",
     "setsid true &",
@@ -164,7 +164,7 @@ const LEAVERS: [&str; 6] = [
 /// Runs commands whose processes leave the group, and asserts that all of them are ended. Two
 /// children of the service itself must not be killed or reaped: one that has ended, and one that
 /// runs.
-async fn end_leavers() {
+async fn assert_kills_detached_processes() {
     let mut ended = Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap();
     let mut alive = Command::new("sleep")
         .arg("600")
@@ -182,8 +182,8 @@ async fn end_leavers() {
         ("exit 1", 60, Cause::Reported),
         ("sleep 600", 1, Cause::Timeout),
     ] {
-        let runs = LEAVERS
-            .map(|leaver| assert_kills_descendants(format!("{leaver}\n{last}"), seconds, cause));
+        let runs = DETACHING_COMMANDS
+            .map(|command| assert_kills_descendants(format!("{command}\n{last}"), seconds, cause));
         JoinSet::from_iter(runs).join_all().await;
         eventually("all orphans to be reaped", &foreign).await;
     }
@@ -218,23 +218,26 @@ fn holders(file: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn processes_that_leave_the_group_are_ended() {
-    in_own_process("processes_that_leave_the_group_are_ended", end_leavers);
+    in_own_process(
+        "processes_that_leave_the_group_are_ended",
+        assert_kills_detached_processes,
+    );
 }
 
 #[test]
 fn the_first_process_of_a_container_reaps_the_processes_of_commands() {
     const TEST: &str =
-        "process::remains::the_first_process_of_a_container_reaps_the_processes_of_commands";
+        "process::cleanup::the_first_process_of_a_container_reaps_the_processes_of_commands";
     alone_in_container(TEST, || {
         assert_eq!(std::process::id(), 1);
-        block_on(end_leavers());
+        block_on(assert_kills_detached_processes());
         assert!(children().is_empty(), "{:?}", children());
     });
 }
 
 #[test]
 fn a_process_of_another_user_delays_nothing() {
-    const TEST: &str = "process::remains::a_process_of_another_user_delays_nothing";
+    const TEST: &str = "process::cleanup::a_process_of_another_user_delays_nothing";
     alone_without_kill(TEST, || {
         block_on(async {
             // As `sudo` would leave it behind. It ends with this test.
@@ -257,7 +260,7 @@ fn a_run_that_is_dropped_ends_its_command() {
             let file = directory.path().join("group");
             let health = Health::new();
             health
-                .register(script(&family(&file, "sleep 600")))
+                .register(script(&process_tree(&file, "sleep 600")))
                 .unwrap();
             health.start().unwrap();
             while !file.exists() {
@@ -273,7 +276,7 @@ fn a_run_that_is_dropped_ends_its_command() {
                 }
             }
             until("the end of all children", || children().is_empty());
-            gone(&file);
+            wait_for_empty_group(&file);
         }
     });
 }
@@ -283,7 +286,7 @@ fn a_runtime_that_ends_leaves_no_process_behind() {
     in_own_process("a_runtime_that_ends_leaves_no_process_behind", async || {
         let directory = TempDir::new().unwrap();
         let file = directory.path().join("group");
-        let text = family(&file, "sleep 600");
+        let text = process_tree(&file, "sleep 600");
         let there = file.clone();
         std::thread::spawn(move || {
             block_on(async {
@@ -300,6 +303,6 @@ fn a_runtime_that_ends_leaves_no_process_behind() {
         .join()
         .unwrap();
         until("the end of all children", || children().is_empty());
-        gone(&file);
+        wait_for_empty_group(&file);
     });
 }
