@@ -49,9 +49,9 @@ async fn endless_interim_responses_and_chunks_are_not_read_to_their_end() {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n");
         flood(stream, b"1\r\nx\r\n");
     });
-    let state = run_once(http(chunks)).await;
+    let state = run_once(http(chunks).max_body_bytes(1000).unwrap()).await;
     assert_healthy(&state);
-    assert_eq!(detail(&state, "body_bytes"), 65_536);
+    assert_eq!(detail(&state, "body_bytes"), 1000);
 }
 
 #[tokio::test]

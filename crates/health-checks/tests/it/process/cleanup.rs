@@ -55,10 +55,12 @@ fn children() -> Vec<String> {
     processes(4, std::process::id())
 }
 
-fn wait_for_empty_group(file: &Path) {
+fn wait_for_group_exit(file: &Path) {
     let group: u32 = fs::read_to_string(file).unwrap().trim().parse().unwrap();
-    // Orphans are reaped by `init`, but not at once.
-    until("the end of the group", || processes(5, group).is_empty());
+    // Zombies count as ended, because `init` may take seconds to reap orphans.
+    until("the end of the group", || {
+        processes(5, group).iter().all(|stat| stat.contains(") Z "))
+    });
 }
 
 /// A script that writes its process group to `file`, and starts processes that would survive if
@@ -128,7 +130,7 @@ fn the_whole_group_is_killed_at_the_deadline() {
         let state = monitored.run_now().await;
         assert_eq!(state.cause, Cause::Timeout, "{state:?}");
         until("the end of all children", || children().is_empty());
-        wait_for_empty_group(&file);
+        wait_for_group_exit(&file);
         monitored.stop().await;
     });
 }
@@ -145,7 +147,7 @@ fn processes_that_a_command_leaves_are_killed_and_delay_nothing() {
             // The remaining processes keep the pipes open, but the check does not wait for them.
             assert_eq!((state.cause, &*state.message), (Cause::Reported, "fine"));
             assert!(children().is_empty(), "{:?}", children());
-            wait_for_empty_group(&file);
+            wait_for_group_exit(&file);
             monitored.stop().await;
         },
     );
@@ -276,7 +278,7 @@ fn a_run_that_is_dropped_ends_its_command() {
                 }
             }
             until("the end of all children", || children().is_empty());
-            wait_for_empty_group(&file);
+            wait_for_group_exit(&file);
         }
     });
 }
@@ -303,6 +305,6 @@ fn a_runtime_that_ends_leaves_no_process_behind() {
         .join()
         .unwrap();
         until("the end of all children", || children().is_empty());
-        wait_for_empty_group(&file);
+        wait_for_group_exit(&file);
     });
 }
