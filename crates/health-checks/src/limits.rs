@@ -9,7 +9,7 @@ use crate::invalid::InvalidCheck;
 
 /// The values at which a check becomes degraded and unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Limits {
+pub struct StatusLimits {
     degraded: f64,
     unhealthy: f64,
     direction: Direction,
@@ -23,7 +23,7 @@ enum Direction {
     Falling,
 }
 
-impl Limits {
+impl StatusLimits {
     /// Degraded and unhealthy from these values up.
     pub const fn rising(degraded: f64, unhealthy: f64) -> Self {
         Self {
@@ -144,7 +144,10 @@ mod tests {
     #[test]
     fn figures_are_judged_in_both_directions() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let (rising, falling) = (Limits::rising(0.8, 0.9), Limits::falling(21.0, 3.0));
+        let (rising, falling) = (
+            StatusLimits::rising(0.8, 0.9),
+            StatusLimits::falling(21.0, 3.0),
+        );
         for (limits, figure, verdict) in [
             (rising, 0.0, (Healthy, 0.8)),
             (rising, 0.799, (Healthy, 0.8)),
@@ -196,13 +199,16 @@ mod tests {
         ] {
             assert_eq!(HumanNumber(number).to_string(), expected);
         }
-        let refused = Limits::rising(0.8, 0.9).set("x", f64::MAX, f64::MIN, 0.0..=1.0);
+        let refused = StatusLimits::rising(0.8, 0.9).set("x", f64::MAX, f64::MIN, 0.0..=1.0);
         assert!(refused.unwrap_err().to_string().len() < 120);
     }
 
     #[test]
     fn invalid_limits_are_refused() {
-        let (rising, falling) = (Limits::rising(0.8, 0.9), Limits::falling(21.0, 3.0));
+        let (rising, falling) = (
+            StatusLimits::rising(0.8, 0.9),
+            StatusLimits::falling(21.0, 3.0),
+        );
         for (limits, degraded, unhealthy, good) in [
             (rising, 0.5, 0.5, true),
             (rising, 0.0, 1.0, true),

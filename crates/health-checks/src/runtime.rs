@@ -37,13 +37,13 @@ use tokio::task::JoinHandle;
 
 use crate::clock;
 use crate::invalid::InvalidCheck;
-use crate::limits::Limits;
+use crate::limits::StatusLimits;
 
 const NAME: &str = "runtime-stall";
 /// How often the task wakes up. Stalls may be underestimated by this much.
 const TICK: Duration = Duration::from_millis(250);
 /// In milliseconds.
-const LIMITS: Limits = Limits::rising(250.0, 3_000.0);
+const LIMITS: StatusLimits = StatusLimits::rising(250.0, 3_000.0);
 const MAX_LIMIT: f64 = 3_600_000.0;
 
 /// Watches how late a tokio runtime runs a task that is due. Code that blocks its threads delays
@@ -73,7 +73,7 @@ const MAX_LIMIT: f64 = 3_600_000.0;
 pub struct RuntimeStallCheck {
     runtime: Option<Handle>,
     tick: Duration,
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 impl Default for RuntimeStallCheck {

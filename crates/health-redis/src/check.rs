@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, Limits, ServerError, figure, percent, worst,
+    self, Assessment, DatabaseRole, ErrorKind, ServerError, StatusLimits, figure, percent, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
@@ -13,7 +13,7 @@ use crate::connection::ConnectionSource;
 use crate::info::{LinkStatus, Memory, Replication, info};
 
 /// Fractions of `maxmemory` that may be used.
-const LIMITS: Limits = Limits::rising(0.8, 0.95);
+const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
 /// Checks that a Redis server answers `PING`, and optionally its role, and its memory against its
 /// `maxmemory`.
@@ -39,7 +39,7 @@ const LIMITS: Limits = Limits::rising(0.8, 0.95);
 pub struct RedisCheck {
     source: ConnectionSource,
     role: Option<DatabaseRole>,
-    memory: Option<Limits>,
+    memory: Option<StatusLimits>,
 }
 
 impl RedisCheck {
@@ -192,7 +192,7 @@ fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
     (status, text.to_owned())
 }
 
-fn judge_memory(limits: Limits, memory: &Memory) -> Assessment {
+fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
     let Some(limit_bytes) = memory.limit_bytes else {
         return (
             Status::Degraded,

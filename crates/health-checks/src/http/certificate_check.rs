@@ -13,14 +13,14 @@ use super::tls::{Session, Tls, Verification};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
 use crate::invalid::InvalidCheck;
-use crate::limits::Limits;
+use crate::limits::StatusLimits;
 use crate::lookup::Lookup;
 use crate::net::connect::{connect, deadline};
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
 /// the renewal has failed for more than a week.
-const LIMITS: Limits = Limits::falling(21.0, 3.0);
+const LIMITS: StatusLimits = StatusLimits::falling(21.0, 3.0);
 /// Ten years.
 const MAX_DAYS: f64 = 3650.0;
 
@@ -53,7 +53,7 @@ pub struct CertificateCheck {
     endpoint: Endpoint,
     server_name: String,
     tls: Tls,
-    limits: Limits,
+    limits: StatusLimits,
     lookup: Lookup,
 }
 

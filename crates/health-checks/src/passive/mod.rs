@@ -13,7 +13,7 @@ use self::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
 use crate::duration::{HumanDuration, millis};
 use crate::invalid::InvalidCheck;
-use crate::limits::{HumanNumber, Limits, figure, fine_percent};
+use crate::limits::{HumanNumber, StatusLimits, figure, fine_percent};
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_mins(1);
@@ -21,10 +21,10 @@ const MIN_WINDOW: Duration = Duration::from_secs(1);
 const MAX_WINDOW: Duration = Duration::from_hours(24);
 /// With fewer samples, a single error would be more than 5 %.
 const MIN_SAMPLES: u32 = 20;
-const ERROR_LIMITS: Limits = Limits::rising(0.01, 0.05);
+const ERROR_LIMITS: StatusLimits = StatusLimits::rising(0.01, 0.05);
 const QUANTILE: f64 = 0.95;
 /// In seconds.
-const LATENCY_LIMITS: Limits = Limits::rising(1.0, 5.0);
+const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 
 /// Watches the error rate and the response times of the service's own work.
 ///
@@ -71,9 +71,9 @@ pub struct RateCheck {
     recorder: RateRecorder,
     window: Duration,
     min_samples: u32,
-    errors: Limits,
+    errors: StatusLimits,
     quantile: f64,
-    latency: Limits,
+    latency: StatusLimits,
     idle: Status,
 }
 

@@ -5,10 +5,10 @@ use std::fmt;
 use health_core::{Outcome, Status};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{Limits, figure, percent};
+use crate::limits::{StatusLimits, figure, percent};
 
 /// Fractions of the connections that may be used.
-const CONNECTION_LIMITS: Limits = Limits::rising(0.8, 0.95);
+const CONNECTION_LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
 /// What a check expects of a database, apart from an answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -18,16 +18,16 @@ pub struct Expectations {
     /// The database has this role.
     pub role: Option<DatabaseRole>,
     /// The limits on the fraction of connections in use.
-    pub connections: Option<Limits>,
+    pub connections: Option<StatusLimits>,
 }
 
 impl Expectations {
-    /// Limits the connections in use to 0.8 and 0.95, unless there are other limits already.
+    /// StatusLimits the connections in use to 0.8 and 0.95, unless there are other limits already.
     pub fn watch_connections(&mut self) {
         self.connections.get_or_insert(CONNECTION_LIMITS);
     }
 
-    /// Limits the connections in use to these fractions; `name` is the check that an error names.
+    /// StatusLimits the connections in use to these fractions; `name` is the check that an error names.
     pub fn limit_connections(
         &mut self,
         name: &'static str,
@@ -113,7 +113,11 @@ fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assess
     }
 }
 
-fn judge_connections(name: &str, limits: Limits, connections: Option<Connections>) -> Assessment {
+fn judge_connections(
+    name: &str,
+    limits: StatusLimits,
+    connections: Option<Connections>,
+) -> Assessment {
     let Some(connections) = connections else {
         return unknown(name, "its connections");
     };

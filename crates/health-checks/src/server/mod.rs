@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use health_core::{Check, CheckContext, Registration};
 
-pub use crate::limits::{Limits, figure, percent};
+pub use crate::limits::{StatusLimits, figure, percent};
 pub use crate::lookup::Lookup;
 pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
 pub use credentials::Credentials;

@@ -7,10 +7,10 @@ use health_core::{Outcome, Registration, check_fn};
 use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::Limits;
+use crate::limits::StatusLimits;
 
 const NAME: &str = "cpu-load";
-const LIMITS: Limits = Limits::rising(2.0, 4.0);
+const LIMITS: StatusLimits = StatusLimits::rising(2.0, 4.0);
 const MAX_LIMIT: f64 = 100_000.0;
 
 /// Watches the load of the machine for each of its cores: how many tasks run or wait to run, and on
@@ -34,7 +34,7 @@ const MAX_LIMIT: f64 = 100_000.0;
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CpuLoadCheck {
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 impl Default for CpuLoadCheck {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use health_core::{Outcome, Registration, blocking_fn};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{Limits, figure, percent};
+use crate::limits::{StatusLimits, figure, percent};
 
 const NAME: &str = "descriptors";
-const LIMITS: Limits = Limits::rising(0.8, 0.95);
+const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
 /// Watches how many descriptors this process has open, against its own (soft) limit. At the limit,
 /// it can accept no connection and open no file.
@@ -28,7 +28,7 @@ const LIMITS: Limits = Limits::rising(0.8, 0.95);
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct DescriptorCheck {
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 #[derive(Clone, Copy, Debug)]

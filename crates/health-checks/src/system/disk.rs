@@ -11,14 +11,14 @@ use super::mount::Mount;
 use super::space::{self, Inodes, Space};
 use super::writable::write_error;
 use crate::invalid::InvalidCheck;
-use crate::limits::{Limits, percent, used_fraction};
+use crate::limits::{StatusLimits, percent, used_fraction};
 use crate::path::WatchedPath;
 use health_core::{Outcome, Registration, Status, blocking_fn};
 
 const NAME: &str = "disk";
-const LIMITS: Limits = Limits::rising(0.85, 0.95);
+const LIMITS: StatusLimits = StatusLimits::rising(0.85, 0.95);
 /// The kubelet's default `evictionHard` has `nodefs.inodesFree` at 5 %.
-const INODE_LIMITS: Limits = Limits::rising(0.9, 0.95);
+const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 
 /// Watches whether the file system that holds a path is mounted, accepts writes, and has space left.
 ///
@@ -62,8 +62,8 @@ const INODE_LIMITS: Limits = Limits::rising(0.9, 0.95);
 #[must_use = "a check does nothing until it is registered"]
 pub struct DiskCheck {
     path: WatchedPath,
-    limits: Limits,
-    inode_limits: Option<Limits>,
+    limits: StatusLimits,
+    inode_limits: Option<StatusLimits>,
     read_only: bool,
     mount_point_required: bool,
 }
@@ -257,7 +257,7 @@ struct Usage {
 }
 
 impl Usage {
-    fn new(label: &'static str, used: f64, limits: Limits) -> Self {
+    fn new(label: &'static str, used: f64, limits: StatusLimits) -> Self {
         let (status, limit) = limits.judge(used);
         Self {
             label,

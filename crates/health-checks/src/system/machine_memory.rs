@@ -8,10 +8,10 @@ use health_core::{Outcome, Registration, check_fn};
 use sysinfo::System;
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{Limits, percent, used_fraction};
+use crate::limits::{StatusLimits, percent, used_fraction};
 
 const NAME: &str = "machine-memory";
-const LIMITS: Limits = Limits::rising(0.9, 0.95);
+const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 
 /// Watches how much memory of the machine is used. Caches do not count, because the kernel frees
 /// them when programs need memory.
@@ -38,7 +38,7 @@ const LIMITS: Limits = Limits::rising(0.9, 0.95);
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct MachineMemoryCheck {
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 impl Default for MachineMemoryCheck {

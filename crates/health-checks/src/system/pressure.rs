@@ -7,7 +7,7 @@ use std::time::Duration;
 use health_core::{Outcome, Registration, check_fn};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{Limits, percent};
+use crate::limits::{StatusLimits, percent};
 
 const NAME: &str = "pressure";
 
@@ -50,7 +50,7 @@ pub struct PressureCheck {
     resource: &'static str,
     file: &'static str,
     kind: StallKind,
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +69,7 @@ impl PressureCheck {
             resource: "CPU",
             file: "/proc/pressure/cpu",
             kind: StallKind::Some,
-            limits: Limits::rising(0.8, 0.95),
+            limits: StatusLimits::rising(0.8, 0.95),
         }
     }
 
@@ -80,7 +80,7 @@ impl PressureCheck {
             resource: "memory",
             file: "/proc/pressure/memory",
             kind: StallKind::Full,
-            limits: Limits::rising(0.2, 0.6),
+            limits: StatusLimits::rising(0.2, 0.6),
         }
     }
 
@@ -91,7 +91,7 @@ impl PressureCheck {
             resource: "I/O",
             file: "/proc/pressure/io",
             kind: StallKind::Full,
-            limits: Limits::rising(0.5, 0.8),
+            limits: StatusLimits::rising(0.5, 0.8),
         }
     }
 

@@ -15,7 +15,7 @@ use crate::clock;
 use crate::duration::HumanDuration;
 use crate::endpoint::Endpoint;
 use crate::invalid::InvalidCheck;
-use crate::limits::Limits;
+use crate::limits::StatusLimits;
 use crate::lookup::Lookup;
 
 const NAME: &str = "ntp-drift";
@@ -24,7 +24,7 @@ const PORT: u16 = 123;
 const MIN_INTERVAL: Duration = Duration::from_secs(15);
 /// Milliseconds. Protocols that order events by clocks commonly tolerate a tenth of a second.
 /// `CockroachDB`, the strictest of the well-known databases, tolerates half a second by default.
-const LIMITS: Limits = Limits::rising(100.0, 500.0);
+const LIMITS: StatusLimits = StatusLimits::rising(100.0, 500.0);
 /// A day.
 const MAX_LIMIT: f64 = 86_400_000.0;
 /// How much of a run's time is kept to report the result.
@@ -57,7 +57,7 @@ const RESERVE: Duration = Duration::from_millis(100);
 #[must_use = "a check does nothing until it is registered"]
 pub struct NtpDriftCheck {
     servers: Vec<Arc<NtpServer>>,
-    limits: Limits,
+    limits: StatusLimits,
 }
 
 impl NtpDriftCheck {
