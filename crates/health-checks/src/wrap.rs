@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::{Cause, error_chain, isolated};
+use health_core::integration::{Cause, error_chain, run_isolated};
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -193,9 +193,9 @@ pub fn quorum(
     }
     let specs = || parts.iter().map(Registration::spec);
     let timeout = specs().map(|spec| spec.timeout).max().unwrap_or_default();
-    let least_interval = specs().map(|spec| spec.least_interval).max();
+    let min_interval = specs().map(|spec| spec.min_interval).max();
     let registration = Registration::new(name, Quorum { needed, parts })
-        .least_interval(least_interval.unwrap_or_default())
+        .min_interval(min_interval.unwrap_or_default())
         // Longer than that of each part, so that the message can name those that time out.
         .timeout(timeout.saturating_add(Duration::from_secs(1)));
     Ok(registration)
@@ -223,7 +223,7 @@ impl Check for Quorum {
                 None => cx.clone(),
             };
             runs.spawn(async move {
-                let outcome = timeout(limit, isolated(check.as_ref(), &cx)).await;
+                let outcome = timeout(limit, run_isolated(check.as_ref(), &cx)).await;
                 (index, outcome.ok())
             });
         }

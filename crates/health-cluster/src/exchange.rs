@@ -5,7 +5,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use health_core::{
-    CheckState, EventKind, Health, Subscription,
+    CheckState, EventKind, Health, Subscription, integration,
     integration::{Budget, Cause, Section},
 };
 use tokio::time::{sleep, timeout};
@@ -48,7 +48,7 @@ pub(crate) async fn keep_ready(cluster: &Weak<Inner>, mut events: Subscription) 
         for (check, _) in checks(&inner.health) {
             let is_undecided = check.kept_ready.as_deref() == Some(UNDECIDED);
             if !is_undecided && check.cause != Cause::Pending && !fails(&check) {
-                inner.health.keep_ready(check.name(), Some(UNDECIDED));
+                integration::keep_ready(&inner.health, check.name(), Some(UNDECIDED));
             }
         }
         drop(inner);
@@ -67,7 +67,7 @@ pub(crate) async fn keep_ready(cluster: &Weak<Inner>, mut events: Subscription) 
 /// Stops applying budgets: each critical failure makes the node unready again.
 pub(crate) fn clear_keep_ready(health: &Health) {
     for check in &health.report().checks {
-        health.keep_ready(check.name(), None);
+        integration::keep_ready(health, check.name(), None);
     }
 }
 
@@ -137,7 +137,7 @@ impl Budgets {
             if let Some(reason) = kept_ready.as_ref().filter(|_| is_new) {
                 tracing::warn!(check = name, "the check fails, but this member {reason}");
             }
-            health.keep_ready(name, kept_ready.as_deref());
+            integration::keep_ready(health, name, kept_ready.as_deref());
         }
         is_undecided
     }

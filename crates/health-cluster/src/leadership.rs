@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use health_core::integration::contained;
+use health_core::integration::catch_panic;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{sleep, timeout};
 
@@ -153,8 +153,8 @@ impl Leadership {
             let working = self.lease.working.read().await;
             let ended = self.clone().ended(epoch);
             let work = async { work(epoch).await };
-            // Within `contained`, as dropping the work may panic too.
-            let result = contained(|| async {
+            // Within `catch_panic`, as dropping the work may panic too.
+            let result = catch_panic(|| async {
                 tokio::select! {
                     biased;
                     () = ended => false,

@@ -10,7 +10,6 @@ use tokio::runtime::Handle;
 
 use crate::check::registration::Registration;
 use crate::driver::Shared;
-use crate::driver::log::PendingLogs;
 use crate::driver::tasks::Tasks;
 use crate::engine::Engine;
 use crate::error::Error;
@@ -234,15 +233,6 @@ impl Health {
             .update(|engine, now| engine.begin_shutdown(now.mono.after(deadline), now));
     }
 
-    /// [`begin_shutdown_within`](Self::begin_shutdown_within) for a caller that must not wait for a log that
-    /// blocks: it writes the log lines later.
-    #[doc(hidden)]
-    pub fn begin_shutdown_unlogged(&self, deadline: Duration) -> PendingLogs {
-        self.shared().update_deferring_logs(|engine, now| {
-            engine.begin_shutdown(now.mono.after(deadline), now);
-        })
-    }
-
     /// Ends long responses such as `/health/events`, so that a server that waits for its connections can end.
     /// `health-shutdown` calls this when servers stop taking requests. It cannot be undone.
     pub fn close_streams(&self) {
@@ -318,15 +308,6 @@ impl Health {
     /// The state of all [sections](Self::section), sorted by name.
     pub fn sections(&self) -> Vec<Arc<SectionState>> {
         self.shared().sections.lock().values().cloned().collect()
-    }
-
-    /// Keeps the node ready while the critical check `name` fails, and shows the reason with it; `None` ends
-    /// that. Liveness and groups do not change. Has no effect if there is no such check.
-    #[doc(hidden)]
-    pub fn keep_ready(&self, name: &str, reason: Option<&str>) {
-        let reason = reason.map(Arc::from);
-        self.shared()
-            .update(|engine, now| engine.keep_ready(name, reason, now));
     }
 
     /// The time since this `Health` was made.

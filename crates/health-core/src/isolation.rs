@@ -16,11 +16,11 @@ use crate::model::outcome::Outcome;
 /// safe if `check` is.
 ///
 /// ```
-/// use health_core::{Check, CheckContext, Outcome, check_fn, integration::{Cause, isolated}};
+/// use health_core::{Check, CheckContext, Outcome, check_fn, integration::{Cause, run_isolated}};
 ///
 /// async fn first_of(checks: &[std::sync::Arc<dyn Check>], cx: &CheckContext) -> Outcome {
 ///     for check in checks {
-///         let outcome = isolated(check, cx).await;
+///         let outcome = run_isolated(check, cx).await;
 ///         if outcome.cause() != Cause::Panic {
 ///             return outcome;
 ///         }
@@ -28,8 +28,8 @@ use crate::model::outcome::Outcome;
 ///     Outcome::unhealthy("all parts panicked")
 /// }
 /// ```
-pub async fn isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outcome {
-    let outcome = contained(|| check.check(cx)).await;
+pub async fn run_isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outcome {
+    let outcome = catch_panic(|| check.check(cx)).await;
     outcome.unwrap_or_else(|text| Outcome::panicked(&text))
 }
 
@@ -40,13 +40,13 @@ pub async fn isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outco
 ///
 /// ```
 /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-/// assert_eq!(health_core::integration::contained(|| async { 7 }).await, Ok(7));
-/// let panics = health_core::integration::contained(|| async { panic!("no such table") }).await;
+/// assert_eq!(health_core::integration::catch_panic(|| async { 7 }).await, Ok(7));
+/// let panics = health_core::integration::catch_panic(|| async { panic!("no such table") }).await;
 /// assert_eq!(panics, Err::<(), _>("no such table".to_owned()));
 /// # });
 /// # Ok::<(), std::io::Error>(())
 /// ```
-pub async fn contained<F: Future>(make: impl FnOnce() -> F) -> Result<F::Output, String> {
+pub async fn catch_panic<F: Future>(make: impl FnOnce() -> F) -> Result<F::Output, String> {
     let mut work = pin!(Some(catch(make)?));
     let result = poll_fn(|task| {
         let poll = || work.as_mut().as_pin_mut().map(|work| work.poll(task));

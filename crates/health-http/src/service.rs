@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use health_core::integration::{group_passes_without, passes_without};
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use hyper::{Method, Request, Response, StatusCode};
 
@@ -231,7 +232,7 @@ impl Inner {
             Route::Check(name) => self.check(name, format),
             Route::Checks => {
                 let report = self.health.report();
-                let revision = (report.stamp, self.stall());
+                let revision = (report.revision, self.stall());
                 let body = self
                     .cache
                     .get(revision, CacheKey::Checks, || native::checks(&report));
@@ -244,7 +245,7 @@ impl Inner {
                 let render = || native::summary(&report, status);
                 let body = self
                     .cache
-                    .get((report.stamp, stall), CacheKey::Summary, render);
+                    .get((report.revision, stall), CacheKey::Summary, render);
                 Some(response::json(body))
             }
             Route::History(name) => self.history(name),
@@ -326,8 +327,8 @@ impl Inner {
             let health = &self.health;
             let is_excluded = |name: &str| excluded.contains(name);
             let passes = match group {
-                None => health.passes_without(Probe::Health, &report, is_excluded),
-                Some(name) => health.group_passes_without(name, &report, is_excluded)?,
+                None => passes_without(health, Probe::Health, &report, is_excluded),
+                Some(name) => group_passes_without(health, name, &report, is_excluded)?,
             };
             passes && !stall.fails_node()
         };
@@ -352,7 +353,7 @@ impl Inner {
                 verbose,
                 status_only,
             };
-            self.cache.get((report.stamp, stall), key, render)
+            self.cache.get((report.revision, stall), key, render)
         } else {
             render().into()
         };
@@ -383,7 +384,9 @@ impl Inner {
         let passes = if excluded.is_empty() {
             verdict.passing
         } else {
-            health.passes_without(probe, &health.report(), |name| excluded.contains(name))
+            passes_without(health, probe, &health.report(), |name| {
+                excluded.contains(name)
+            })
         };
         let fails_while_stopping = probe == Probe::Live && self.live_fails_while_stopping;
         let passing =

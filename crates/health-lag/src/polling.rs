@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{Cause, contained};
+use health_core::integration::{Cause, catch_panic};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -189,7 +189,7 @@ async fn poll(
         })?;
     }
     let source = Arc::clone(source);
-    running.spawn(async move { contained(|| source.poll()).await });
+    running.spawn(async move { catch_panic(|| source.poll()).await });
     match timeout(limit, running.join_next()).await {
         Ok(Some(Ok(Ok(result)))) => result,
         Ok(Some(Ok(Err(panic)))) => {

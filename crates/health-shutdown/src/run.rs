@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use health_core::integration::{contained, error_chain};
+use health_core::integration::{catch_panic, error_chain};
 use tokio::time::{sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -94,7 +94,7 @@ async fn run_step(
     let mut task = AbortOnDropHandle::new(tokio::spawn(async {
         // An error may block or panic when it is displayed.
         let run = || async { (step.run)(cx).await.map_err(|error| error_chain(&*error)) };
-        match contained(run).await {
+        match catch_panic(run).await {
             Ok(Ok(())) => (StepResult::Done, None),
             Ok(Err(error)) => (StepResult::Failed, Some(error)),
             Err(panic) => (StepResult::Panicked, Some(panic)),

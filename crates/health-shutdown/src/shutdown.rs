@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_core::Health;
+use health_core::integration::begin_shutdown_deferring_logs;
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
 use tokio::time::timeout_at;
@@ -179,7 +180,7 @@ impl Inner {
             watchdog.arm(progress.began + self.deadline, Arc::clone(&progress));
         }
         // Nothing may stop while readiness still passes.
-        let transitions = self.health.begin_shutdown_unlogged(self.deadline);
+        let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
         let deadline = self.deadline;
         self.log.write(move || {
             transitions.write();

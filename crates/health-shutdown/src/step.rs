@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use health_core::integration::contained;
+use health_core::integration::catch_panic;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -121,7 +121,7 @@ impl Step {
         let server = server.into_future();
         let reason = Reason::Requested(format!("the server `{name}` ended"));
         let serve = async move {
-            let result = contained(|| async { server.await.into_result() }).await;
+            let result = catch_panic(|| async { server.await.into_result() }).await;
             match shutdown.upgrade() {
                 Some(shutdown) if !shutdown.intake_closed.is_cancelled() => {
                     shutdown.begin(reason);

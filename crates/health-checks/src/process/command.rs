@@ -187,7 +187,7 @@ impl From<CommandCheck> for Registration {
         };
         Registration::new(NAME, run)
             .description("an external command")
-            .least_interval(MIN_INTERVAL)
+            .min_interval(MIN_INTERVAL)
             .every(Duration::from_mins(1))
             .timeout(Duration::from_secs(10))
     }

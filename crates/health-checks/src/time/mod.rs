@@ -174,7 +174,7 @@ impl From<NtpDriftCheck> for Registration {
     fn from(check: NtpDriftCheck) -> Self {
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
-            .least_interval(MIN_INTERVAL)
+            .min_interval(MIN_INTERVAL)
             .every(Duration::from_mins(5))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))

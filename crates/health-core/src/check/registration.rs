@@ -47,7 +47,7 @@ impl Registration {
         &self.spec
     }
 
-    /// The check itself, to be run as a part of another one; see [`isolated`](crate::integration::isolated).
+    /// The check itself, to be run as a part of another one; see [`run_isolated`](crate::integration::run_isolated).
     pub fn check(&self) -> &Arc<dyn Check> {
         &self.check
     }
@@ -101,27 +101,28 @@ impl Registration {
         self.raise_interval()
     }
 
-    /// The shortest interval; a shorter one is raised to `least`. For a check that must not run
-    /// more often, such as one that queries a public server. It applies to the schedule alone: [`Health::run_now`](crate::Health::run_now) still runs the check.
+    /// The shortest interval; a shorter one is raised to `min`. For a check that must not run
+    /// more often, such as one that queries a public server. It applies to the schedule alone:
+    /// [`Health::run_now`](crate::Health::run_now) still runs the check.
     ///
     /// ```
     /// use std::time::Duration;
     /// use health_core::check_fn;
     ///
     /// let minute = Duration::from_secs(60);
-    /// let quota = check_fn("quota", |_| async { true }).least_interval(minute);
+    /// let quota = check_fn("quota", |_| async { true }).min_interval(minute);
     /// let hasty = quota.every(Duration::from_secs(1));
     /// assert_eq!(hasty.spec().interval, minute);
     /// ```
-    pub fn least_interval(mut self, least: Duration) -> Self {
-        self.spec.least_interval = least;
+    pub fn min_interval(mut self, min: Duration) -> Self {
+        self.spec.min_interval = min;
         self.raise_interval()
     }
 
     fn raise_interval(mut self) -> Self {
         // Zero stays zero, so that `register` refuses it.
         if !self.spec.interval.is_zero() {
-            self.spec.interval = self.spec.interval.max(self.spec.least_interval);
+            self.spec.interval = self.spec.interval.max(self.spec.min_interval);
         }
         self
     }
@@ -129,7 +130,7 @@ impl Registration {
     /// How soon a result that disagrees with the status is checked again, so that
     /// [`thresholds`](Self::thresholds) cost seconds and not intervals; 2 s by default, or the
     /// interval if that is shorter. Each pause is up to a quarter shorter, so that replicas do
-    /// not run at the same time, and never shorter than [`least_interval`](Self::least_interval). A run
+    /// not run at the same time, and never shorter than [`min_interval`](Self::min_interval). A run
     /// that hangs takes its timeout in addition.
     ///
     /// By default a check that counts for liveness is not repeated quickly: it has time to

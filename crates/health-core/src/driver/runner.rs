@@ -14,7 +14,7 @@ use crate::clock::Clock;
 use crate::driver::Shared;
 use crate::engine::Key;
 use crate::engine::NextStep;
-use crate::isolation::contained;
+use crate::isolation::catch_panic;
 use crate::model::moment::Moment;
 use crate::model::outcome::Outcome;
 use crate::sanitize::Sanitized;
@@ -52,7 +52,7 @@ pub(crate) async fn run_check(
 }
 
 async fn run_once(check: &dyn Check, cx: &CheckContext) -> Outcome {
-    match contained(|| cx.with_deadline(check.check(cx))).await {
+    match catch_panic(|| cx.with_deadline(check.check(cx))).await {
         Ok(Some(outcome)) => outcome,
         Ok(None) => Outcome::timeout("no result in time"),
         Err(text) => Outcome::panicked(&text),

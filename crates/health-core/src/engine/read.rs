@@ -45,7 +45,7 @@ impl Engine {
         let entries = entries.filter_map(|key| self.entries.get(key));
         let checks: Vec<_> = entries.map(|entry| Arc::clone(&entry.state)).collect();
         let mut report = Report {
-            stamp: self.revision,
+            revision: self.revision,
             status: NodeStatus::Unhealthy,
             message: Arc::default(),
             lifecycle: self.node.lifecycle,
@@ -72,7 +72,11 @@ impl Engine {
         let node = self.node_report(now);
         let index = self.group_index(name)?;
         let scope = self.scopes.get_mut(index)?;
-        if let Some(report) = scope.report.as_ref().filter(|it| it.stamp == node.stamp) {
+        if let Some(report) = scope
+            .report
+            .as_ref()
+            .filter(|it| it.revision == node.revision)
+        {
             return Some(Arc::clone(report));
         }
         let ScopeKind::Group { members, .. } = &scope.kind else {

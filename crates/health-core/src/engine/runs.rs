@@ -214,6 +214,6 @@ fn next_start(entry: &Entry, began: Moment, seed: u64, now: Moment) -> Moment {
     let confirming = entry.confirms_after().map_or(Moment::NEVER, |interval| {
         now.after(interval.saturating_sub(jitter(interval / 4)))
     });
-    let earliest = began.after(spec.least_interval);
+    let earliest = began.after(spec.min_interval);
     regular.min(confirming).max(earliest)
 }

@@ -7,45 +7,40 @@ use crate::model::state::CheckState;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
 use crate::model::tallies::Tallies;
 
-/// For `health-http`.
-#[doc(hidden)]
-impl Health {
-    /// Whether `probe` would pass if the `excluded` checks were healthy, according to `report`.
-    ///
-    /// Without checks to exclude this is the verdict. Exclusions have no effect while the status is starting or
-    /// stopping.
-    pub fn passes_without(
-        &self,
-        probe: Probe,
-        report: &Report,
-        excluded: impl Fn(&str) -> bool,
-    ) -> bool {
-        let verdict = self.verdict(probe);
-        let depends_on_checks =
-            !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
-        let aggregation = self.shared().verdicts.load().probe(probe).aggregation;
-        // Liveness never fails for lack of a result.
-        let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
-        let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
-        verdict.passing || depends_on_checks && passes(aggregation, report, impact, excluded)
-    }
+/// Whether `probe` would pass if the `excluded` checks were healthy, according to `report`.
+///
+/// Without checks to exclude this is the verdict. Exclusions have no effect while the status is starting or
+/// stopping.
+pub fn passes_without(
+    health: &Health,
+    probe: Probe,
+    report: &Report,
+    excluded: impl Fn(&str) -> bool,
+) -> bool {
+    let verdict = health.verdict(probe);
+    let depends_on_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
+    let aggregation = health.shared().verdicts.load().probe(probe).aggregation;
+    // Liveness never fails for lack of a result.
+    let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
+    let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
+    verdict.passing || depends_on_checks && passes(aggregation, report, impact, excluded)
+}
 
-    /// Like [`passes_without`](Self::passes_without), for a group and the report on it; `None` if there
-    /// is no such group. A group without any other check that counts fails.
-    pub fn group_passes_without(
-        &self,
-        name: &str,
-        report: &Report,
-        excluded: impl Fn(&str) -> bool,
-    ) -> Option<bool> {
-        let aggregation = self.shared().verdicts.load().group(name)?.aggregation;
-        let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
-        let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
-        let depends_on_checks = report.lifecycle == Lifecycle::Running
-            && report.checks.iter().any(|check| counts(check));
-        let impact = |check: &CheckState| Some(check.spec.impact);
-        Some(passing || depends_on_checks && passes(aggregation, report, impact, &excluded))
-    }
+/// Like [`passes_without`], for a group and the report on it; `None` if there
+/// is no such group. A group without any other check that counts fails.
+pub fn group_passes_without(
+    health: &Health,
+    name: &str,
+    report: &Report,
+    excluded: impl Fn(&str) -> bool,
+) -> Option<bool> {
+    let aggregation = health.shared().verdicts.load().group(name)?.aggregation;
+    let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
+    let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
+    let depends_on_checks =
+        report.lifecycle == Lifecycle::Running && report.checks.iter().any(|check| counts(check));
+    let impact = |check: &CheckState| Some(check.spec.impact);
+    Some(passing || depends_on_checks && passes(aggregation, report, impact, &excluded))
 }
 
 /// Whether the checks of `report` pass if those that are `excluded` count as healthy. `impact` returns
@@ -115,13 +110,13 @@ mod tests {
             let report = health.report();
             let is_excluded = |name: &str| excluded.contains(&name);
             assert_eq!(
-                health.passes_without(Probe::Ready, &report, is_excluded),
+                passes_without(&health, Probe::Ready, &report, is_excluded),
                 passes,
                 "{case}"
             );
             let group = health.group_report("all").unwrap();
             assert_eq!(
-                health.group_passes_without("all", &group, is_excluded),
+                group_passes_without(&health, "all", &group, is_excluded),
                 Some(passes),
                 "{case}"
             );
@@ -137,13 +132,18 @@ mod tests {
         assert!(health.verdict(Probe::Live).passing);
         failing.set_unhealthy("deadlock");
         assert!(!health.verdict(Probe::Live).passing);
-        assert!(health.passes_without(Probe::Live, &health.report(), |name| name == "failing"));
+        assert!(passes_without(
+            &health,
+            Probe::Live,
+            &health.report(),
+            |name| name == "failing"
+        ));
     }
 
     #[tokio::test]
     async fn a_node_that_is_starting_or_stopping_never_passes() {
         let (health, parts) = node(Aggregation::WorstOf);
-        let passes = |probe| health.passes_without(probe, &health.report(), |_| true);
+        let passes = |probe| passes_without(&health, probe, &health.report(), |_| true);
         assert!(!passes(Probe::Ready) && passes(Probe::Live) && !passes(Probe::Startup));
         health.start().unwrap();
         assert!(passes(Probe::Ready) && passes(Probe::Startup));

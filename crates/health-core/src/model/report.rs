@@ -17,8 +17,8 @@ pub(crate) struct Identity {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
-    /// Increases with each change of the node. Reports with the same stamp are the same.
-    pub stamp: u64,
+    /// Increases with each change of the node. Reports with the same revision are the same.
+    pub revision: u64,
     /// The status.
     pub status: NodeStatus,
     /// A sentence that explains the status.

@@ -30,7 +30,7 @@ pub struct Spec {
     /// Time between the starts of two runs; 10 s by default.
     pub interval: Duration,
     /// A lower bound on `interval`; 0 by default.
-    pub least_interval: Duration,
+    pub min_interval: Duration,
     /// How soon a result that disagrees with the status is checked again; by default 2 s, or
     /// as scheduled if it counts for liveness. It never delays a run of the schedule.
     pub confirm_interval: Option<Duration>,
@@ -96,7 +96,7 @@ impl Spec {
             shared_dependency: false,
             budget: None,
             interval: Duration::from_secs(10),
-            least_interval: Duration::ZERO,
+            min_interval: Duration::ZERO,
             confirm_interval: None,
             timeout: Duration::from_secs(10),
             thresholds: Thresholds::default(),

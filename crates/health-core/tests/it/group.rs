@@ -146,7 +146,8 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
         let message = message(&health, &group);
         assert!(message.starts_with("no check counts in this group"));
         let report = health.group_report(&group).unwrap();
-        let passes = health.group_passes_without(&group, &report, |_| false);
+        let passes =
+            health_core::integration::group_passes_without(&health, &group, &report, |_| false);
         assert_eq!(passes, Some(false), "{group}");
     }
     for probe in Probe::ALL {
@@ -230,7 +231,9 @@ async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
     settle().await;
     let report = health.group_report("storage").unwrap();
     let passes = |excluded: &[&str]| {
-        health.group_passes_without("storage", &report, |name| excluded.contains(&name))
+        health_core::integration::group_passes_without(&health, "storage", &report, |name| {
+            excluded.contains(&name)
+        })
     };
     assert_eq!(passes(&["a"]), Some(false));
     assert_eq!(passes(&["a", "b"]), Some(false), "none is left");

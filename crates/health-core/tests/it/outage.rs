@@ -156,7 +156,7 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
         (
             "the least interval holds",
             &[H, U],
-            |it| it.least_interval(secs(60)),
+            |it| it.min_interval(secs(60)),
             regular.clone(),
         ),
         (

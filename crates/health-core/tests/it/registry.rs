@@ -177,7 +177,7 @@ async fn a_report_is_sorted_and_made_once_per_change() {
     let unchanged = Arc::clone(report.check("mid.2").unwrap());
     health.run_now("zeta").await.unwrap();
     let next = health.report();
-    assert!(!Arc::ptr_eq(&report, &next) && next.stamp > report.stamp);
+    assert!(!Arc::ptr_eq(&report, &next) && next.revision > report.revision);
     assert!(Arc::ptr_eq(&unchanged, next.check("mid.2").unwrap()));
     assert_eq!(report.check("zeta").unwrap().runs, 1, "a snapshot stays");
 }

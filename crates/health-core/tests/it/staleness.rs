@@ -71,7 +71,7 @@ fn all_reads_show_that_a_result_is_stale() {
         assert!(state.reason().contains("max age"), "{}", state.reason());
         assert!(state.details.is_some(), "the last details stay visible");
         let report = health.report();
-        assert!(report.stamp > fresh.stamp);
+        assert!(report.revision > fresh.revision);
         assert_eq!(report.status, NodeStatus::Unhealthy);
         assert_eq!(report.check("db").unwrap().cause, Cause::Stale);
         assert!(Arc::ptr_eq(&report, &health.report()));

@@ -59,8 +59,8 @@ fn read(health: &Health, done: &AtomicBool, reads: &AtomicU64) {
     let mut last = 0;
     while !done.load(Ordering::Acquire) {
         let report = health.report();
-        assert!(report.stamp >= last, "an older report");
-        last = report.stamp;
+        assert!(report.revision >= last, "an older report");
+        last = report.revision;
         assert_consistent(&report);
         for state in &report.checks {
             let _ = (health.check(state.name()), health.history(state.name()));

@@ -11,7 +11,7 @@ use crate::server::Stall;
 /// The maximum number of cached bodies.
 const MAX_BODIES: usize = 64;
 
-/// What bodies depend on: the stamp of the report, and whether the application is stalled.
+/// What bodies depend on: the revision of the report, and whether the application is stalled.
 pub(crate) type Revision = (u64, Stall);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -66,15 +66,15 @@ mod tests {
     fn a_body_is_rendered_once_for_each_state() {
         let cache = RenderCache::default();
         let mut rendered = 0;
-        let mut get = |stamp, key| {
-            cache.get((stamp, Stall::default()), key, || {
+        let mut get = |revision, key| {
+            cache.get((revision, Stall::default()), key, || {
                 rendered += 1;
-                stamp.to_string().into()
+                revision.to_string().into()
             })
         };
-        for stamp in [1, 2, 1] {
+        for revision in [1, 2, 1] {
             for key in [CacheKey::Checks, CacheKey::Summary, CacheKey::Checks] {
-                assert_eq!(get(stamp, key), stamp.to_string());
+                assert_eq!(get(revision, key), revision.to_string());
             }
         }
         assert_eq!(rendered, 6);

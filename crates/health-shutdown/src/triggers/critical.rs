@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use health_core::integration::{CriticalFailure, Guard, Veto, contained};
+use health_core::integration::{CriticalFailure, Guard, Veto, catch_panic};
 
 use super::failures::{CheckObservation, FailureTracker};
 use crate::clock;
@@ -202,7 +202,7 @@ fn describe(failure: &CriticalFailure) -> String {
 /// Asks the guards one after the other, until one of them vetoes.
 async fn consult_guards(guards: &[Arc<dyn Guard>], failure: &CriticalFailure) -> Result<(), Veto> {
     for guard in guards {
-        let answer = tokio::time::timeout(GUARD_TIMEOUT, contained(|| guard.permit(failure)));
+        let answer = tokio::time::timeout(GUARD_TIMEOUT, catch_panic(|| guard.permit(failure)));
         match answer.await {
             Ok(Ok(answer)) => answer?,
             Ok(Err(panic)) => return Err(Veto::new(format!("the guard panicked: {panic}"))),
