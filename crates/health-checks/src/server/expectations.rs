@@ -22,12 +22,12 @@ pub struct Expectations {
 }
 
 impl Expectations {
-    /// StatusLimits the connections in use to 0.8 and 0.95, unless there are other limits already.
+    /// Limits the connections in use to 0.8 and 0.95, unless there are other limits already.
     pub fn watch_connections(&mut self) {
         self.connections.get_or_insert(CONNECTION_LIMITS);
     }
 
-    /// StatusLimits the connections in use to these fractions; `name` is the check that an error names.
+    /// Limits the connections in use to these fractions; `name` is the check that an error names.
     pub fn limit_connections(
         &mut self,
         name: &'static str,
