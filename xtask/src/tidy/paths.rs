@@ -1,5 +1,6 @@
 //! Rule: every path that `docs/ARCHITECTURE.md` names exists.
-//! A code span with a slash counts as a path, unless it looks like something else.
+//! A code span with a slash counts as a path, unless it looks like something else. The first column of a table
+//! lists files in the folder that its heading names.
 
 use super::markdown;
 use super::tree::Tree;
@@ -20,14 +21,28 @@ pub(super) fn check(tree: &Tree) -> Vec<Violation> {
     let Some(text) = tree.text(PAGE) else {
         return vec![Violation::new(PAGE, 1, "is missing; write it")];
     };
-    markdown::code_spans(text)
-        .into_iter()
-        .filter(|(_, span)| is_path(span) && !tree.exists(before_pattern(span)))
-        .map(|(line, span)| {
-            let message = format!("`{span}` does not exist; write the path from the root");
-            Violation::new(PAGE, line, message)
-        })
-        .collect()
+    let mut violations = Vec::new();
+    let mut folder = "";
+    for (line, span) in markdown::code_spans(text) {
+        let row = text.lines().nth(line - 1).unwrap_or_default();
+        let is_in_first_cell = row
+            .split('|')
+            .nth(1)
+            .is_some_and(|cell| cell.contains(span));
+        let path = if row.starts_with("| in ") {
+            folder = span;
+            span.to_owned()
+        } else if is_in_first_cell {
+            format!("{folder}/{span}")
+        } else {
+            span.to_owned()
+        };
+        if is_path(&path) && !tree.exists(before_pattern(&path)) {
+            let message = format!("`{path}` does not exist; write the path from the root");
+            violations.push(Violation::new(PAGE, line, message));
+        }
+    }
+    violations
 }
 
 /// Excludes paths of requests (`/ready`), URLs, commands, types and media types.
