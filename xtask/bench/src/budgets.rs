@@ -17,6 +17,7 @@ const fn figure(title: &'static str, at_most: f64, unit: &'static str) -> Figure
 }
 
 pub(crate) const CLEAN_CLONE: Figure = figure("clean clone to the first 200 of `node`", 60.0, "s");
+pub(crate) const CLEAN_BUILD: Figure = figure("minimal server: clean build", 45.0, "s");
 pub(crate) const BINARY: Figure = figure("minimal server: stripped binary", 1.6, "MiB");
 pub(crate) const MEMORY: Figure = figure("minimal server: memory at start", 3.5, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU per minute", 15.0, "ms");

@@ -49,7 +49,7 @@ const fn measurement(
 #[rustfmt::skip]
 pub(crate) const ALL: &[Measurement] = &[
     measurement("budgets", "clean_clone", clean_clone::run, "time from a clean clone to the first response of `node`"),
-    measurement("budgets", "binary", binary::run, "size of the binary of a minimal server"),
+    measurement("budgets", "binary", binary::run, "build time and binary size of a minimal server"),
     measurement("budgets", "memory", memory::run, "resident memory of a minimal server"),
     measurement("budgets", "idle", idle::run, "CPU time of an idle server with 100 checks (75 s)"),
     measurement("budgets", "ready", ready::run, "instructions of /ready"),
