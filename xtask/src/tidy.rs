@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn all_violations_are_sorted() {
-        let tree = Tree::of(&[("src/util.rs", "fn nothing() {}"), ("README.md", "[x](y)")]);
+        let tree = Tree::from_files(&[("src/util.rs", "fn nothing() {}"), ("README.md", "[x](y)")]);
         let workspace = Workspace {
             target: "target".into(),
             packages: Vec::new(),

@@ -1,6 +1,7 @@
 //! Runs a check in a node of its own, waits for conditions, and counts leaks.
 
 use std::collections::HashSet;
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -126,6 +127,11 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
+/// Like [`until`], without blocking the runtime.
+pub async fn until_async(what: &str, mut holds: impl FnMut() -> bool) {
+    eventually(what, || (!holds()).then_some("not yet")).await;
+}
+
 /// Waits until `missing` returns `None`, without blocking the runtime. The message of a timeout
 /// shows what is missing.
 pub async fn eventually<T: std::fmt::Debug>(what: &str, mut missing: impl FnMut() -> Option<T>) {
@@ -198,7 +204,6 @@ pub fn alone_with_network(test: &str, body: impl FnOnce()) {
     });
 }
 
-#[allow(clippy::print_stderr, reason = "shown by --nocapture, as CI runs it")]
 fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
     if std::env::var_os(ALONE).is_some() {
         return body();
@@ -206,7 +211,9 @@ fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce(
     let possible = Command::new(program).args(arguments).arg("true").output();
     if let Some(output) = possible.ok().filter(|possible| !possible.status.success()) {
         let error = String::from_utf8_lossy(&output.stderr);
-        eprintln!(
+        // The test runner would hide the output of `eprintln!`.
+        let _ = writeln!(
+            std::io::stderr(),
             "skipped: {test} needs `{program} {}`: {error}",
             arguments.join(" ")
         );
@@ -230,7 +237,7 @@ fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce(
         "{test} under {program}: {printed}{errors}"
     );
     for skipped in errors.lines().filter(|line| line.starts_with("skipped")) {
-        eprintln!("{skipped}");
+        let _ = writeln!(std::io::stderr(), "{skipped}");
     }
 }
 

@@ -44,7 +44,9 @@ impl Polled {
 
     /// What one poll reports about the follower.
     pub async fn reading(&self) -> Result<FollowerReading, SourceError> {
-        let readings = self.source.poll().await?;
+        let readings = timeout(WAIT_LIMIT, self.source.poll())
+            .await
+            .expect(HANGS)?;
         let mut followers = readings.followers().iter();
         let reading = followers.find(|reading| reading.follower == self.follower);
         reading.cloned().ok_or(SourceError::new(MISSING))

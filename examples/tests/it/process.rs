@@ -11,6 +11,8 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
+pub(crate) use health_testkit::harness::until;
+
 /// Long enough for the slowest machine; only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The time between two evaluations of a condition.
@@ -145,15 +147,6 @@ pub(crate) fn ended(child: &mut Child) -> ExitStatus {
             child.kill().unwrap();
             panic!("timed out waiting for its end");
         }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
-/// Waits until a condition holds.
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let begin = Instant::now();
-    while !holds() {
-        assert!(begin.elapsed() < TIMEOUT, "timed out waiting for {what}");
         std::thread::sleep(POLL_INTERVAL);
     }
 }

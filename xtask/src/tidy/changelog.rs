@@ -62,7 +62,7 @@ mod tests {
             (&[(PAGE, "# Changes\n")], 1),
             (&[(PAGE, "# Changes\n\n## Unreleased\n")], 0),
         ] {
-            assert_eq!(check(&Tree::of(files), &workspace).len(), count);
+            assert_eq!(check(&Tree::from_files(files), &workspace).len(), count);
         }
     }
 }

@@ -103,7 +103,7 @@ mod tests {
             target: "target".into(),
             packages,
         };
-        let tree = Tree::of(&[("crates/health-http/Cargo.toml", manifest)]);
+        let tree = Tree::from_files(&[("crates/health-http/Cargo.toml", manifest)]);
         let violations = check(&tree, &workspace);
         violations.iter().map(ToString::to_string).collect()
     }

@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn only_dead_relative_links_are_violations() {
         let readme = "[a](docs/a.md#part) [b](#here) [c](https://example.com/x)\n[d](docs/gone.md)";
-        let tree = Tree::of(&[("README.md", readme), ("docs/a.md", "")]);
+        let tree = Tree::from_files(&[("README.md", readme), ("docs/a.md", "")]);
         let shown: Vec<_> = check(&tree).iter().map(ToString::to_string).collect();
         let expected = "README.md:2: the target of the link `docs/gone.md` does not exist; correct or remove the link";
         assert_eq!(shown, [expected]);

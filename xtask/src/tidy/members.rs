@@ -87,7 +87,7 @@ mod tests {
             target: "target".into(),
             packages: vec![package("b", "crates/b"), package("xtask", "xtask")],
         };
-        let shown: Vec<_> = check(&Tree::of(&[]), &workspace)
+        let shown: Vec<_> = check(&Tree::from_files(&[]), &workspace)
             .iter()
             .map(|violation| violation.path().to_owned())
             .collect();

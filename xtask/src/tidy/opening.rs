@@ -33,8 +33,12 @@ mod tests {
             ("//!", 1),
             ("", 1),
         ] {
-            assert_eq!(check(&Tree::of(&[("a.rs", text)])).len(), count, "{text:?}");
+            assert_eq!(
+                check(&Tree::from_files(&[("a.rs", text)])).len(),
+                count,
+                "{text:?}"
+            );
         }
-        assert!(check(&Tree::of(&[("a.md", "text")])).is_empty());
+        assert!(check(&Tree::from_files(&[("a.md", "text")])).is_empty());
     }
 }

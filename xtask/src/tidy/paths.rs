@@ -86,13 +86,21 @@ mod tests {
     }
 
     #[test]
+    fn a_table_lists_the_files_of_a_folder() {
+        let page = "| in `a/src` | job |\n|---|---|\n| `lib.rs`, `old.rs` | `Type` |";
+        let violations = check(&Tree::from_files(&[(PAGE, page), ("a/src/lib.rs", "")]));
+        assert_eq!(violations.len(), 1);
+        assert!(violations[0].to_string().contains("`a/src/old.rs`"));
+    }
+
+    #[test]
     fn missing_paths_are_violations() {
         let page = "`crates/a/src/lib.rs` `crates/*` `crates/*/fuzz`\n\n`crates/b/` `none/*`";
-        let tree = Tree::of(&[(PAGE, page), ("crates/a/src/lib.rs", "")]);
+        let tree = Tree::from_files(&[(PAGE, page), ("crates/a/src/lib.rs", "")]);
         let shown: Vec<_> = check(&tree).iter().map(ToString::to_string).collect();
         assert_eq!(shown.len(), 2, "{shown:?}");
         assert!(shown[0].starts_with("docs/ARCHITECTURE.md:3: `crates/b/` does not exist"));
         assert!(shown[1].contains("`none/*`"));
-        assert_eq!(check(&Tree::of(&[])).len(), 1);
+        assert_eq!(check(&Tree::from_files(&[])).len(), 1);
     }
 }

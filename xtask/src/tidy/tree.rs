@@ -64,7 +64,7 @@ impl Tree {
 
     /// A tree with these files.
     #[cfg(test)]
-    pub(super) fn of(files: &[(&str, &str)]) -> Self {
+    pub(super) fn from_files(files: &[(&str, &str)]) -> Self {
         let owned = |(path, text): &(&str, &str)| ((*path).to_owned(), (*text).to_owned());
         Self {
             files: files.iter().map(owned).collect(),
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn files_and_their_folders_exist() {
-        let tree = Tree::of(&[("crates/a/src/lib.rs", "")]);
+        let tree = Tree::from_files(&[("crates/a/src/lib.rs", "")]);
         for path in ["crates/a/src/lib.rs", "crates", "crates/a/", ""] {
             assert!(tree.exists(path), "{path}");
         }

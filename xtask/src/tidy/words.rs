@@ -56,7 +56,7 @@ mod tests {
             (format!("{note}S"), 0),
             ("nothing to do".to_owned(), 0),
         ] {
-            let tree = Tree::of(&[("notes.md", &line)]);
+            let tree = Tree::from_files(&[("notes.md", &line)]);
             assert_eq!(check(&tree).len(), count, "{line}");
         }
     }

@@ -7,7 +7,7 @@ use health_core::{
 };
 use tokio::task::JoinSet;
 
-use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_blocking};
+use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};
 
 fn cause(health: &Health, name: &str) -> Cause {
     check(health, name).cause
@@ -32,7 +32,7 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
         .unwrap();
     health.start().unwrap();
     let stuck = |i: usize| check(&health, &format!("stuck-{i}"));
-    until("all eight are timed out, again and again", || {
+    until_async("all eight are timed out, again and again", || {
         (0..8).all(|i| stuck(i).cause == Cause::Timeout && stuck(i).runs > 3)
     })
     .await;
@@ -44,7 +44,7 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
     }
     assert_eq!(others.join_all().await.len(), 100);
     let runs = health.run_now("brisk").await.unwrap().runs;
-    until("brisk goes on", || check(&health, "brisk").runs > runs + 3).await;
+    until_async("brisk goes on", || check(&health, "brisk").runs > runs + 3).await;
     assert!(!health.verdict(Probe::Ready).passing);
     assert!(health.verdict(Probe::Live).passing);
     for (i, meter) in meters.iter().enumerate() {
@@ -54,7 +54,7 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
     }
 
     gate.open();
-    until("all recover", || (0..8).all(|i| stuck(i).healthy())).await;
+    until_async("all recover", || (0..8).all(|i| stuck(i).healthy())).await;
     for meter in &meters {
         assert_eq!(meter.most_at_once(), 1);
     }
@@ -76,14 +76,14 @@ async fn a_full_pool_is_reported() {
         health.register(holder).unwrap();
     }
     health.start().unwrap();
-    until("both threads are taken", || meter.inside() == 2).await;
+    until_async("both threads are taken", || meter.inside() == 2).await;
     for i in 0..2 {
         let waiting = pool.check(format!("waiting-{i}"), |_| ());
         let waiting = waiting.every(ms(20)).timeout(ms(50));
         health.register(waiting).unwrap();
     }
     let reason = |name: &str| check(&health, name).reason().into_owned();
-    until("they are reported", || {
+    until_async("they are reported", || {
         ["holder-0", "holder-1", "waiting-0", "waiting-1"]
             .iter()
             .all(|name| cause(&health, name) == Cause::Timeout)
@@ -97,7 +97,7 @@ async fn a_full_pool_is_reported() {
         );
     }
     gate.open();
-    until("all recover", || {
+    until_async("all recover", || {
         health.report().checks.iter().all(|check| check.healthy())
     })
     .await;
@@ -124,7 +124,7 @@ async fn a_panic_in_a_blocking_check_is_reported() {
     }
     health.start().unwrap();
     for name in ["text", "number", "explosive"] {
-        until(name, || check(&health, name).runs > 3).await;
+        until_async(name, || check(&health, name).runs > 3).await;
         assert_eq!(cause(&health, name), Cause::Panic, "{name}");
     }
 }
@@ -147,7 +147,7 @@ async fn a_check_that_blocks_in_poll_times_out() {
         .register(blocking.every(ms(50)).timeout(ms(50)).critical())
         .unwrap();
     health.start().unwrap();
-    until("it is timed out", || {
+    until_async("it is timed out", || {
         cause(&health, "blocking") == Cause::Timeout
     })
     .await;
@@ -158,7 +158,7 @@ async fn a_check_that_blocks_in_poll_times_out() {
     assert_eq!((meter.runs(), meter.inside()), (1, 1));
 
     gate.open();
-    until("it recovers", || check(&health, "blocking").healthy()).await;
+    until_async("it recovers", || check(&health, "blocking").healthy()).await;
     assert_eq!(meter.most_at_once(), 1);
     while let Some(event) = events.next().await {
         if let health_core::EventKind::Probe { passing: true, .. } = event.kind {
@@ -184,7 +184,7 @@ async fn further_runs_report_how_long_a_check_has_been_blocked() {
     for _ in 0..10 {
         tokio::task::yield_now().await;
     }
-    until_blocking("its thread runs", || meter.inside() == 1);
+    until("its thread runs", || meter.inside() == 1);
     tokio::time::sleep(secs(5)).await;
     settle().await;
     assert_eq!(

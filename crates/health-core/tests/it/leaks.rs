@@ -8,7 +8,7 @@ use health_core::{BlockingPool, Health, Registration, ReporterSpec, blocking_fn,
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-use crate::support::{Gate, Meter, metered, ms, secs, settle, until_blocking, until_settled};
+use crate::support::{Gate, Meter, metered, ms, secs, settle, until, until_settled};
 
 /// A running node with checks of all kinds.
 fn busy(held: &Arc<()>, gate: &Gate) -> Health {
@@ -84,7 +84,7 @@ async fn no_task_and_no_check_outlives_its_node() {
         drop(health.take());
         gate.open();
         until_settled(end, || metrics.num_alive_tasks() == before).await;
-        until_blocking("every check is dropped", || Arc::strong_count(&held) == 1);
+        until("every check is dropped", || Arc::strong_count(&held) == 1);
     }
 }
 
@@ -142,7 +142,7 @@ fn in_a_process_of_its_own() {
         let end = gate.open_on_drop();
         runtime.block_on(async {
             let health = busy(&held, &gate);
-            crate::support::until("it works", || {
+            crate::support::until_async("it works", || {
                 health.check("quick-4").unwrap().runs > 5
                     && health.check("stuck-2").unwrap().runs > 5
             })
@@ -150,17 +150,17 @@ fn in_a_process_of_its_own() {
             health.stop().await;
         });
         drop((end, runtime));
-        until_blocking("every check is dropped", || Arc::strong_count(&held) == 1);
+        until("every check is dropped", || Arc::strong_count(&held) == 1);
     };
     round();
     let count = || (entries("/proc/self/task"), entries("/proc/self/fd"));
     // The main thread and this one.
-    until_blocking("the first round's threads end", || count().0 == 2);
+    until("the first round's threads end", || count().0 == 2);
     let before = count();
     for _ in 0..5 {
         round();
     }
-    until_blocking("threads and descriptors are as before", || {
+    until("threads and descriptors are as before", || {
         count() == before
     });
 }

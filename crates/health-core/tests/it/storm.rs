@@ -9,7 +9,7 @@ use health_core::{
 };
 use tokio::task::JoinSet;
 
-use crate::support::{check, ms, secs, until};
+use crate::support::{check, ms, secs, until_async};
 
 const WRITERS: u64 = 4;
 const READERS: usize = 8;
@@ -177,7 +177,7 @@ async fn concurrent_changes_and_reads() {
     }
     health.disable("end-2").unwrap();
     for name in ["end-0", "end-1"] {
-        until(name, || check(&health, name).runs > 0).await;
+        until_async(name, || check(&health, name).runs > 0).await;
     }
     let report = health.report();
     assert_consistent(&report);
@@ -187,7 +187,7 @@ async fn concurrent_changes_and_reads() {
     assert_eq!(check(&health, "part").status, CheckStatus::Healthy);
     assert_eq!(health.verdict(Probe::Live).status, NodeStatus::Healthy);
     assert!(report.message.contains("of 3 checks"), "{report:?}");
-    until("so does readiness", || {
+    until_async("so does readiness", || {
         health.verdict(Probe::Ready).status == NodeStatus::Degraded
     })
     .await;
@@ -234,7 +234,7 @@ async fn concurrent_changes_of_one_check() {
     assert!(health.run_now("contested").await.unwrap().healthy());
     assert_eq!(health.report().status, NodeStatus::Healthy);
     let metrics = tokio::runtime::Handle::current().metrics();
-    until("only the sweeper and the check are left", || {
+    until_async("only the sweeper and the check are left", || {
         metrics.num_alive_tasks() == 2
     })
     .await;

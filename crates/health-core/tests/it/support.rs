@@ -6,10 +6,10 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use health_core::{CheckState, Health, Outcome, Registration, check_fn};
+use health_testkit::harness::WAIT_LIMIT;
 use tokio::time::Instant;
 
-/// How long to wait for a condition.
-const TIMEOUT: Duration = Duration::from_mins(1);
+pub(crate) use health_testkit::harness::{until, until_async};
 
 pub(crate) fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -24,33 +24,12 @@ pub(crate) async fn settle() {
     tokio::time::sleep(ms(2)).await;
 }
 
-/// Waits for `condition` in real time.
-pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let waiting = async {
-        while !condition() {
-            tokio::time::sleep(ms(1)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, waiting)
-        .await
-        .unwrap_or_else(|_| panic!("timed out: {what}"));
-}
-
-/// Like [`until`], without a runtime.
-pub(crate) fn until_blocking(what: &str, mut condition: impl FnMut() -> bool) {
-    let start = std::time::Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "timed out: {what}");
-        std::thread::park_timeout(ms(1));
-    }
-}
-
 /// Waits in paused time for a condition that depends on threads, which paused time does not wait for.
 pub(crate) async fn until_settled(what: &str, mut condition: impl FnMut() -> bool) {
     let start = std::time::Instant::now();
     settle().await;
     while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "timed out: {what}");
+        assert!(start.elapsed() < WAIT_LIMIT, "timed out: {what}");
         std::thread::park_timeout(ms(1));
         settle().await;
     }

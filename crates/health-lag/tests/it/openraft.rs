@@ -9,7 +9,7 @@ use std::time::Duration;
 use health_lag::openraft::OpenraftLeader;
 use health_lag::{Condition, Level};
 use health_testkit::harness::eventually;
-use health_testkit::lag::{NOT_NAMED, Polled};
+use health_testkit::lag::{MISSING, Polled};
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -211,7 +211,7 @@ async fn followers_of_a_real_cluster() {
     for follower in [one, two] {
         poll(first, follower).caught_up().await;
         // A follower reports no followers.
-        poll(follower, first).unknown(NOT_NAMED).await;
+        poll(follower, first).unknown(MISSING).await;
     }
 
     router.cut(one);
@@ -244,7 +244,7 @@ async fn followers_of_a_real_cluster() {
         .await;
     router.reconnect(first);
     poll(second, first).caught_up().await;
-    poll(first, other).unknown(NOT_NAMED).await;
+    poll(first, other).unknown(MISSING).await;
 
     router.node(second).shutdown().await.unwrap();
     poll(second, other).unknown("the raft node").await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use health_core::{CheckState, CheckStatus, Health, Probe, Registration, integration::Cause};
 use health_postgres::{DatabaseRole, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
-use health_testkit::harness::{Monitored, eventually, result};
+use health_testkit::harness::{Monitored, result, until_async};
 use health_testkit::log::Log;
 use health_testkit::postgres::{self, address};
 use health_testkit::server::{PASSWORD, Server, free_port};
@@ -172,11 +172,11 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     let check = Registration::from(connect(server.port)).every(Duration::from_millis(500));
     health.register(check.critical()).unwrap();
     health.start().unwrap();
-    until("readiness", || health.verdict(Probe::Ready).passing).await;
+    until_async("readiness", || health.verdict(Probe::Ready).passing).await;
 
     server.kill();
     let words = "accepts no connection; start it";
-    until("the first failure in the report", || {
+    until_async("the first failure in the report", || {
         let report = health.report();
         let state = report.check("postgres").unwrap();
         let reason = state.reason();
@@ -187,7 +187,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
         reason.contains(words) && (!state.healthy() || is_early)
     })
     .await;
-    until("the end of readiness", || {
+    until_async("the end of readiness", || {
         !health.verdict(Probe::Ready).passing
     })
     .await;
@@ -200,11 +200,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     }
 
     server.restart();
-    until("recovery", || health.verdict(Probe::Ready).passing).await;
+    until_async("recovery", || health.verdict(Probe::Ready).passing).await;
     health.stop().await;
     postgres::end(server);
-}
-
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    eventually(what, || (!holds()).then_some("not yet")).await;
 }
