@@ -22,6 +22,7 @@ impl FromStr for ProbeTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let shown = without_secrets(text);
         if let Some(rest) = text.strip_prefix("unix:") {
             // As nginx writes it: a colon before the path of the request.
             let (socket, path) = match rest.split_once(":/") {
@@ -29,17 +30,17 @@ impl FromStr for ProbeTarget {
                 None => (rest, DEFAULT_PATH.to_owned()),
             };
             if socket.is_empty() {
-                return Err(format!("`{text}` names no socket; write unix:PATH"));
+                return Err(format!("`{shown}` names no socket; write unix:PATH"));
             }
             return Ok(Self::Http {
-                url: url(&format!("http://localhost{path}"), text)?,
+                url: url(&format!("http://localhost{path}"), shown)?,
                 socket: Some(socket.into()),
             });
         }
         if let Some(rest) = text.strip_prefix("grpc:") {
-            let url = url(&format!("http://{}", rest.trim_start_matches('/')), text)?;
+            let url = url(&format!("http://{}", rest.trim_start_matches('/')), shown)?;
             if url.port().is_none() {
-                return Err(format!("`{text}` has no port; write grpc:HOST:PORT"));
+                return Err(format!("`{shown}` has no port; write grpc:HOST:PORT"));
             }
             let service = url.path().trim_start_matches('/').to_owned();
             return Ok(Self::Grpc { url, service });
@@ -47,7 +48,7 @@ impl FromStr for ProbeTarget {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         if !["http", "https"].contains(&scheme) {
             return Err(format!(
-                "`{text}` is not a target; write http://HOST:PORT/PATH, https://…, unix:PATH or grpc:HOST:PORT"
+                "`{shown}` is not a target; write http://HOST:PORT/PATH, https://…, unix:PATH or grpc:HOST:PORT"
             ));
         }
         let path = if rest.contains(['/', '?']) {
@@ -56,18 +57,28 @@ impl FromStr for ProbeTarget {
             DEFAULT_PATH
         };
         Ok(Self::Http {
-            url: url(&format!("{text}{path}"), text)?,
+            url: url(&format!("{text}{path}"), shown)?,
             socket: None,
         })
     }
 }
 
-fn url(url: &str, written: &str) -> Result<Uri, String> {
+/// The part of a target that messages may show: neither the query nor a user and password.
+pub(crate) fn without_secrets(text: &str) -> &str {
+    let text = text.split('?').next().unwrap_or_default();
+    if text.starts_with("unix:") {
+        text
+    } else {
+        text.rsplit('@').next().unwrap_or_default()
+    }
+}
+
+fn url(url: &str, shown: &str) -> Result<Uri, String> {
     let url: Uri = url
         .parse()
-        .map_err(|error| format!("`{written}` cannot be read: {error}"))?;
+        .map_err(|error| format!("`{shown}` cannot be read: {error}"))?;
     let Some(authority) = url.authority().filter(|it| !it.host().is_empty()) else {
-        return Err(format!("`{written}` has no host"));
+        return Err(format!("`{shown}` has no host"));
     };
     if authority.as_str().contains('@') {
         return Err(
@@ -77,7 +88,7 @@ fn url(url: &str, written: &str) -> Result<Uri, String> {
     }
     // The crate `http` ignores an invalid port such as 80800, so the probe would go to port 80.
     if authority.port().is_none() && authority.as_str() != authority.host() {
-        return Err(format!("`{written}` has no valid port"));
+        return Err(format!("`{shown}` has no valid port"));
     }
     Ok(url)
 }
@@ -127,6 +138,9 @@ mod tests {
     fn other_texts_are_refused_with_a_remedy() {
         for (text, remedy) in [
             ("localhost:8080", "write http://"),
+            ("host:80/?token=secret", "write http://"),
+            ("user:secret@host", "write http://"),
+            ("http://a b/?token=secret", "cannot be read"),
             ("ftp://host/", "write http://"),
             ("unix:", "write unix:PATH"),
             ("grpc:host", "write grpc:HOST:PORT"),
@@ -136,6 +150,7 @@ mod tests {
             ("http://user:secret@host/", "a path that needs none"),
         ] {
             let error = text.parse::<ProbeTarget>().unwrap_err();
+            assert!(!error.contains("secret"), "{error}");
             assert!(error.contains(remedy), "{text}: {error}");
         }
     }

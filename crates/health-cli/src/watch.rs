@@ -15,7 +15,7 @@ use crate::clock;
 use crate::http_client::{self, BoxError, BufferedResponse};
 use crate::probe_result::ProbeResult;
 use crate::report::RemoteReport;
-use crate::target::ProbeTarget;
+use crate::target::{ProbeTarget, without_secrets};
 use table::{Table, WatchRow};
 
 /// The time between a response of a node and the next request.
@@ -37,13 +37,13 @@ pub(crate) struct WatchedNode {
 impl WatchedNode {
     pub(crate) fn new(text: &str) -> Result<Self, String> {
         let target = text.parse()?;
+        let text = without_secrets(text);
         if matches!(target, ProbeTarget::Grpc { .. }) {
             return Err(format!(
                 "`{text}`: watch reads reports, which gRPC does not have; write http://HOST:PORT"
             ));
         }
-        let label = text.strip_prefix("http://").unwrap_or(text);
-        let label = label.split('?').next().unwrap_or_default().to_owned();
+        let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
         Ok(Self { label, target })
     }
 }
