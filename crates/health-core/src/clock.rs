@@ -62,8 +62,7 @@ impl WallClock {
 
     /// The wall time at `uptime`, and by how much the clock was set back since it was read last.
     ///
-    /// A clock that jumps ahead may mean that the machine was suspended: then the times before
-    /// are right.
+    /// A forward jump changes no earlier timestamp, because the machine may have been suspended.
     pub(crate) fn at(&mut self, uptime: Duration) -> (SystemTime, Option<Duration>) {
         let since = uptime.saturating_sub(self.read_at);
         if since < READ_INTERVAL {
@@ -72,7 +71,7 @@ impl WallClock {
         let last = std::mem::replace(self, Self::read(uptime));
         let expected = last.wall + self.real.saturating_duration_since(last.real);
         let back = expected.duration_since(self.wall).ok();
-        (self.wall, back.filter(|by| *by >= READ_INTERVAL))
+        (self.wall, back.filter(|by| *by >= MIN_BACKWARD_JUMP))
     }
 
     /// Pretends that the clock was ahead when it was read last.
@@ -82,7 +81,9 @@ impl WallClock {
     }
 }
 
-/// How often the wall clock is read. A smaller deviation is a gradual adjustment, and is ignored.
+/// A smaller deviation is a gradual adjustment, and is ignored.
+const MIN_BACKWARD_JUMP: Duration = Duration::from_secs(1);
+/// How often the wall clock is read.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The wall clock, for display.

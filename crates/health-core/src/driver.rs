@@ -77,7 +77,7 @@ impl Shared {
     /// Takes one step of the engine at the present time, and carries it out.
     ///
     /// Publishing happens under the lock, so that it happens in order; the log
-    /// is written after it, because a subscriber may block.
+    /// is written after it, because a `tracing` subscriber may block.
     pub(crate) fn update<R>(&self, step: impl FnOnce(&mut Engine, Now) -> R) -> R {
         let (result, pending) = self.step(&mut self.lock(), step);
         pending.write();

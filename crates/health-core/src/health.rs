@@ -130,7 +130,7 @@ impl Health {
         Ok(())
     }
 
-    /// Enables a check. It counts from its first result on.
+    /// Enables a check. In a running node it counts once its first result arrives or is overdue.
     pub fn enable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, true, now))
@@ -145,7 +145,7 @@ impl Health {
     /// Runs a check immediately and returns its state after that run. Its schedule does not change.
     ///
     /// If a run is in progress, this waits for it; callers share one run. For a reporter this returns the
-    /// latest state. Waits at most for the timeout of the check and 1 s. Cancel safe: the run continues.
+    /// latest state. Waits at most the check's timeout plus 1 s. Cancel safe: the run continues.
     pub async fn run_now(&self, name: &str) -> Result<Arc<CheckState>, Error> {
         let next = self.shared().update(|engine, _| engine.run_now(name))?;
         let Some(next) = next else {

@@ -63,7 +63,8 @@ impl SqliteCheck {
         }
     }
 
-    /// Unhealthy unless a transaction can write within 5 s. The transaction is rolled back.
+    /// Unhealthy unless a transaction can write within 5 s. The transaction is rolled back. Like every write, it needs
+    /// a writable directory for its journal.
     pub fn expect_writable(mut self) -> Self {
         self.file.expect_writable = true;
         self

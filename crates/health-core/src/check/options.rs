@@ -44,15 +44,14 @@ macro_rules! common_options {
             self
         }
 
-        /// The node is starting until it has passed once.
+        /// The node is starting until this check has passed once.
         pub fn startup(mut self) -> Self {
             self.spec.probes = self.spec.probes.with(crate::Probe::Startup);
             self
         }
 
-        /// While it fails, the node becomes unready only if at most `budget` of the replicas fail it too. It
-        /// needs [`critical`](Self::critical), and a cluster that the node has joined: `health-cluster` makes
-        /// budgets.
+        /// While it fails, the node becomes unready only if at most `budget` of the replicas fail it too. The check
+        /// must be [`critical`](Self::critical), and the node must have joined a cluster.
         pub fn within(mut self, budget: crate::model::spec::Budget) -> Self {
             self.spec.budget = Some(budget);
             self

@@ -5,7 +5,7 @@ use crate::model::status::{CheckStatus, NodeStatus};
 
 /// Log lines that are not written yet, for a caller that must not wait for a log that blocks.
 #[derive(Debug)]
-#[must_use = "`write` it where the log may block"]
+#[must_use = "call `write` on a thread that may block"]
 pub struct PendingLogs(pub(crate) Vec<LogLine>);
 
 impl PendingLogs {

@@ -25,7 +25,7 @@ pub(crate) struct Key(pub(super) u64);
 /// Whether there is a result that counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Validity {
-    /// There is no result yet. That counts against the node from this moment on.
+    /// There is no result yet. From the given moment, the check counts as unknown.
     Pending(Moment),
     /// The first result is late.
     Missing,

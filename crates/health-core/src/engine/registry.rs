@@ -62,7 +62,7 @@ impl Engine {
             failed =
                 old.state.counted && matches!(old.state.effective, None | Some(Status::Unhealthy));
             entry.index = old.index;
-            // Readers of the log still know the last line of the old check.
+            // Keep the log state, so that a recovery from the old check's failure is logged.
             entry.log = old.log;
             entry.log.hold(now.mono);
             if entry.spec.budget.is_some() {

@@ -17,8 +17,7 @@ use super::entry::{Entry, Key, Validity};
 use super::schedule;
 use super::{Engine, update_timer};
 
-/// How long after its deadline a run is reported as failed, if its task has not reported it. Then
-/// the check blocks its thread.
+/// If a check blocks its thread, the engine reports the timeout this long after the deadline.
 pub(super) const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
 /// The next result of a check. The sender is dropped if none will come.

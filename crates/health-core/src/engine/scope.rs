@@ -81,7 +81,7 @@ impl Scope {
 
     pub(super) fn for_probe(probe: Probe, aggregation: Aggregation, node: &Node) -> Self {
         let aggregation = match probe {
-            // A restart is no remedy for a missing quorum elsewhere.
+            // Liveness ignores the node's aggregation: a restart cannot restore a quorum.
             Probe::Live => Aggregation::WorstOf,
             _ => aggregation,
         };
@@ -128,7 +128,7 @@ impl Scope {
         }
     }
 
-    /// Undoes [`add`](Self::add), while the check is as it was then.
+    /// Undoes [`add`](Self::add). The check must not have changed since.
     pub(super) fn remove(&mut self, check: &Entry, impact: Impact) {
         let state = &check.state;
         self.countable -= usize::from(state.can_count());

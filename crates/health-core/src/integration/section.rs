@@ -67,7 +67,7 @@ impl SectionSpec {
         self
     }
 
-    /// Makes the section as JSON, for programs, whenever a client asks for it. `health-http` serves that of the
+    /// Sets the function that renders the section as JSON for each request. `health-http` serves the JSON of the
     /// section `cluster` at `/health/cluster`. `json` must not block.
     pub fn json(mut self, json: impl Fn() -> Value + Send + Sync + 'static) -> Self {
         self.json = Some(Arc::new(json));

@@ -39,7 +39,7 @@ pub struct Confirmation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hysteresis {
     effective: Option<Status>,
-    /// Results in a row on one side of `effective`, and the one of them nearest to it.
+    /// Consecutive results that are all better, or all worse, than `effective`.
     streak: Option<Streak>,
 }
 

@@ -37,12 +37,13 @@ pub struct CheckState {
     pub cause: Cause,
     /// The public message of the latest result; empty when there is none.
     pub message: Cow<'static, str>,
-    /// The public details of the latest result. After a timeout, a panic, or a report without details,
-    /// those before it.
+    /// The public details of the latest result. A timeout, a panic or a report without details keeps the previous
+    /// details.
     pub details: Option<Arc<Map<String, Value>>>,
     /// How many parts of its details did not fit the bound.
     pub details_dropped: u32,
-    /// Why the node stays ready while this critical check fails; `None`: it does not. Also set while the check passes.
+    /// Why a failure of this critical check leaves the node ready; `None` if the failure counts as usual. Also set
+    /// while the check passes.
     pub kept_ready: Option<Arc<str>>,
     /// How long the last run took.
     pub latency: Option<Duration>,
@@ -58,7 +59,7 @@ pub struct CheckState {
     pub consecutive_failures: u64,
     /// When it was last healthy or degraded.
     pub last_success: Option<SystemTime>,
-    /// Whether it counts: a disabled check does not, nor does one that has time for its first result.
+    /// Whether it counts: a disabled check does not, nor does a new check during its grace period.
     pub counted: bool,
     /// The share of healthy results in its history, in 0..=1. A degraded result counts half. It is 0 before the
     /// first result.

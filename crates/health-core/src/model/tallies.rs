@@ -90,7 +90,8 @@ impl Tallies {
         self
     }
 
-    /// These tallies if the status of all checks of `impact`, and of one more check, were unknown.
+    /// Counts all checks of `impact` as unknown. Adds one more, because a check with an overdue first result is not
+    /// counted yet.
     ///
     /// Only the total score is known, so the highest possible score of those checks is subtracted.
     pub(crate) fn with_all_unknown(mut self, impact: Impact) -> Self {
