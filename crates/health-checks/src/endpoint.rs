@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::invalid::InvalidCheck;
-use crate::lookup::is_localhost;
+use crate::resolver::is_localhost;
 
 /// The longest name of DNS, RFC 1035 section 2.3.4.
 const MAX_NAME: usize = 253;

@@ -75,8 +75,8 @@ mod duration;
 mod endpoint;
 mod invalid;
 mod limits;
-mod lookup;
 mod path;
+mod resolver;
 mod single_flight;
 
 #[cfg(feature = "distributed")]

@@ -78,13 +78,13 @@ impl StatusLimits {
         }
     }
 
-    /// The status of `figure`, and the limit that it has passed or would pass next. NaN is unhealthy.
-    pub fn judge(self, figure: f64) -> (Status, f64) {
+    /// The status of `value`, and the limit that it has passed or would pass next. NaN is unhealthy.
+    pub fn judge(self, value: f64) -> (Status, f64) {
         let passed = |limit: f64| match self.direction {
-            Direction::Rising => figure >= limit,
-            Direction::Falling => figure < limit,
+            Direction::Rising => value >= limit,
+            Direction::Falling => value < limit,
         };
-        if figure.is_nan() || passed(self.unhealthy) {
+        if value.is_nan() || passed(self.unhealthy) {
             (Status::Unhealthy, self.unhealthy)
         } else if passed(self.degraded) {
             (Status::Degraded, self.degraded)
@@ -113,13 +113,13 @@ impl fmt::Display for HumanNumber {
     clippy::cast_precision_loss,
     reason = "an error of one part in 10^15 does not matter"
 )]
-pub fn figure(count: u64) -> f64 {
+pub fn to_f64(count: u64) -> f64 {
     count as f64
 }
 
 /// The part of `total` that is not available; NaN if `total` is 0.
 pub(crate) fn used_fraction(total: u64, available: u64) -> f64 {
-    figure(total.saturating_sub(available)) / figure(total)
+    to_f64(total.saturating_sub(available)) / to_f64(total)
 }
 
 /// Percent with one decimal, rounded down, so that 0.9999 does not read as 100 %.
@@ -148,7 +148,7 @@ mod tests {
             StatusLimits::rising(0.8, 0.9),
             StatusLimits::falling(21.0, 3.0),
         );
-        for (limits, figure, verdict) in [
+        for (limits, value, verdict) in [
             (rising, 0.0, (Healthy, 0.8)),
             (rising, 0.799, (Healthy, 0.8)),
             (rising, 0.8, (Degraded, 0.8)),
@@ -163,7 +163,7 @@ mod tests {
             (falling, -1.0, (Unhealthy, 3.0)),
             (falling, f64::NAN, (Unhealthy, 3.0)),
         ] {
-            assert_eq!(limits.judge(figure), verdict, "{figure} by {limits:?}");
+            assert_eq!(limits.judge(value), verdict, "{value} by {limits:?}");
         }
     }
 

@@ -22,26 +22,26 @@ use tower::discover;
 use tower::load::Constant;
 use tower::util::BoxCloneSyncService;
 
-use health_checks::server::Lookup;
+use health_checks::server::Resolver;
 
 /// How many requests may wait for a connection; a check has one at a time.
 const BUFFER: usize = 16;
 
 /// The resolvers of one check, one for each name.
 #[derive(Clone)]
-pub(crate) struct Resolvers(Arc<HashMap<String, Lookup>>);
+pub(crate) struct Resolvers(Arc<HashMap<String, Resolver>>);
 
 impl Resolvers {
     pub(crate) fn new(hosts: impl IntoIterator<Item = String>) -> Self {
-        let lookups = hosts.into_iter().map(|host| (host, Lookup::default()));
-        Self(Arc::new(lookups.collect()))
+        let resolvers = hosts.into_iter().map(|host| (host, Resolver::default()));
+        Self(Arc::new(resolvers.collect()))
     }
 
     async fn addresses(self, name: Name) -> io::Result<std::vec::IntoIter<SocketAddr>> {
-        let lookup = self.0.get(name.as_str());
-        let lookup = lookup.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+        let resolver = self.0.get(name.as_str());
+        let resolver = resolver.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
         // The connector knows the port.
-        Ok(lookup.addresses(name.as_str(), 0).await?.into_iter())
+        Ok(resolver.addresses(name.as_str(), 0).await?.into_iter())
     }
 
     /// The channel that tonic would make, but with our resolver. It connects when it is first used.

@@ -5,7 +5,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, Connections, DatabaseRole, Expectations, ServerError, ServerState, judge,
+    self, ConnectionUsage, DatabaseRole, Expectations, ServerError, ServerState, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
@@ -129,7 +129,7 @@ impl MysqlCheck {
         if self.expectations.connections.is_some() {
             let sql = "SHOW GLOBAL STATUS LIKE 'Threads_connected'";
             let connected = self.source.query(sql, deadline).await?;
-            state.connections = Some(Connections {
+            state.connections = Some(ConnectionUsage {
                 used: connected.value(1)?,
                 limit: variables.value(2)?,
             });

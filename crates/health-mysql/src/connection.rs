@@ -105,7 +105,9 @@ fn classify_code(code: u16) -> ErrorKind {
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,
         // Interrupted, or longer than MySQL's or MariaDB's limit.
         1317 | 3024 | 1969 => ErrorKind::Cancelled,
-        1129 => ErrorKind::Blocked,
+        1129 => ErrorKind::Specific(
+            "blocks this host after too many connection errors; find their cause, and run `mysqladmin flush-hosts`",
+        ),
         1142 | 1143 => ErrorKind::Permission(
             "grant it SELECT on the heartbeat table, and CREATE, INSERT and UPDATE to write it",
         ),

@@ -9,7 +9,7 @@ use async_nats::connection::State;
 use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
-use health_checks::server::{Credentials, IdleConnections, Lookup, timed};
+use health_checks::server::{Credentials, IdleConnections, Resolver, timed};
 
 use crate::NAME;
 use crate::error::ClientError;
@@ -45,7 +45,7 @@ struct ServerConfig {
     address: ServerAddr,
     /// The credentials of the URL, which replace those in the options. A user without a password is a token.
     credentials: Option<Credentials>,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 /// A client, and whether its server has announced its shutdown.
@@ -165,7 +165,7 @@ impl ServerConfig {
         (!address.host().is_empty()).then(|| Self {
             address,
             credentials,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         })
     }
 
@@ -173,7 +173,7 @@ impl ServerConfig {
         // The client needs the name to verify the certificate, and resolves it again. This lookup
         // comes first, because a name server that hangs would block the client's thread.
         let (host, port) = (self.address.host(), self.address.port());
-        let found = self.lookup.addresses(host, port).await;
+        let found = self.resolver.addresses(host, port).await;
         found.map_err(|error| ConnectError::with_source(ConnectErrorKind::Dns, error))?;
         let lame_duck = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&lame_duck);

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, Connections, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
@@ -184,7 +184,7 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
     });
     state.connections = match connections {
         [] => None,
-        [used, limit] => Some(Connections {
+        [used, limit] => Some(ConnectionUsage {
             used: used.parse().ok()?,
             // The limit is negative if more connections are reserved than allowed.
             limit: limit.parse::<i64>().ok()?.try_into().unwrap_or(0),

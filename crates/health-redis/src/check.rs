@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, ServerError, StatusLimits, figure, percent, worst,
+    self, Assessment, DatabaseRole, ErrorKind, ServerError, StatusLimits, percent, to_f64, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
@@ -212,7 +212,7 @@ fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
 }
 
 fn used(memory: &Memory, limit_bytes: u64) -> f64 {
-    figure(memory.used_bytes) / figure(limit_bytes)
+    to_f64(memory.used_bytes) / to_f64(limit_bytes)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use health_checks::InvalidCheck;
 use health_checks::distributed::AdapterError;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, Lookup, QueryFuture, ServerError, Stage, timed,
+    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage, timed,
 };
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
 use redis::io::AsyncDNSResolver;
@@ -45,7 +45,7 @@ enum Source {
     },
     Owned {
         client: Client,
-        resolver: Resolver,
+        resolver: SharedResolver,
         idle: IdleConnections<MultiplexedConnection>,
     },
 }
@@ -73,7 +73,7 @@ impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
         Self(Source::Owned {
             client,
-            resolver: Resolver::default(),
+            resolver: SharedResolver::default(),
             idle: IdleConnections::default(),
         })
     }
@@ -162,7 +162,7 @@ impl fmt::Debug for ConnectionSource {
 
 async fn send_on_owned(
     client: &Client,
-    resolver: &Resolver,
+    resolver: &SharedResolver,
     idle: &IdleConnections<MultiplexedConnection>,
     command: &Cmd,
 ) -> RedisResult<(Value, f64)> {
@@ -199,9 +199,9 @@ pub(crate) fn client(url: &str) -> Result<Client, InvalidCheck> {
 /// The client itself would use tokio's blocking pool: there each lookup that hangs occupies one more
 /// thread, and delays the end of the runtime.
 #[derive(Clone, Default)]
-struct Resolver(Arc<Lookup>);
+struct SharedResolver(Arc<Resolver>);
 
-impl AsyncDNSResolver for Resolver {
+impl AsyncDNSResolver for SharedResolver {
     fn resolve<'a, 'b: 'a>(
         &'a self,
         host: &'b str,

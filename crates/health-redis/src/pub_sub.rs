@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::distributed::{AdapterError, Messages, PubSub};
-use health_checks::server::Lookup;
+use health_checks::server::Resolver;
 use redis::aio::PubSubStream;
 use redis::{Client, ConnectionAddr, RedisError, RedisResult};
 
@@ -20,7 +20,7 @@ use crate::connection::{ConnectionSource, adapter_error, client};
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     client: Client,
-    lookup: Lookup,
+    resolver: Resolver,
     publisher: ConnectionSource,
 }
 
@@ -30,7 +30,7 @@ impl RedisPubSub {
         Self {
             publisher: client.clone().into(),
             client,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         }
     }
 
@@ -48,7 +48,7 @@ impl RedisPubSub {
         match info.addr() {
             ConnectionAddr::Tcp(host, port) => {
                 let mut failure = RedisError::from(io::Error::from(io::ErrorKind::NotFound));
-                for address in self.lookup.addresses(host, *port).await? {
+                for address in self.resolver.addresses(host, *port).await? {
                     let address = ConnectionAddr::Tcp(address.ip().to_string(), *port);
                     let client = Client::open(info.clone().set_addr(address))?;
                     match client.get_async_pubsub().await {
@@ -60,7 +60,7 @@ impl RedisPubSub {
             }
             ConnectionAddr::TcpTls { host, port, .. } => {
                 // A name server that hangs is noticed here, before the client uses it.
-                self.lookup.addresses(host, *port).await?;
+                self.resolver.addresses(host, *port).await?;
                 self.client.get_async_pubsub().await
             }
             _ => self.client.get_async_pubsub().await,

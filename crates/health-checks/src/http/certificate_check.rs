@@ -14,8 +14,8 @@ use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
-use crate::lookup::Lookup;
 use crate::net::connect::{connect, deadline};
+use crate::resolver::Resolver;
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
@@ -54,7 +54,7 @@ pub struct CertificateCheck {
     server_name: String,
     tls: Tls,
     limits: StatusLimits,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 impl CertificateCheck {
@@ -66,7 +66,7 @@ impl CertificateCheck {
             endpoint,
             tls: Tls::default(),
             limits: LIMITS,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         })
     }
 
@@ -101,7 +101,7 @@ impl CertificateCheck {
     }
 
     async fn session(&self, deadline: Instant) -> Result<Session, Outcome> {
-        let stream = connect(&self.lookup, &self.endpoint, |_| false, deadline).await;
+        let stream = connect(&self.resolver, &self.endpoint, |_| false, deadline).await;
         let stream = stream.map_err(|error| error.outcome(&self.label()))?;
         let session = self
             .tls

@@ -20,8 +20,8 @@ use super::request::RequestTemplate;
 use super::stream::ResponseStream;
 use super::tls::{ClientCertificate, Tls, Verification};
 use super::url::Url;
-use crate::lookup::Lookup;
 use crate::net::connect::connect;
+use crate::resolver::Resolver;
 
 const MAX_BODY_BYTES: usize = 64 << 10;
 /// The limit of curl.
@@ -35,7 +35,7 @@ pub(super) struct Client {
     pub(super) max_redirects: u8,
     pub(super) allow_link_local: bool,
     pub(super) tls: Tls,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 impl Default for Client {
@@ -45,7 +45,7 @@ impl Default for Client {
             max_redirects: 0,
             allow_link_local: false,
             tls: Tls::default(),
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         }
     }
 }
@@ -113,7 +113,7 @@ impl Client {
         } else {
             is_guarded
         };
-        let stream = connect(&self.lookup, url.endpoint(), refused, deadline).await?;
+        let stream = connect(&self.resolver, url.endpoint(), refused, deadline).await?;
         let remote = stream.peer_addr().ok();
         let mut tls = Verification::None;
         let mut client_certificate = ClientCertificate::NotRequested;

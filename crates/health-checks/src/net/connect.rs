@@ -11,7 +11,7 @@ use tokio::time::timeout_at;
 
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::lookup::Lookup;
+use crate::resolver::Resolver;
 
 /// How much of a run's time is kept to report what it waited for.
 const RESERVE: Duration = Duration::from_millis(20);
@@ -60,12 +60,12 @@ impl ConnectError {
 /// Connects to the first address of `endpoint` that accepts the connection. Addresses for which
 /// `refused` returns true are skipped. Cancel safe.
 pub(crate) async fn connect(
-    lookup: &Lookup,
+    resolver: &Resolver,
     endpoint: &Endpoint,
     refused: fn(IpAddr) -> bool,
     deadline: Instant,
 ) -> Result<TcpStream, ConnectError> {
-    try_addresses(lookup, endpoint, refused, deadline, async |address| {
+    try_addresses(resolver, endpoint, refused, deadline, async |address| {
         TcpStream::connect(address).await
     })
     .await
@@ -74,12 +74,12 @@ pub(crate) async fn connect(
 /// The address of `endpoint` that accepts connections. On Linux, the server does not notice the
 /// connection. Cancel safe.
 pub(crate) async fn probe(
-    lookup: &Lookup,
+    resolver: &Resolver,
     endpoint: &Endpoint,
     deadline: Instant,
 ) -> Result<SocketAddr, ConnectError> {
     try_addresses(
-        lookup,
+        resolver,
         endpoint,
         |_| false,
         deadline,
@@ -115,7 +115,7 @@ fn close_with_reset(socket: &TcpSocket) {
 /// Calls `connect` for one address after the other until it succeeds. Each address gets an equal
 /// share of the remaining time, so that the next one is tried if one drops packets.
 async fn try_addresses<T>(
-    lookup: &Lookup,
+    resolver: &Resolver,
     endpoint: &Endpoint,
     refused: fn(IpAddr) -> bool,
     deadline: Instant,
@@ -123,7 +123,7 @@ async fn try_addresses<T>(
 ) -> Result<T, ConnectError> {
     let addresses = timeout_at(
         deadline.into(),
-        lookup.addresses(endpoint.host(), endpoint.port()),
+        resolver.addresses(endpoint.host(), endpoint.port()),
     )
     .await
     .map_err(|_| ConnectError::NameTimeout)?

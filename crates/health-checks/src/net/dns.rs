@@ -11,7 +11,7 @@ use super::connect::deadline;
 use crate::clock;
 use crate::endpoint::{Quoted, is_name};
 use crate::invalid::InvalidCheck;
-use crate::lookup::Lookup;
+use crate::resolver::Resolver;
 
 const NAME: &str = "dns";
 /// The system's resolver requires a port; it does not matter here.
@@ -40,7 +40,7 @@ pub struct DnsCheck {
     name: String,
     at_least: usize,
     expected: Vec<IpAddr>,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 impl DnsCheck {
@@ -54,7 +54,7 @@ impl DnsCheck {
             name: name.to_owned(),
             at_least: 1,
             expected: Vec::new(),
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         })
     }
 
@@ -99,7 +99,7 @@ impl DnsCheck {
 impl Check for DnsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
-        let addresses = self.lookup.addresses(&self.name, ANY_PORT);
+        let addresses = self.resolver.addresses(&self.name, ANY_PORT);
         match timeout_at(deadline(cx).into(), addresses).await {
             Ok(Ok(addresses)) => {
                 let addresses: Vec<IpAddr> = addresses.iter().map(SocketAddr::ip).collect();

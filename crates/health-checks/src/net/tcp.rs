@@ -9,7 +9,7 @@ use super::connect::{deadline, probe};
 use crate::clock;
 use crate::endpoint::Endpoint;
 use crate::invalid::InvalidCheck;
-use crate::lookup::Lookup;
+use crate::resolver::Resolver;
 
 const NAME: &str = "tcp";
 
@@ -40,7 +40,7 @@ const NAME: &str = "tcp";
 #[must_use = "a check does nothing until it is registered"]
 pub struct TcpCheck {
     endpoint: Endpoint,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 impl TcpCheck {
@@ -48,7 +48,7 @@ impl TcpCheck {
     pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
         Ok(Self {
             endpoint: Endpoint::parse(NAME, endpoint)?,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         })
     }
 }
@@ -58,7 +58,7 @@ impl Check for TcpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
         let subject = format!("tcp {}", self.endpoint);
-        match probe(&self.lookup, &self.endpoint, deadline(cx)).await {
+        match probe(&self.resolver, &self.endpoint, deadline(cx)).await {
             Ok(address) => Outcome::healthy()
                 .with_message(format!("{subject} accepts connections"))
                 .detail("latency_ms", clock::since_ms(begin))

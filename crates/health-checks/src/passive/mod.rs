@@ -13,7 +13,7 @@ use self::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
 use crate::duration::{HumanDuration, millis};
 use crate::invalid::InvalidCheck;
-use crate::limits::{HumanNumber, StatusLimits, figure, fine_percent};
+use crate::limits::{HumanNumber, StatusLimits, fine_percent, to_f64};
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_mins(1);
@@ -170,7 +170,7 @@ impl RateCheck {
 
     fn outcome(&self, counts: &SampleStats) -> Outcome {
         let (samples, errors) = (counts.samples, counts.errors);
-        let error_rate = (samples > 0).then(|| figure(errors) / figure(samples));
+        let error_rate = (samples > 0).then(|| to_f64(errors) / to_f64(samples));
         let (status, message) = match (error_rate, counts.quantile(self.quantile)) {
             (Some(rate), Some(latency)) if samples >= self.min_samples.into() => {
                 self.judge(rate, latency)

@@ -21,8 +21,6 @@ pub enum ErrorKind {
     Unreachable,
     /// The server rejects the user, the password or this host.
     Credentials,
-    /// The server has blocked this host.
-    Blocked,
     /// The database does not exist.
     NoDatabase,
     /// The server has reached a limit of connections; the text names its setting.
@@ -88,34 +86,28 @@ impl ErrorKind {
                     "{name}: no TLS connection; check the certificates and the TLS mode"
                 );
             }
-            Self::Refused => {
-                "accepts no connection; start it, or correct its address".into()
-            }
+            Self::Refused => "accepts no connection; start it, or correct its address".into(),
             Self::Unreachable => "cannot be reached; check its address and the network".into(),
             Self::Credentials => {
                 "refuses the login; correct the credentials, and check whether this host is allowed"
                     .into()
             }
-            Self::Blocked => {
-                "blocks this host after too many connection errors; find their cause, and run `mysqladmin flush-hosts`"
+            Self::NoDatabase => {
+                "has no such database for this user; create it, grant access, or correct its name"
                     .into()
             }
-            Self::NoDatabase => {
-                "has no such database for this user; create it, grant access, or correct its name".into()
-            }
             Self::TooManyConnections(setting) => {
-                format!("has no connection left; close unused connections, or raise {setting}").into()
+                format!("has no connection left; close unused connections, or raise {setting}")
+                    .into()
             }
             Self::NotReady => {
                 "is starting, shutting down or recovering; wait, or see its log".into()
             }
-            Self::Ended => "closed the connection; check whether it is running, and see its log".into(),
-            Self::Cancelled => {
-                "cancelled the query; check its time limit for queries".into()
+            Self::Ended => {
+                "closed the connection; check whether it is running, and see its log".into()
             }
-            Self::Permission(remedy) => {
-                format!("denies this user the permission; {remedy}").into()
-            }
+            Self::Cancelled => "cancelled the query; check its time limit for queries".into(),
+            Self::Permission(remedy) => format!("denies this user the permission; {remedy}").into(),
             Self::UnexpectedAnswer => "gives an unexpected answer; correct its address".into(),
             Self::TimedOut(Stage::Connect) => {
                 "accepted no connection in time; check the network, and whether it hangs".into()
@@ -142,6 +134,12 @@ pub struct ServerError {
     error: Option<Box<dyn Error + Send + Sync>>,
     /// The latency of the answer before the error.
     latency_ms: Option<f64>,
+}
+
+impl From<io::Error> for ServerError {
+    fn from(error: io::Error) -> Self {
+        Self::with_error(ErrorKind::from_io(&error), error)
+    }
 }
 
 impl ServerError {
@@ -247,15 +245,14 @@ mod tests {
     #[test]
     fn each_kind_has_a_remedy() {
         use ErrorKind::{
-            Blocked, Cancelled, Code, Credentials, Ended, NoDatabase, NotReady, Other, Permission,
-            Pool, PoolClosed, Refused, Specific, TimedOut, Tls, TooManyConnections,
-            UnexpectedAnswer, Unreachable,
+            Cancelled, Code, Credentials, Ended, NoDatabase, NotReady, Other, Permission, Pool,
+            PoolClosed, Refused, Specific, TimedOut, Tls, TooManyConnections, UnexpectedAnswer,
+            Unreachable,
         };
         for (kind, words) in [
             (Refused, "postgres accepts no connection; start it"),
             (Unreachable, "postgres cannot be reached"),
             (Credentials, "correct the credentials"),
-            (Blocked, "flush-hosts"),
             (NoDatabase, "no such database"),
             (TooManyConnections("maxclients"), "raise maxclients"),
             (NotReady, "starting, shutting down or recovering"),

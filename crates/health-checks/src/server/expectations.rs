@@ -5,7 +5,7 @@ use std::fmt;
 use health_core::{Outcome, Status};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{StatusLimits, figure, percent};
+use crate::limits::{StatusLimits, percent, to_f64};
 
 /// Fractions of the connections that may be used.
 const CONNECTION_LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
@@ -52,14 +52,14 @@ pub struct ServerState {
     /// Whether a replica receives changes.
     pub replicating: Option<bool>,
     /// The connections in use, and their limit.
-    pub connections: Option<Connections>,
+    pub connections: Option<ConnectionUsage>,
     /// Whether the connection uses TLS.
     pub tls: Option<&'static str>,
 }
 
 /// The connections of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Connections {
+pub struct ConnectionUsage {
     /// How many are in use.
     pub used: u64,
     /// How many ordinary users can have.
@@ -116,14 +116,14 @@ fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assess
 fn judge_connections(
     name: &str,
     limits: StatusLimits,
-    connections: Option<Connections>,
+    connections: Option<ConnectionUsage>,
 ) -> Assessment {
     let Some(connections) = connections else {
         return unknown(name, "its connections");
     };
     let used = used_fraction(connections);
     let (status, limit) = limits.judge(used);
-    let Connections {
+    let ConnectionUsage {
         used: count,
         limit: max,
     } = connections;
@@ -164,8 +164,8 @@ fn details(state: &ServerState, outcome: Outcome) -> Outcome {
         .detail("connections_used_percent", used)
 }
 
-fn used_fraction(connections: Connections) -> f64 {
-    figure(connections.used) / figure(connections.limit)
+fn used_fraction(connections: ConnectionUsage) -> f64 {
+    to_f64(connections.used) / to_f64(connections.limit)
 }
 
 /// The role of a server in replication.
@@ -346,7 +346,7 @@ mod tests {
             ),
         ] {
             let state = ServerState {
-                connections: Some(Connections { used, limit }),
+                connections: Some(ConnectionUsage { used, limit }),
                 ..ServerState::default()
             };
             let outcome = judge("db", expecting(false, None, true), &state);
@@ -355,7 +355,7 @@ mod tests {
             assert_eq!(outcome.details()["connections_limit"], limit);
         }
         let none = ServerState {
-            connections: Some(Connections { used: 0, limit: 0 }),
+            connections: Some(ConnectionUsage { used: 0, limit: 0 }),
             ..ServerState::default()
         };
         assert_eq!(
@@ -396,7 +396,7 @@ mod tests {
             writable: Some(Err("it is a replica")),
             role: Some(Replica),
             replicating: Some(true),
-            connections: Some(Connections {
+            connections: Some(ConnectionUsage {
                 used: 85,
                 limit: 100,
             }),

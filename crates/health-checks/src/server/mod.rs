@@ -3,6 +3,59 @@
 //!
 //! The crates of servers, such as `health-postgres`, use it. For a check of your own,
 //! [`check_fn`](health_core::check_fn) is easier.
+//!
+//! # The check of a new server
+//!
+//! ```
+//! use std::io;
+//! use health_checks::server::{self, IdleConnections, Resolver, ServerError, Stage, within};
+//! use health_core::{Check, CheckContext, Outcome, Registration};
+//! use tokio::{io::{AsyncReadExt, AsyncWriteExt}, net::TcpStream};
+//!
+//! /// Checks that an echo server answers.
+//! pub struct EchoCheck {
+//!     host: String,
+//!     port: u16,
+//!     resolver: Resolver,
+//!     idle: IdleConnections<TcpStream>,
+//! }
+//!
+//! impl EchoCheck {
+//!     async fn connect(&self) -> io::Result<TcpStream> {
+//!         match self.idle.take() {
+//!             Some(stream) => Ok(stream),
+//!             None => TcpStream::connect(&*self.resolver.addresses(&self.host, self.port).await?).await,
+//!         }
+//!     }
+//!
+//!     async fn ping(&self, cx: &CheckContext) -> Result<Outcome, ServerError> {
+//!         let deadline = server::deadline(cx);
+//!         let mut stream = within(deadline, Stage::Connect, self.connect()).await??;
+//!         within(deadline, Stage::Query, stream.write_u8(0)).await??;
+//!         within(deadline, Stage::Query, stream.read_u8()).await??;
+//!         // After an error or a timeout, the connection is dropped instead.
+//!         self.idle.keep(stream);
+//!         Ok(Outcome::healthy())
+//!     }
+//! }
+//!
+//! #[async_trait::async_trait]
+//! impl Check for EchoCheck {
+//!     async fn check(&self, cx: &CheckContext) -> Outcome {
+//!         self.ping(cx).await.unwrap_or_else(|error| error.outcome("echo"))
+//!     }
+//! }
+//!
+//! // Lets `Health::register` take the check.
+//! impl From<EchoCheck> for Registration {
+//!     fn from(check: EchoCheck) -> Self {
+//!         server::registration("echo", "an echo server", check)
+//!     }
+//! }
+//!
+//! // Adds `.critical()`, `.every(…)` and the other options.
+//! health_core::registration_options!(EchoCheck);
+//! ```
 
 mod connection;
 mod credentials;
@@ -13,13 +66,13 @@ use std::time::{Duration, Instant};
 
 use health_core::{Check, CheckContext, Registration};
 
-pub use crate::limits::{StatusLimits, figure, percent};
-pub use crate::lookup::Lookup;
+pub use crate::limits::{StatusLimits, percent, to_f64};
+pub use crate::resolver::Resolver;
 pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
 pub use credentials::Credentials;
 pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{
-    Assessment, Connections, DatabaseRole, Expectations, ServerState, judge, worst,
+    Assessment, ConnectionUsage, DatabaseRole, Expectations, ServerState, judge, worst,
 };
 
 use crate::clock;

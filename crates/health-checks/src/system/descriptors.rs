@@ -6,7 +6,7 @@ use std::time::Duration;
 use health_core::{Outcome, Registration, blocking_fn};
 
 use crate::invalid::InvalidCheck;
-use crate::limits::{StatusLimits, figure, percent};
+use crate::limits::{StatusLimits, percent, to_f64};
 
 const NAME: &str = "descriptors";
 const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
@@ -74,7 +74,7 @@ impl DescriptorCheck {
                 .with_message(format!("{open} descriptors open, without a limit"))
                 .detail("open", open);
         };
-        let used = figure(open) / figure(limit);
+        let used = to_f64(open) / to_f64(limit);
         let (status, at) = self.limits.judge(used);
         let (used, at) = (percent(used), percent(at));
         let message = format!("{open} of {limit} descriptors open, {used} %, limit {at} %");

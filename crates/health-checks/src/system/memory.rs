@@ -10,7 +10,7 @@ use super::cgroup::MemoryGroups;
 use super::machine_memory::Ram;
 use super::own_memory;
 use crate::invalid::InvalidCheck;
-use crate::limits::{HumanNumber, figure};
+use crate::limits::{HumanNumber, to_f64};
 
 const NAME: &str = "memory";
 /// One MB in bytes: a million, not 2^20.
@@ -77,7 +77,7 @@ impl MemoryCheck {
     /// Watches a limit in megabytes of 1,000,000 bytes.
     pub fn new(limit_mb: f64) -> Result<Self, InvalidCheck> {
         let bytes = (limit_mb * MEGABYTE).round();
-        if !(1.0..figure(u64::MAX)).contains(&bytes) {
+        if !(1.0..to_f64(u64::MAX)).contains(&bytes) {
             return Err(InvalidCheck::new(
                 NAME,
                 format!(
@@ -192,7 +192,7 @@ impl MemoryCheck {
     fn judge(&self, used_bytes: u64, limit_bytes: u64) -> Status {
         if used_bytes > limit_bytes {
             Status::Unhealthy
-        } else if figure(used_bytes) > figure(limit_bytes) * self.degraded_above {
+        } else if to_f64(used_bytes) > to_f64(limit_bytes) * self.degraded_above {
             Status::Degraded
         } else {
             Status::Healthy
@@ -225,7 +225,7 @@ fn unmeasured(subject: &'static str) -> impl Fn(io::Error) -> Outcome {
 
 /// Megabytes with one decimal.
 fn megabytes(bytes: u64) -> f64 {
-    (figure(bytes) / MEGABYTE * 10.0).round() / 10.0
+    (to_f64(bytes) / MEGABYTE * 10.0).round() / 10.0
 }
 
 /// Megabytes for a message, with a decimal below 10.
@@ -241,7 +241,7 @@ fn format_megabytes(bytes: u64) -> String {
     reason = "the result is between 0 and `bytes`; rounding does not matter"
 )]
 fn part(bytes: u64, fraction: f64) -> u64 {
-    (figure(bytes) * fraction) as u64
+    (to_f64(bytes) * fraction) as u64
 }
 
 impl From<MemoryCheck> for Registration {

@@ -16,7 +16,7 @@ use crate::duration::HumanDuration;
 use crate::endpoint::Endpoint;
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
-use crate::lookup::Lookup;
+use crate::resolver::Resolver;
 
 const NAME: &str = "ntp-drift";
 const PORT: u16 = 123;
@@ -209,7 +209,7 @@ struct NtpServer {
     /// As the user wrote it.
     name: String,
     endpoint: Endpoint,
-    lookup: Lookup,
+    resolver: Resolver,
     /// When it may be queried again, if it denied or limited earlier requests.
     paused_until: Mutex<Option<Instant>>,
 }
@@ -224,7 +224,7 @@ impl NtpServer {
         Some(Self {
             name: text.to_owned(),
             endpoint: endpoint?,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
             paused_until: Mutex::default(),
         })
     }
@@ -234,7 +234,7 @@ impl NtpServer {
         if paused.is_some_and(|end| clock::instant() < end) {
             return Err(SntpError::Paused);
         }
-        let result = sntp::query(&self.endpoint, &self.lookup, deadline).await;
+        let result = sntp::query(&self.endpoint, &self.resolver, deadline).await;
         let pause = match result {
             Err(SntpError::TooManyRequests) => Some(Duration::from_hours(1)),
             Err(SntpError::Denied) => Some(Duration::from_hours(24)),

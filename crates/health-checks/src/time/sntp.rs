@@ -14,7 +14,7 @@ use tokio::time::timeout_at;
 
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::lookup::Lookup;
+use crate::resolver::Resolver;
 
 const LENGTH: usize = 48;
 /// Version 4, from a client.
@@ -69,12 +69,12 @@ pub(super) enum SntpError {
 
 pub(super) async fn query(
     server: &Endpoint,
-    lookup: &Lookup,
+    resolver: &Resolver,
     deadline: Instant,
 ) -> Result<ClockSample, SntpError> {
     let addresses = timeout_at(
         deadline.into(),
-        lookup.addresses(server.host(), server.port()),
+        resolver.addresses(server.host(), server.port()),
     )
     .await
     .map_err(|_| SntpError::Name(io::ErrorKind::TimedOut.into()))?

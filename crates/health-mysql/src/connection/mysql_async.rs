@@ -7,7 +7,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, Lookup, ServerError, Stage, timed, within,
+    ErrorKind, IdleConnections, Resolver, ServerError, Stage, timed, within,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
@@ -25,7 +25,7 @@ impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
         Self(Box::new(OwnConnection {
             opts,
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
             idle: IdleConnections::default(),
         }))
     }
@@ -63,7 +63,7 @@ impl Executor for Pool {
 
 struct OwnConnection {
     opts: Opts,
-    lookup: Lookup,
+    resolver: Resolver,
     idle: IdleConnections<Conn>,
 }
 
@@ -100,7 +100,7 @@ impl OwnConnection {
         }
         // A URL has an IPv6 address in brackets.
         let host = self.opts.ip_or_hostname().trim_matches(['[', ']']);
-        let addresses = self.lookup.addresses(host, self.opts.tcp_port()).await?;
+        let addresses = self.resolver.addresses(host, self.opts.tcp_port()).await?;
         let addresses: Vec<_> = addresses.iter().map(SocketAddr::ip).collect();
         let opts = OptsBuilder::from_opts(self.opts.clone()).ip_or_hostname(host);
         Ok(opts.resolved_ips(Some(addresses)).into())
@@ -196,7 +196,7 @@ mod tests {
         let resolved = async |url: &str| {
             let own = OwnConnection {
                 opts: Opts::from_url(url).unwrap(),
-                lookup: Lookup::default(),
+                resolver: Resolver::default(),
                 idle: IdleConnections::default(),
             };
             own.resolved().await

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, Lookup, QueryFuture, ServerError, Stage, timed, within,
+    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage, timed, within,
 };
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -92,7 +92,7 @@ impl ConnectionSource {
         let connector = Connector {
             hosts: split_by_host(&config)?,
             connect: Box::new(connect),
-            lookup: Lookup::default(),
+            resolver: Resolver::default(),
         };
         Ok(Self(Box::new(OwnConnection {
             connector: Arc::new(connector),
@@ -118,7 +118,7 @@ struct Connector {
     hosts: Vec<Config>,
     /// Connects to one host.
     connect: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, Error>> + Send + Sync>,
-    lookup: Lookup,
+    resolver: Resolver,
 }
 
 struct Connection {
@@ -224,7 +224,13 @@ impl Connector {
         let mut config = host.clone();
         if let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) {
             let port = host.get_ports().first().copied().unwrap_or_default();
-            for (index, address) in self.lookup.addresses(name, port).await?.iter().enumerate() {
+            for (index, address) in self
+                .resolver
+                .addresses(name, port)
+                .await?
+                .iter()
+                .enumerate()
+            {
                 // The client pairs each address with a name, for which it verifies the certificate.
                 if index > 0 {
                     config.host(name);

@@ -10,7 +10,7 @@ use crate::single_flight::SingleFlight;
 
 /// Resolves the names of one check, one at a time, each on a thread of its own.
 #[derive(Debug, Default)]
-pub struct Lookup(SingleFlight<Resolution>);
+pub struct Resolver(SingleFlight<Resolution>);
 
 #[derive(Debug)]
 struct Resolution {
@@ -19,7 +19,7 @@ struct Resolution {
     addresses: io::Result<Vec<SocketAddr>>,
 }
 
-impl Lookup {
+impl Resolver {
     /// The addresses in the system's order of preference, without duplicates. Cancel safe: the next
     /// run waits for a lookup that hangs, and starts no other.
     pub async fn addresses(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -78,7 +78,7 @@ mod tests {
 
     #[tokio::test]
     async fn literals_need_no_resolver_and_names_do() {
-        let lookup = Lookup::default();
+        let resolver = Resolver::default();
         for (host, expected) in [
             ("127.0.0.1", &["127.0.0.1:80"][..]),
             ("::1", &["[::1]:80"]),
@@ -86,7 +86,7 @@ mod tests {
             ("App.LocalHost.", &["[::1]:80", "127.0.0.1:80"]),
             ("no-such-host.invalid", &[]),
         ] {
-            let addresses = lookup.addresses(host, 80).await.unwrap_or_default();
+            let addresses = resolver.addresses(host, 80).await.unwrap_or_default();
             let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
             assert_eq!(addresses, expected, "{host}");
         }
