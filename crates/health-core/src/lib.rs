@@ -25,6 +25,15 @@
 //! # Ok(()) }
 //! ```
 //!
+//! # From a result to a probe
+//!
+//! | subject | its data | its status |
+//! |---|---|---|
+//! | one run of a [`Check`], or one update by a [`Reporter`] | [`Outcome`] | [`Status`]: healthy, degraded or unhealthy |
+//! | a check over time, with thresholds applied | [`CheckState`] | [`CheckStatus`]: also unknown, stopped, … |
+//! | the node, with all its checks | [`Report`] | [`NodeStatus`]: also starting or stopping |
+//! | a [`Probe`], such as readiness | [`Verdict`] | [`NodeStatus`], and whether it passes |
+//!
 //! # Guarantees
 //!
 //! - Without evidence there is no health: a check that has not run, hangs, panics, or whose result is too

@@ -176,19 +176,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_format_is_documented_and_has_a_golden_file() {
+    fn every_format_is_documented() {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let page = std::fs::read_to_string(package.join("../../docs/formats.md")).unwrap();
         for format in Format::ALL.iter().filter(|it| **it != Format::Native) {
-            let name = format.definition().name;
+            let name = format.name();
             assert!(
                 page.contains(&format!("`{name}`")),
-                "docs/formats.md: {name}"
-            );
-            let golden = package.join(format!("tests/golden/{name}.txt"));
-            assert!(
-                golden.exists(),
-                "add {name} to tests/it/service/format_golden.rs"
+                "describe `{name}` in docs/formats.md"
             );
         }
     }

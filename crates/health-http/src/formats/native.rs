@@ -386,6 +386,40 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_schema_has_every_field_of_a_check() {
+        let time = Timestamp(std::time::SystemTime::UNIX_EPOCH);
+        // Give a new optional field a value, so that it is serialized.
+        let check = serde_json::json!(CheckJson {
+            name: Some("db"),
+            status: CheckStatus::Healthy,
+            healthy: true,
+            message: "".into(),
+            reason: Some("".into()),
+            details: DetailsJson::None {},
+            details_dropped: Some(1),
+            impact: Impact::Critical,
+            cause: Cause::Reported,
+            raw_status: Some(Status::Healthy),
+            confirmation: None,
+            since: time,
+            score: 1.0,
+            consecutive_failures: 0,
+            spec: None,
+            latency: 0,
+            timestamp: Some(time),
+        });
+        let schema = include_str!("../../../../docs/native.schema.json");
+        let schema: Value = serde_json::from_str(schema).unwrap();
+        for field in check.as_object().unwrap().keys() {
+            let property = &schema["$defs"]["check"]["properties"][field];
+            assert!(
+                property.is_object(),
+                "add `{field}` to docs/native.schema.json"
+            );
+        }
+    }
+
+    #[test]
     fn the_summary_counts_checks_by_status() {
         let health = Health::new();
         let parts = ["a", "b", "c"].map(|name| health.reporter(ReporterSpec::new(name)).unwrap());
