@@ -137,7 +137,9 @@ fn the_disk_check_passes_with_a_read_only_root() {
     command
         .args(["--map-root-user", "--mount", "sh", "-c", AS_IN_THE_POD])
         .args(["sh", volume])
-        .arg(binary("node"))
+        // The volume may hide the path of the checkout, but not the current directory.
+        .current_dir(binary("node").parent().unwrap())
+        .arg("./node")
         .args(["--listen", "127.0.0.1:0", "--drain-delay", "0"])
         .env_remove("TMPDIR");
     let node = Node::start_by(&mut command);
