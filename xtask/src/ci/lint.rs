@@ -44,7 +44,7 @@ pub(super) fn features(workspace: &Workspace) -> Result<(), Failure> {
 pub(super) fn docs(_: &Workspace) -> Result<(), Failure> {
     Invocation::cargo(&["doc", "--workspace", "--no-deps", "--all-features"])
         // With the examples, dependencies have the same features as for `clippy`, and are not checked again.
-        .args(&["--lib", "--bins", "--examples"])
+        .args(&["--lib", "--examples"])
         .env("RUSTDOCFLAGS", "-Dwarnings")
         .run()
 }

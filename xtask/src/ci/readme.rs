@@ -61,8 +61,8 @@ fn try_program(
         root.map_err(|source| failure(&checkout, source))?;
     }
     let manifest = project.join("Cargo.toml").display().to_string();
-    // With the folder and the profile of the workspace, some dependencies are built already.
-    let target = &workspace.target;
+    // A separate folder, because the background steps lock that of the workspace.
+    let target = workspace.target.join("readme");
     Invocation::cargo(&["build", "--manifest-path", &manifest])
         .env("CARGO_TARGET_DIR", &target.display().to_string())
         .env("CARGO_PROFILE_DEV_DEBUG", "0")
