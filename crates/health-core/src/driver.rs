@@ -1,6 +1,5 @@
 //! Locks the engine, passes it the time, and carries out its effects.
 
-pub(crate) mod log;
 pub(crate) mod runner;
 pub(crate) mod tasks;
 
@@ -11,10 +10,10 @@ use arc_swap::ArcSwap;
 use tokio::sync::{Notify, broadcast, watch};
 
 use crate::clock::{self, Clock, WallClock};
-use crate::driver::log::PendingLogs;
 use crate::engine::Engine;
 use crate::engine::effect::{Effect, LogLine};
 use crate::integration::section::Sections;
+use crate::log::PendingLogs;
 use crate::model::aggregation::Aggregation;
 use crate::model::event::Event;
 use crate::model::moment::{Moment, Now, nanos};

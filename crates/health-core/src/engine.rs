@@ -13,8 +13,6 @@ mod registry;
 mod runs;
 mod schedule;
 mod scope;
-#[cfg(test)]
-mod simulator;
 mod transition_log;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -273,3 +271,6 @@ fn update_timer(timers: &mut BTreeSet<(Moment, Key)>, entry: &mut Entry) {
         entry.timer = next;
     }
 }
+
+#[cfg(test)]
+mod simulator;

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use crate::health::Health;
 
-pub use crate::driver::log::PendingLogs;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::integration::guard::{CriticalFailure, Guard, Veto};
@@ -20,6 +19,7 @@ pub use crate::integration::section::{
     SectionState, Series,
 };
 pub use crate::isolation::{catch_panic, is_isolated, run_isolated};
+pub use crate::log::PendingLogs;
 pub use crate::model::history::{History, HistoryEntry};
 pub use crate::model::hysteresis::{Confirmation, Thresholds};
 pub use crate::model::outcome::IntoOutcome;

@@ -55,6 +55,7 @@ mod error;
 mod health;
 pub mod integration;
 mod isolation;
+mod log;
 mod model;
 mod reporter;
 mod sanitize;
