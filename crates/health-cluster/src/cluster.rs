@@ -200,6 +200,9 @@ impl Cluster {
     /// [address](ClusterBuilder::address) of each member.** While the database is down, the members
     /// query each other there. A member that reaches no other one stays ready.
     ///
+    /// The budget holds among members that see each other. If an unready member is cut off, the others stop counting it
+    /// after 5 intervals. It may need several more to become ready again, and meanwhile the budget can be exceeded.
+    ///
     /// A budget works only with the default [aggregation](health_core::Aggregation).
     pub fn budget(&self, percent: u8) -> Budget {
         Budget::percent(percent)
