@@ -65,6 +65,6 @@ fn file_check(text: &str) -> Result<Registration, Box<dyn Error>> {
         tokio::fs::metadata(path).await?;
         Ok(())
     });
-    let check = check.every(Duration::from_secs(1));
+    let check = check.interval(Duration::from_secs(1));
     Ok(if critical { check.critical() } else { check })
 }

@@ -147,7 +147,7 @@ fn file_check(text: &str, budget: Budget) -> Result<Registration, Box<dyn Error>
         tokio::fs::metadata(path).await?;
         Ok(())
     });
-    let mut check = check.every(Duration::from_secs(1));
+    let mut check = check.interval(Duration::from_secs(1));
     if is_critical {
         check = check.critical();
     }

@@ -79,7 +79,7 @@ fn checks(flags: &Flags) -> Result<Vec<Registration>, InvalidCheck> {
     checks.extend(connect("etcd", &flags.etcd, EtcdCheck::connect)?);
     checks.extend(connect("nats", &flags.nats, NatsCheck::connect)?);
     // Without thresholds, each result shows at once.
-    let shown = |check: Registration| check.every(flags.interval).thresholds(1, 1);
+    let shown = |check: Registration| check.interval(flags.interval).thresholds(1, 1);
     Ok(checks.into_iter().map(shown).collect())
 }
 

@@ -130,13 +130,13 @@ fn flush(queue: Arc<AtomicUsize>, faults: Faults) -> Step {
 /// A critical check that begins to fail after a time.
 pub(crate) fn ledger(fails_after: Option<Duration>) -> Registration {
     let message = "the ledger does not balance; ask the accountant";
-    fails_from("ledger", fails_after, message).every(Duration::from_secs(1))
+    fails_from("ledger", fails_after, message).interval(Duration::from_secs(1))
 }
 
 /// A check for liveness that begins to fail after a time.
 pub(crate) fn event_loop(fails_after: Option<Duration>) -> Registration {
     let message = "the event loop is stuck; restart it";
-    fails_from("loop", fails_after, message).every(Duration::from_millis(100))
+    fails_from("loop", fails_after, message).interval(Duration::from_millis(100))
 }
 
 fn fails_from(name: &str, after: Option<Duration>, message: &'static str) -> Registration {

@@ -26,10 +26,10 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
         flags
             .file_check
             .iter()
-            .map(|check| file(&files, check).every(flags.interval)),
+            .map(|check| file(&files, check).interval(flags.interval)),
     );
     checks.extend((1..=flags.checks).map(|number| {
-        check_fn(format!("noop-{number}"), |_| async { true }).every(flags.interval)
+        check_fn(format!("noop-{number}"), |_| async { true }).interval(flags.interval)
     }));
     Ok(checks)
 }

@@ -153,19 +153,19 @@ async fn run(flags: &Flags, sources: Sources) -> Result<bool, Box<dyn std::error
     let events = monitor.subscribe();
     let mut primary = monitor
         .poll("primary", sources.primary)
-        .every(flags.interval);
+        .interval(flags.interval);
     for expected in &flags.expect {
         primary = primary.expect(expected);
     }
     let mut polled = vec![Polled::start("primary", "", primary)?];
     if let Some(slots) = sources.slots {
-        let slots = monitor.poll("primary", slots).every(flags.interval);
+        let slots = monitor.poll("primary", slots).interval(flags.interval);
         polled.push(Polled::start("slots", SLOT, slots)?);
     }
     for (name, standby) in sources.standbys {
         let standby = monitor
             .poll(format!("primary-of-{name}"), standby)
-            .every(flags.interval)
+            .interval(flags.interval)
             .expect(&name);
         polled.push(Polled::start(&name, "", standby)?);
     }

@@ -27,7 +27,7 @@
 //! [`check_fn`](health_core::check_fn).
 //!
 //! Each check converts into a [`Registration`](health_core::Registration) with suitable defaults, and
-//! has its options as methods, such as `critical()`, `every(…)`, `timeout(…)` and `tag(…)`. Set the
+//! has its options as methods, such as `critical()`, `interval(…)`, `timeout(…)` and `tag(…)`. Set the
 //! options of the check itself first.
 //!
 //! # Modules

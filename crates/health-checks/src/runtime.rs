@@ -125,7 +125,7 @@ impl From<RuntimeStallCheck> for Registration {
         };
         Registration::new(NAME, run)
             .description("how late the runtime runs its tasks")
-            .every(Duration::from_secs(15))
+            .interval(Duration::from_secs(15))
             .timeout(Duration::from_secs(10))
     }
 }

@@ -195,7 +195,7 @@ mod tests {
         const MINUTE: Duration = Duration::from_mins(1);
         let health = Health::new();
         for (name, interval) in [("quick", 1), ("slow", 86_400)] {
-            let check = check_fn(name, |_| async {}).every(Duration::from_secs(interval));
+            let check = check_fn(name, |_| async {}).interval(Duration::from_secs(interval));
             health.register(check).unwrap();
         }
         health.shared().state.lock().unwrap().wall.put_ahead(AHEAD);

@@ -13,7 +13,7 @@
 //! health.register(
 //!     check_fn("queue", |_| async { Outcome::healthy().detail("depth", 3) })
 //!         .critical()
-//!         .every(Duration::from_secs(5)),
+//!         .interval(Duration::from_secs(5)),
 //! )?;
 //! // A reporter is for a part of the service that knows its own state.
 //! let ingest = health.reporter(ReporterSpec::new("ingest").critical())?;

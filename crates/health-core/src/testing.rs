@@ -12,7 +12,7 @@
 //! # tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?.block_on(async {
 //! let (check, database) = testing::manual("database", Outcome::healthy());
 //! let health = Health::new();
-//! health.register(check.critical().every(Duration::from_secs(15)))?;
+//! health.register(check.critical().interval(Duration::from_secs(15)))?;
 //! health.start()?;
 //! tokio::time::sleep(Duration::from_secs(1)).await;
 //! assert!(health.verdict(Probe::Ready).passing);

@@ -48,7 +48,7 @@ impl Follower {
             )
         })
         .description(description)
-        .every(Duration::from_secs(5))
+        .interval(Duration::from_secs(5))
         .timeout(Duration::from_secs(1))
         .passive()
     }

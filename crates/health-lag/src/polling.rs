@@ -91,7 +91,7 @@ impl Poller {
     }
 
     /// The time from the start of a poll to that of the next.
-    pub fn every(mut self, interval: Duration) -> Self {
+    pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
     }

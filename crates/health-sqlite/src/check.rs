@@ -33,7 +33,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// let damage = SqliteCheck::new("/var/lib/shop/shop.db")
 ///     .quick_check()
 ///     .named("sqlite-damage")
-///     .every(Duration::from_hours(1))
+///     .interval(Duration::from_hours(1))
 ///     .timeout(Duration::from_mins(5));
 /// ```
 #[derive(Debug)]

@@ -192,7 +192,7 @@ impl From<KeyValueCheck> for Registration {
         };
         Registration::new(NAME, runner)
             .description("puts a value and gets it back")
-            .every(Duration::from_secs(90))
+            .interval(Duration::from_secs(90))
             .timeout(Duration::from_secs(20))
             .shared_dependency(true)
     }

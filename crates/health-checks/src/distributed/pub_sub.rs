@@ -200,7 +200,7 @@ impl From<PubSubCheck> for Registration {
         };
         Registration::new(NAME, runner)
             .description("publishes a message and waits for it")
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(15))
             .shared_dependency(true)
     }

@@ -178,7 +178,7 @@ impl From<CertificateCheck> for Registration {
         let is_remote = !check.endpoint.is_loopback();
         Registration::new(NAME, check)
             .description("a TLS certificate that must not expire")
-            .every(Duration::from_hours(1))
+            .interval(Duration::from_hours(1))
             .timeout(Duration::from_secs(10))
             .shared_dependency(is_remote)
     }

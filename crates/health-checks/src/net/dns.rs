@@ -123,7 +123,7 @@ impl From<DnsCheck> for Registration {
     fn from(check: DnsCheck) -> Self {
         Registration::new(NAME, check)
             .description("a name that this machine must resolve")
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(5))
             .shared_dependency(true)
     }

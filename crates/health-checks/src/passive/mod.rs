@@ -233,7 +233,7 @@ impl From<RateCheck> for Registration {
             ready(check.outcome(&check.recorder.counts()))
         })
         .description("error rate and response times of the service's own work")
-        .every(Duration::from_secs(15))
+        .interval(Duration::from_secs(15))
         .timeout(Duration::from_secs(5))
         .passive()
     }

@@ -188,7 +188,7 @@ impl From<CommandCheck> for Registration {
         Registration::new(NAME, run)
             .description("an external command")
             .min_interval(MIN_INTERVAL)
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(10))
     }
 }

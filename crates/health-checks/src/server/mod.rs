@@ -53,7 +53,7 @@
 //!     }
 //! }
 //!
-//! // Adds `.critical()`, `.every(…)` and the other options.
+//! // Adds `.critical()`, `.interval(…)` and the other options.
 //! health_core::registration_options!(EchoCheck);
 //! ```
 

@@ -256,7 +256,7 @@ impl From<FileAgeCheck> for Registration {
     fn from(check: FileAgeCheck) -> Self {
         blocking_fn(NAME, move |_| check.outcome(check.find(), clock::wall()))
             .description("age of a file")
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -86,7 +86,7 @@ impl From<MachineMemoryCheck> for Registration {
     fn from(check: MachineMemoryCheck) -> Self {
         check_fn(NAME, move |_| ready(check.outcome(Ram::read())))
             .description("memory of the machine")
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(5))
     }
 }

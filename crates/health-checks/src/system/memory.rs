@@ -38,7 +38,7 @@ const FRACTION: f64 = 0.9;
 /// use health_checks::system::MemoryCheck;
 ///
 /// let check = MemoryCheck::new(512.0)?.degraded_above(0.8)?;
-/// let registration = check.critical().every(Duration::from_secs(15));
+/// let registration = check.critical().interval(Duration::from_secs(15));
 /// let in_a_container = MemoryCheck::of_cgroup(0.9)?;
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
@@ -251,7 +251,7 @@ impl From<MemoryCheck> for Registration {
         // more than the run.
         check_fn(NAME, move |_| ready(check.run(&groups)))
             .description("memory of this process or its container")
-            .every(Duration::from_mins(1))
+            .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -39,7 +39,7 @@ async fn changes_are_printed_from_startup_to_shutdown() {
         async move { passes }
     });
     health
-        .register(check.every(Duration::from_millis(100)))
+        .register(check.interval(Duration::from_millis(100)))
         .unwrap();
     health.start().unwrap();
     let shutdown = Shutdown::of(&health).signals(None).watchdog(false);

@@ -35,7 +35,7 @@ impl Replica {
         let check = check_fn_with_state("db", fails.clone(), |fails| async move {
             !fails.load(Ordering::Relaxed)
         });
-        let check = check.critical().every(Duration::from_secs(30));
+        let check = check.critical().interval(Duration::from_secs(30));
         health
             .register(check.within(cluster.budget(percent)))
             .unwrap();

@@ -101,7 +101,7 @@ macro_rules! registration_options {
                 /// Whether all replicas depend on the same thing: then it never starts a shutdown.
                 shared_dependency(shared: bool);
                 /// Runs once every `interval`.
-                every(interval: ::std::time::Duration);
+                interval(interval: ::std::time::Duration);
                 /// How long one run may take.
                 timeout(timeout: ::std::time::Duration);
                 /// `down` worse results in a row lower the status, `up` better ones raise it.
@@ -166,7 +166,7 @@ mod tests {
         assert!(spec(Ready.live()).probes.contains(Probe::Live));
         assert!(spec(Ready.startup()).probes.contains(Probe::Startup));
         assert!(spec(Ready.shared_dependency(true)).shared_dependency);
-        assert_eq!(spec(Ready.every(second)).interval, second);
+        assert_eq!(spec(Ready.interval(second)).interval, second);
         assert_eq!(spec(Ready.timeout(second)).timeout, second);
         assert_eq!(spec(Ready.thresholds(3, 2)).thresholds.down, 3);
         let confirming = spec(Ready.confirm_interval(second));

@@ -20,7 +20,7 @@ use crate::model::status::Kind;
 /// health.register(
 ///     check_fn("queue", |_| async { Outcome::healthy().detail("depth", 3) })
 ///         .critical()
-///         .every(Duration::from_secs(5))
+///         .interval(Duration::from_secs(5))
 ///         .thresholds(3, 2)
 ///         .tag("intake"),
 /// )?;
@@ -96,7 +96,7 @@ impl Registration {
     }
 
     /// Runs in the background once every `interval`.
-    pub fn every(mut self, interval: Duration) -> Self {
+    pub fn interval(mut self, interval: Duration) -> Self {
         self.spec.interval = interval;
         self.raise_interval()
     }
@@ -111,7 +111,7 @@ impl Registration {
     ///
     /// let minute = Duration::from_secs(60);
     /// let quota = check_fn("quota", |_| async { true }).min_interval(minute);
-    /// let hasty = quota.every(Duration::from_secs(1));
+    /// let hasty = quota.interval(Duration::from_secs(1));
     /// assert_eq!(hasty.spec().interval, minute);
     /// ```
     pub fn min_interval(mut self, min: Duration) -> Self {

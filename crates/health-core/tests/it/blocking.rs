@@ -24,11 +24,11 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
             let _inside = meter.start_run();
             gate.pass();
         });
-        let stuck = stuck.every(ms(20)).timeout(ms(50)).critical();
+        let stuck = stuck.interval(ms(20)).timeout(ms(50)).critical();
         health.register(stuck).unwrap();
     }
     health
-        .register(check_fn("brisk", |_| async {}).every(ms(20)))
+        .register(check_fn("brisk", |_| async {}).interval(ms(20)))
         .unwrap();
     health.start().unwrap();
     let stuck = |i: usize| check(&health, &format!("stuck-{i}"));
@@ -72,14 +72,14 @@ async fn a_full_pool_is_reported() {
             let _inside = meter.start_run();
             gate.pass();
         });
-        let holder = holder.every(ms(20)).timeout(ms(50));
+        let holder = holder.interval(ms(20)).timeout(ms(50));
         health.register(holder).unwrap();
     }
     health.start().unwrap();
     until_async("both threads are taken", || meter.inside() == 2).await;
     for i in 0..2 {
         let waiting = pool.check(format!("waiting-{i}"), |_| ());
-        let waiting = waiting.every(ms(20)).timeout(ms(50));
+        let waiting = waiting.interval(ms(20)).timeout(ms(50));
         health.register(waiting).unwrap();
     }
     let reason = |name: &str| check(&health, name).reason().into_owned();
@@ -120,7 +120,7 @@ async fn a_panic_in_a_blocking_check_is_reported() {
         blocking_fn("number", |_| -> bool { panic_any(7) }),
         blocking_fn("explosive", |_| -> bool { panic_any(Explosive) }),
     ] {
-        health.register(check.every(ms(10))).unwrap();
+        health.register(check.interval(ms(10))).unwrap();
     }
     health.start().unwrap();
     for name in ["text", "number", "explosive"] {
@@ -144,7 +144,7 @@ async fn a_check_that_blocks_in_poll_times_out() {
     });
     let mut events = health.subscribe();
     health
-        .register(blocking.every(ms(50)).timeout(ms(50)).critical())
+        .register(blocking.interval(ms(50)).timeout(ms(50)).critical())
         .unwrap();
     health.start().unwrap();
     until_async("it is timed out", || {
@@ -178,7 +178,7 @@ async fn further_runs_report_how_long_a_check_has_been_blocked() {
         held.pass();
     });
     health
-        .register(stuck.every(secs(10)).timeout(secs(5)))
+        .register(stuck.interval(secs(10)).timeout(secs(5)))
         .unwrap();
     health.start().unwrap();
     for _ in 0..10 {

@@ -155,7 +155,7 @@ async fn a_slow_hung_or_panicking_subscriber_delays_nothing() {
         ["brisk", "slow", "hung", "panics"].map(|manner| follow(&health, manner));
     let meter = Meter::default();
     health
-        .register(metered("brisk", &meter, || async {}).every(secs(1)))
+        .register(metered("brisk", &meter, || async {}).interval(secs(1)))
         .unwrap();
     let part = health.reporter(ReporterSpec::new("part")).unwrap();
     settle().await;

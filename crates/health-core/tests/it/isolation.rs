@@ -12,7 +12,7 @@ async fn two_nodes_are_independent() {
     let meters = [Meter::default(), Meter::default()];
     for (health, meter) in [&one, &two].into_iter().zip(&meters) {
         health
-            .register(metered("db", meter, || async {}).every(secs(1)))
+            .register(metered("db", meter, || async {}).interval(secs(1)))
             .unwrap();
     }
     let mut events = two.subscribe();
@@ -56,7 +56,7 @@ async fn two_nodes_can_share_a_check() {
     let (one, two) = (Health::new(), Health::new());
     for health in [&one, &two] {
         let shared = health_core::Registration::new("shared", shared.clone());
-        health.register(shared.every(secs(1))).unwrap();
+        health.register(shared.interval(secs(1))).unwrap();
         health.start().unwrap();
     }
     sleep(ms(10_500)).await;

@@ -41,7 +41,7 @@ fn busy(held: &Arc<()>, gate: &Gate) -> Health {
             _ => blocking_fn(format!("quick-{i}"), move |_| drop(Arc::clone(&held))),
         };
         health
-            .register(check.timeout(ms(20)).every(ms(10)))
+            .register(check.timeout(ms(20)).interval(ms(10)))
             .unwrap();
     }
     health.start().unwrap();

@@ -29,7 +29,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
         .register(
             manual
                 .check("migration")
-                .every(secs(1))
+                .interval(secs(1))
                 .startup()
                 .probes(Probes::NONE.with(Probe::Startup)),
         )
@@ -39,7 +39,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
         Outcome::unhealthy("down")
     });
     health
-        .register(slow.every(secs(1)).timeout(secs(60)).critical())
+        .register(slow.interval(secs(1)).timeout(secs(60)).critical())
         .unwrap();
     health
         .register(check_fn("cache", |_| pending::<()>()).timeout(secs(5000)))
@@ -97,7 +97,7 @@ async fn only_checks_for_liveness_fail_it_during_the_start() {
     let health = Health::new();
     let manual = ManualCheck::new(|| false.into());
     health
-        .register(manual.check("deadlock").every(secs(1)).live().critical())
+        .register(manual.check("deadlock").interval(secs(1)).live().critical())
         .unwrap();
     health
         .register(check_fn("db", |_| async { false }).critical())
@@ -166,7 +166,7 @@ async fn a_check_that_runs_at_the_end_keeps_its_last_result() {
         }
     });
     health
-        .register(check.every(secs(10)).timeout(secs(2)))
+        .register(check.interval(secs(10)).timeout(secs(2)))
         .unwrap();
     health.start().unwrap();
     while runs.load(Ordering::Relaxed) < 2 {
@@ -183,7 +183,7 @@ async fn a_stopping_node_stays_stopping() {
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
     health
-        .register(manual.check("db").every(secs(1)).critical().live())
+        .register(manual.check("db").interval(secs(1)).critical().live())
         .unwrap();
     health.start().unwrap();
     health.run_now("db").await.unwrap();
@@ -193,7 +193,9 @@ async fn a_stopping_node_stays_stopping() {
     for attempt in 0..8 {
         match attempt {
             0 => assert_eq!(health.start(), Err(Error::Started)),
-            1 => health.replace(manual.check("db").every(secs(1))).unwrap(),
+            1 => health
+                .replace(manual.check("db").interval(secs(1)))
+                .unwrap(),
             2 => health.disable("db").unwrap(),
             3 => health.enable("db").unwrap(),
             4 => health.register(check_fn("new", |_| async {})).unwrap(),
@@ -313,7 +315,7 @@ fn reads_need_no_runtime() {
         health.stop().await;
         read(NodeStatus::Stopping, "slow");
         health
-            .register(metered("late", &meter, || async {}).every(ms(1)))
+            .register(metered("late", &meter, || async {}).interval(ms(1)))
             .unwrap();
         sleep(secs(5)).await;
     });

@@ -28,7 +28,7 @@ async fn every_state_that_lasts_is_logged_with_its_reason() {
     let _capture = log.capture();
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
-    let loops = manual.check("loop").every(secs(3_600)).critical().live();
+    let loops = manual.check("loop").interval(secs(3_600)).critical().live();
     health.register(loops).unwrap();
     health.start().unwrap();
     settle().await;
@@ -151,7 +151,7 @@ fn a_reader_does_not_write_the_log() {
     let _capture = log.capture();
     let runtime = paused_runtime();
     let health = Health::new();
-    let db = check_fn("db", |_| async { true }).every(secs(10));
+    let db = check_fn("db", |_| async { true }).interval(secs(10));
     health.register(db.critical()).unwrap();
     runtime.block_on(async {
         health.start().unwrap();
@@ -175,7 +175,9 @@ async fn a_check_that_is_disabled_or_replaced_drops_the_line_that_is_due() {
         let _capture = log.capture();
         let health = Health::new();
         let manual = ManualCheck::new(Outcome::healthy);
-        health.register(manual.check("db").every(secs(1))).unwrap();
+        health
+            .register(manual.check("db").interval(secs(1)))
+            .unwrap();
         health.start().unwrap();
         sleep(secs(20)).await;
         manual.set(|| false.into());

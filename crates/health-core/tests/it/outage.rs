@@ -27,7 +27,7 @@ async fn an_outage_and_its_end_count_within_the_interval_and_five_seconds() {
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
     health
-        .register(database(&manual).every(secs(30)).shared_dependency(true))
+        .register(database(&manual).interval(secs(30)).shared_dependency(true))
         .unwrap();
     health.start().unwrap();
     settle().await;
@@ -46,7 +46,7 @@ async fn the_latest_result_shows_while_a_threshold_holds_the_status() {
     let health = Health::new();
     let manual = ManualCheck::new(|| Outcome::healthy().with_message("db answers"));
     health
-        .register(database(&manual).every(secs(3_600)))
+        .register(database(&manual).interval(secs(3_600)))
         .unwrap();
     health.start().unwrap();
     settle().await;
@@ -113,7 +113,9 @@ async fn runs(
         let run = counted.runs() - 1;
         async move { Outcome::from(results[run % results.len()]) }
     };
-    let registration = metered("it", &meter, body).every(secs(60)).thresholds(3, 2);
+    let registration = metered("it", &meter, body)
+        .interval(secs(60))
+        .thresholds(3, 2);
     health.register(register(registration)).unwrap();
     health.start().unwrap();
     sleep(secs(601)).await;
@@ -185,7 +187,7 @@ async fn a_check_that_hangs_is_confirmed_at_its_timeout() {
         }
     };
     let db = metered("db", &meter, hangs)
-        .every(secs(30))
+        .interval(secs(30))
         .timeout(secs(10));
     health.register(db.thresholds(3, 2).critical()).unwrap();
     health.start().unwrap();
@@ -197,7 +199,7 @@ async fn a_check_that_hangs_is_confirmed_at_its_timeout() {
 async fn evidence_lasts_while_a_result_is_confirmed() {
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
-    let db = database(&manual).every(secs(30)).max_age(secs(31));
+    let db = database(&manual).interval(secs(30)).max_age(secs(31));
     health.register(db).unwrap();
     health.start().unwrap();
     settle().await;

@@ -19,7 +19,9 @@ async fn message_and_details_of_a_failing_check_are_kept() {
             .detail("lag_s", 90)
             .with_error("replica-3: connection reset")
     });
-    health.register(manual.check("db").every(secs(60))).unwrap();
+    health
+        .register(manual.check("db").interval(secs(60)))
+        .unwrap();
     health.start().unwrap();
     let state = health.run_now("db").await.unwrap();
     assert_eq!(state.message, "lag 90 s, limit 30 s");
@@ -47,7 +49,7 @@ async fn timeouts_and_panics_keep_the_last_details() {
         }
     });
     health
-        .register(db.every(secs(600)).timeout(secs(2)))
+        .register(db.interval(secs(600)).timeout(secs(2)))
         .unwrap();
     health.start().unwrap();
     settle().await;
@@ -69,7 +71,7 @@ async fn timeouts_and_panics_keep_the_last_details() {
 async fn raw_and_effective_status_are_both_visible() {
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
-    let db = manual.check("db").every(secs(600)).critical();
+    let db = manual.check("db").interval(secs(600)).critical();
     health.register(db.thresholds(3, 2)).unwrap();
     health.start().unwrap();
     settle().await;
@@ -109,7 +111,7 @@ async fn messages_details_and_histories_are_limited() {
         });
         many.with_message("y".repeat(100_000))
     });
-    health.register(flood.every(secs(1)).history(5)).unwrap();
+    health.register(flood.interval(secs(1)).history(5)).unwrap();
     let nested = check_fn("nested", |_| async {
         let deep = (0..10_000).fold(json!(1), |inner, _| Value::Array(vec![inner]));
         Outcome::healthy()

@@ -117,12 +117,12 @@ async fn a_panic_is_reported_and_other_checks_go_on() {
         .map(|check| check.spec().name.clone())
         .collect();
     for check in checks {
-        let check = check.every(secs(2)).timeout(secs(1));
+        let check = check.interval(secs(2)).timeout(secs(1));
         health.register(check).unwrap();
     }
     let meter = Meter::default();
     health
-        .register(metered("brisk", &meter, || async {}).every(secs(1)))
+        .register(metered("brisk", &meter, || async {}).interval(secs(1)))
         .unwrap();
     health.start().unwrap();
     sleep(secs(60)).await;
@@ -147,7 +147,7 @@ async fn an_error_that_panics_does_no_harm() {
         check_fn("display", |_| async { Outcome::failed(Unprintable) }),
         check_fn("drop", |_| async { Outcome::failed(Heavy(Mine)) }),
     ] {
-        health.register(check.every(secs(1)).critical()).unwrap();
+        health.register(check.interval(secs(1)).critical()).unwrap();
     }
     health.start().unwrap();
     sleep(secs(30)).await;

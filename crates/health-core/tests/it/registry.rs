@@ -28,9 +28,9 @@ fn a_refused_registration_changes_nothing() {
         db().named(""),
         db().named("no spaces"),
         db().named("n".repeat(65)),
-        db().named("two").every(secs(0)),
+        db().named("two").interval(secs(0)),
         db().named("two").timeout(secs(0)),
-        db().named("two").max_age(secs(1)).every(secs(2)),
+        db().named("two").max_age(secs(1)).interval(secs(2)),
         db().named("two").thresholds(0, 1),
         db().named("two").history(MAX_HISTORY + 1),
         db().named("two").tag("no spaces"),
@@ -60,7 +60,7 @@ async fn a_disabled_check_is_shown_but_does_not_run_or_count() {
     let meter = Meter::default();
     let bad = metered("bad", &meter, || async { Outcome::unhealthy("down") });
     health
-        .register(bad.every(secs(1)).critical().disabled())
+        .register(bad.interval(secs(1)).critical().disabled())
         .unwrap();
     health.start().unwrap();
     sleep(secs(100)).await;
@@ -91,12 +91,12 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
         sleep(secs(5)).await;
         Outcome::unhealthy("old").detail("old", 1)
     });
-    health.register(slow.every(secs(10)).critical()).unwrap();
+    health.register(slow.interval(secs(10)).critical()).unwrap();
     health.start().unwrap();
     sleep(secs(12)).await;
     assert_eq!(old.inside(), 1);
     let fresh = metered("db", &new, || async { sleep(ms(100)).await });
-    health.replace(fresh.every(secs(1))).unwrap();
+    health.replace(fresh.interval(secs(1))).unwrap();
     settle().await;
     assert_eq!(old.inside(), 0, "the run is dropped");
     let state = check(&health, "db");
@@ -159,7 +159,7 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
 async fn a_report_is_sorted_and_made_once_per_change() {
     let health = Health::new();
     for name in ["zeta", "alpha", "B", "mid.2", "mid.10", "mid-1", "_", "9"] {
-        let check = check_fn(name, |_| async {}).every(secs(10));
+        let check = check_fn(name, |_| async {}).interval(secs(10));
         health.register(check).unwrap();
     }
     health.start().unwrap();
@@ -191,7 +191,7 @@ async fn unregistered_checks_leave_no_tasks() {
     let alive = metrics.num_alive_tasks();
     for turn in 0..1000 {
         let name = format!("check-{}", turn % 7);
-        let check = check_fn(name.clone(), |_| async {}).every(secs(1));
+        let check = check_fn(name.clone(), |_| async {}).interval(secs(1));
         health.register(check).unwrap();
         if turn % 2 == 0 {
             settle().await;

@@ -17,7 +17,7 @@ async fn a_hung_check_times_out_and_its_runs_do_not_overlap() {
     let health = Health::new();
     let meter = Meter::default();
     let hung = metered("hung", &meter, pending::<()>);
-    let (hung, timeout) = (hung.every(ms(500)), secs(3));
+    let (hung, timeout) = (hung.interval(ms(500)), secs(3));
     health.register(hung.timeout(timeout).critical()).unwrap();
     health.start().unwrap();
 
@@ -49,14 +49,14 @@ async fn jitter_and_initial_delay() {
     health
         .register(
             metered("late", &late, || async {})
-                .every(secs(1))
+                .interval(secs(1))
                 .initial_delay(secs(30)),
         )
         .unwrap();
     health
         .register(
             metered("jittered", &jittered, || async {})
-                .every(secs(10))
+                .interval(secs(10))
                 .jitter(secs(1)),
         )
         .unwrap();
@@ -82,7 +82,7 @@ async fn the_context_has_the_deadline() {
         async {}
     });
     health
-        .register(reader.every(secs(1)).timeout(secs(7)))
+        .register(reader.interval(secs(1)).timeout(secs(7)))
         .unwrap();
     health.start().unwrap();
     sleep(ms(2500)).await;
@@ -100,7 +100,7 @@ async fn callers_of_run_now_share_one_run() {
         Status::Degraded
     };
     health
-        .register(metered("db", &meter, body).every(secs(3600)))
+        .register(metered("db", &meter, body).interval(secs(3600)))
         .unwrap();
     health.start().unwrap();
     sleep(secs(10)).await;
@@ -170,7 +170,7 @@ async fn a_check_that_is_disabled_and_enabled_during_a_run_runs_again_at_once() 
         sleep(secs(5)).await;
         true
     };
-    let slow = metered("slow", &meter, body).every(secs(600));
+    let slow = metered("slow", &meter, body).interval(secs(600));
     health.register(slow.critical()).unwrap();
     health.start().unwrap();
     health.run_now("slow").await.unwrap();
@@ -200,7 +200,7 @@ async fn run_now_returns_the_latest_result() {
     let health = Health::new();
     let manual = ManualCheck::new(|| Outcome::unhealthy("down"));
     health
-        .register(manual.check("db").every(secs(3600)).critical())
+        .register(manual.check("db").interval(secs(3600)).critical())
         .unwrap();
     health.start().unwrap();
     for turn in 0..200 {

@@ -19,7 +19,7 @@ async fn thousands_of_checks() {
     for i in 0..MANY {
         // In an order that is not the sorted one.
         let name = format!("check-{}", (i * 7919) % MANY);
-        let check = check_fn(name, |_| async {}).every(secs(10)).history(4);
+        let check = check_fn(name, |_| async {}).interval(secs(10)).history(4);
         health.register(check).unwrap();
     }
     println!("registered {MANY} in {:?}", begin.elapsed());
@@ -73,13 +73,15 @@ async fn bad_checks_do_not_delay_the_others() {
     for i in 0..MANY {
         if i % 3 == 0 {
             let faulty = bad_check(i / 3, &pool, &gate, &held);
-            let faulty = faulty.every(secs(20)).timeout(secs(5)).history(2);
+            let faulty = faulty.interval(secs(20)).timeout(secs(5)).history(2);
             bad.push(faulty.spec().name.clone());
             health.register(faulty).unwrap();
         } else {
             let (name, meter) = (format!("good-{i}"), Meter::default());
             let check = metered(&name, &meter, || async {});
-            health.register(check.every(secs(10)).history(2)).unwrap();
+            health
+                .register(check.interval(secs(10)).history(2))
+                .unwrap();
             good.push((name, meter));
         }
     }

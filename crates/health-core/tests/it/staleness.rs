@@ -34,7 +34,7 @@ fn later(seconds: u64, read: impl FnOnce()) {
 fn all_reads_show_that_a_result_is_stale() {
     let health = orphaned(|health| {
         let db = check_fn("db", |_| async { Outcome::healthy().detail("n", 1) });
-        let db = db.every(secs(10)).timeout(secs(1)).critical().live();
+        let db = db.interval(secs(10)).timeout(secs(1)).critical().live();
         health.register(db.tag("storage")).unwrap();
         health.group(Group::tagged("storage", "storage")).unwrap();
     });
@@ -91,7 +91,7 @@ fn the_effect_of_a_stale_result_depends_on_the_impact() {
         (|c| c.critical().disabled(), NodeStatus::Healthy),
     ] {
         let health = orphaned(|health| {
-            let check = check_fn("part", |_| async {}).every(secs(1));
+            let check = check_fn("part", |_| async {}).interval(secs(1));
             health.register(setup(check)).unwrap();
         });
         later(100, || {
@@ -112,7 +112,7 @@ fn stale_results_count_in_each_aggregation() {
         let runtime = paused_runtime();
         let health = runtime.block_on(async {
             let health = Health::builder().aggregation(aggregation).build();
-            let only = check_fn("only", |_| async {}).every(secs(1));
+            let only = check_fn("only", |_| async {}).interval(secs(1));
             health.register(only.critical()).unwrap();
             health.start().unwrap();
             sleep(secs(5)).await;
@@ -195,7 +195,7 @@ async fn a_reporter_with_timely_heartbeats_is_never_stale() {
         let health = Health::new();
         let spec = ReporterSpec::new("part").heartbeat(ms(ttl)).critical();
         let part = health.reporter(spec).unwrap();
-        let gone = check_fn("gone", |_| async {}).every(ms(ttl)).critical();
+        let gone = check_fn("gone", |_| async {}).interval(ms(ttl)).critical();
         health.register(gone.timeout(ms(ttl))).unwrap();
         health.start().unwrap();
         part.set_healthy();

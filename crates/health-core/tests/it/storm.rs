@@ -31,7 +31,7 @@ fn some_check(name: &str, random: &mut Rng) -> Registration {
         }
     });
     let check = check
-        .every(ms(1 + random.u64(..5)))
+        .interval(ms(1 + random.u64(..5)))
         .timeout(ms(5))
         .tag("all");
     match random.u64(..3) {
@@ -173,7 +173,9 @@ async fn concurrent_changes_and_reads() {
         ("end-2", Status::Healthy),
     ] {
         let check = check_fn(name, move |_| async move { status });
-        health.register(check.every(secs(3600)).critical()).unwrap();
+        health
+            .register(check.interval(secs(3600)).critical())
+            .unwrap();
     }
     health.disable("end-2").unwrap();
     for name in ["end-0", "end-1"] {

@@ -9,10 +9,10 @@ use crate::support::{Meter, metered, secs, settle};
 async fn after_a_suspension_the_overdue_checks_run_at_once() {
     let (health, meter) = (Health::new(), Meter::default());
     let db = metered("db", &meter, || async {})
-        .every(secs(5))
+        .interval(secs(5))
         .timeout(secs(1));
     health.register(db.critical()).unwrap();
-    let hourly = check_fn("hourly", |_| async {}).every(secs(3600));
+    let hourly = check_fn("hourly", |_| async {}).interval(secs(3600));
     health.register(hourly.critical()).unwrap();
     health.start().unwrap();
     settle().await;

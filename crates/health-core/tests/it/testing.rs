@@ -8,7 +8,7 @@ use crate::support::{check, secs, settle};
 async fn a_manual_check_follows_its_handle() {
     let (registration, handle) = testing::manual("db", Outcome::healthy());
     let health = Health::new();
-    health.register(registration.every(secs(15))).unwrap();
+    health.register(registration.interval(secs(15))).unwrap();
     health.start().unwrap();
     settle().await;
     assert!(check(&health, "db").healthy());

@@ -34,7 +34,7 @@ impl MonitoredFollower {
     pub(crate) fn poll(&self, source: impl LagSource) -> Polling {
         self.monitor
             .poll("primary", source)
-            .every(Duration::from_millis(50))
+            .interval(Duration::from_millis(50))
             .max_backoff(Duration::from_millis(50))
             .timeout(Duration::from_millis(500))
             .expect(&self.follower)

@@ -187,7 +187,7 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
     let monitor = LagMonitor::new();
     let polling = monitor
         .poll("db", script.clone())
-        .every(Duration::from_millis(5))
+        .interval(Duration::from_millis(5))
         .timeout(Duration::from_millis(20))
         .max_backoff(Duration::from_millis(5))
         .start()
@@ -222,7 +222,7 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
     let monitor = LagMonitor::new();
     let polling = monitor
         .poll("db", script.clone())
-        .every(Duration::from_millis(500))
+        .interval(Duration::from_millis(500))
         .max_backoff(secs(3))
         .start()
         .unwrap();
@@ -257,7 +257,7 @@ fn an_invalid_poller_is_refused() {
     let monitor = LagMonitor::new();
     let poller = || monitor.poll("db", ScriptedSource::new(&[PollBehaviour::Fails]));
     for (poller, words) in [
-        (poller().every(Duration::ZERO), "the interval is 0ns"),
+        (poller().interval(Duration::ZERO), "the interval is 0ns"),
         (poller().timeout(Duration::MAX), "the timeout is"),
         (poller(), "no tokio runtime"),
     ] {

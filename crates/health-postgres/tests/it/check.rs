@@ -169,7 +169,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     let _captured = log.capture();
     let mut server = postgres::start().await;
     let health = Health::new();
-    let check = Registration::from(connect(server.port)).every(Duration::from_millis(500));
+    let check = Registration::from(connect(server.port)).interval(Duration::from_millis(500));
     health.register(check.critical()).unwrap();
     health.start().unwrap();
     until_async("readiness", || health.verdict(Probe::Ready).passing).await;

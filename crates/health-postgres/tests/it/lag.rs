@@ -30,7 +30,7 @@ impl WatchedSource {
     pub(super) fn start(source: impl LagSource) -> Self {
         let polling = LagMonitor::new()
             .poll("test", source)
-            .every(Duration::from_millis(20))
+            .interval(Duration::from_millis(20))
             .max_backoff(Duration::from_millis(20))
             .timeout(Duration::from_secs(1))
             .start()

@@ -21,7 +21,7 @@ fn check(works: &Arc<AtomicBool>) -> Registration {
         let works = works.load(Ordering::Relaxed);
         async move { works }
     };
-    check_fn("db", check).every(secs(1))
+    check_fn("db", check).interval(secs(1))
 }
 
 /// After 3 runs and 5 s, without grace and jitter.
@@ -141,7 +141,7 @@ async fn a_failure_is_confirmed_by_a_new_run() {
     let health = Health::new();
     let works = Arc::default();
     health
-        .register(check(&works).critical().every(secs(1_000)))
+        .register(check(&works).critical().interval(secs(1_000)))
         .unwrap();
     let shutdown = in_process(&health).install().unwrap();
     shutdown.on_critical_failure(policy().after(1).sustained(secs(60)));

@@ -41,7 +41,7 @@ fn runs_age_and_times_are_those_of_the_api() {
         let runs = Arc::clone(&runs);
         async move { runs.lock().await.recv().await.unwrap_or(false) }
     });
-    let db = db.every(Duration::from_millis(20)).timeout(LONG);
+    let db = db.interval(Duration::from_millis(20)).timeout(LONG);
     served.enter(|| served.health.register(db)).unwrap();
     let runs_shown = |many: usize| format!("checks.get('db')?.check.runs.status.length === {many}");
     browse(async |browser| {

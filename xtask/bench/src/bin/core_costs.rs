@@ -51,7 +51,7 @@ impl Checks {
                 runs.fetch_add(1, Ordering::Relaxed);
                 ready(Outcome::healthy())
             };
-            health.register(check_fn(format!("check-{number:05}"), check).every(interval))?;
+            health.register(check_fn(format!("check-{number:05}"), check).interval(interval))?;
         }
         health.start()?;
         let checks = Self {

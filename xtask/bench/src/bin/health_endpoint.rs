@@ -61,7 +61,7 @@ async fn serve(flags: &Flags) -> Result<(), Box<dyn Error>> {
             runs.fetch_add(1, Ordering::Relaxed);
             ready(Outcome::healthy())
         };
-        health.register(check_fn(format!("check-{number:05}"), check).every(flags.interval))?;
+        health.register(check_fn(format!("check-{number:05}"), check).interval(flags.interval))?;
     }
     health.start()?;
     while runs.load(Ordering::Relaxed) < flags.checks || !health.verdict(Probe::Ready).passing {

@@ -132,6 +132,6 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.name, "command");
     assert_eq!(spec.interval, Duration::from_mins(1));
     assert_eq!(spec.timeout, Duration::from_secs(10));
-    let too_frequent = registration.every(Duration::from_millis(1));
+    let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval, Duration::from_secs(1));
 }

@@ -155,7 +155,7 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
 async fn after_a_kiss_of_death_the_server_is_not_queried() {
     let servers = start(&[Reply::Kiss(*b"RATE")]);
     let check = drift(&servers)
-        .every(Duration::from_hours(1000))
+        .interval(Duration::from_hours(1000))
         .jitter(Duration::ZERO);
     let monitored = Monitored::start(check);
     monitored.run_now().await;
@@ -187,6 +187,6 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.interval, Duration::from_mins(5));
     assert_eq!(spec.timeout, Duration::from_secs(5));
     assert!(spec.shared_dependency);
-    let too_frequent = registration.every(Duration::from_millis(1));
+    let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval, Duration::from_secs(15));
 }

@@ -56,7 +56,7 @@ async fn a_slow_check_is_degraded() {
 #[test]
 fn the_registration_stays_as_it_is() {
     let check: Registration = part("c", healthy())
-        .every(secs(7))
+        .interval(secs(7))
         .timeout(secs(3))
         .critical()
         .invert()

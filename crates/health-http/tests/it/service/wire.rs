@@ -134,7 +134,7 @@ async fn the_list_of_checks_and_one_of_them() {
     let (health, service) = node();
     let check = check_fn("db", |_| async { true })
         .description("the main database")
-        .every(Duration::from_secs(15))
+        .interval(Duration::from_secs(15))
         .tag("storage");
     health.register(check).unwrap();
     health

@@ -106,7 +106,7 @@ fn check(number: usize, pool: &BlockingPool, gate: &Arc<Mutex<Receiver<()>>>) ->
             outcome
         }),
     };
-    check.every(INTERVAL)
+    check.interval(INTERVAL)
 }
 
 fn panics() -> Outcome {

@@ -42,7 +42,7 @@ fn every_request_is_answered_and_runs_no_check() {
                 runs.fetch_add(1, Ordering::Relaxed);
                 async { true }
             });
-            health.register(check.every(LONG).critical()).unwrap();
+            health.register(check.interval(LONG).critical()).unwrap();
         }
         let runtime = runtime(2);
         let (handle, address) = serve(&runtime, &health, placement, Limits::default());

@@ -67,7 +67,7 @@ fn serve_mutated_requests() {
         .register(
             check_fn("beat", |_| async { true })
                 .critical()
-                .every(Duration::from_millis(200)),
+                .interval(Duration::from_millis(200)),
         )
         .unwrap();
     let runtime = runtime(2);

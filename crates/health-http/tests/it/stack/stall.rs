@@ -27,7 +27,7 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
         .register(
             check_fn("beat", |_| async { true })
                 .critical()
-                .every(Duration::from_millis(50)),
+                .interval(Duration::from_millis(50)),
         )
         .unwrap();
     let (handle, address) = serve(
@@ -88,7 +88,9 @@ fn results_of_checks_expire_while_the_runtime_is_blocked() {
     let runtime = runtime(WORKERS);
     let health = Health::new();
     let often = Duration::from_millis(100);
-    let check = check_fn("beat", |_| async {}).every(often).timeout(often);
+    let check = check_fn("beat", |_| async {})
+        .interval(often)
+        .timeout(often);
     health.register(check.critical()).unwrap();
     let placement = Placement::OwnThread(stall);
     let (handle, address) = serve(&runtime, &health, placement, Limits::default());

@@ -51,7 +51,7 @@ fn a_node_in_a_process_of_its_own() {
         }
     });
     for check in [beat, slow, blocking] {
-        let check = check.critical().every(INTERVAL).timeout(TIMEOUT);
+        let check = check.critical().interval(INTERVAL).timeout(TIMEOUT);
         health.register(check).unwrap();
     }
     let spec = ReporterSpec::new("worker").critical().heartbeat(TIMEOUT);
