@@ -19,7 +19,7 @@ const KEY: &str = "health";
 /// `CORRUPT`).
 ///
 /// Unhealthy if any of that fails. If the user has no permission for the key, the quorum has
-/// answered, and the check is healthy. Registered as `etcd`: non-critical, a shared dependency,
+/// answered, and the check is healthy. Registered as `etcd`: non-critical,
 /// every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2 successes.
 /// Its details are `latency_ms` (of the read; absent if that was not answered), `version`,
 /// `is_leader` (of the member that answered), `db_size_bytes`, `db_used_bytes` (what

@@ -31,7 +31,7 @@ impl Follower {
     /// let monitor = LagMonitor::new();
     /// let follower = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
     /// let health = Health::new();
-    /// health.register(follower.check().shared_dependency(true))?;
+    /// health.register(follower.check())?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn check(&self) -> Registration {

@@ -19,7 +19,7 @@ use crate::replication::Channel;
 /// It sends `SELECT 1` and not `COM_PING`, which a proxy may answer by itself.
 ///
 /// The check is unhealthy if there is no connection or no answer. The message says why, and what to do
-/// about it. It is registered as `mysql`: non-critical, a shared dependency, every 10 s, with a timeout
+/// about it. It is registered as `mysql`: non-critical, every 10 s, with a timeout
 /// of 10 s, unhealthy after 3 failures and healthy after 2 successes. Its details are `latency_ms` (of
 /// `SELECT 1` alone; absent if that was not answered), and, if requested, `writable`, `role`,
 /// `replicating` (of a replica), `connections_used`, `connections_limit` and `connections_used_percent`.

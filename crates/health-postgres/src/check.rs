@@ -17,7 +17,7 @@ use crate::connection::{ConnectionSource, ResultSet};
 /// check works through a pooler such as `PgBouncer`, which it then checks as well.
 ///
 /// The check is unhealthy if there is no connection or no answer. The message says why, and what to
-/// do about it. It is registered as `postgres`: non-critical, a shared dependency, every 10 s, with
+/// do about it. It is registered as `postgres`: non-critical, every 10 s, with
 /// a timeout of 10 s, unhealthy after 3 failures and healthy after 2 successes. Its details are
 /// `latency_ms` (of the query; absent without an answer), `tls` (of a connection of its own: `as
 /// configured` or `none`), and, if requested, `writable`, `role`, `connections_used`,

@@ -82,7 +82,7 @@ impl SqliteCheck {
 
 impl From<SqliteCheck> for Registration {
     fn from(check: SqliteCheck) -> Self {
-        server::registration(NAME, "a SQLite database", check).shared_dependency(false)
+        server::registration(NAME, "a SQLite database", check)
     }
 }
 

@@ -69,10 +69,6 @@ pub fn run_on_file(
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("file");
             assert_defaults(name, &check(&path));
-            assert!(
-                !check(&path).spec().shared_dependency,
-                "a file belongs to one node"
-            );
             create(&path).await;
             let before = descriptors();
 
@@ -95,7 +91,6 @@ pub fn run_with_hung_resolver<S: ServerCheck>(test: &str) {
 
 async fn run_on_server<S: ServerCheck>() {
     assert_defaults(S::NAME, &S::own(1));
-    assert!(S::own(1).spec().shared_dependency);
     let mut server = S::start().await;
     let port = server.port;
 

@@ -79,7 +79,7 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 /// `health-probe/1760000000/0123456789abcdef`, with the Unix time of the run in seconds. It may be deleted
 /// when it is older than the timeout of the check.
 ///
-/// Registered as `key-value`, a shared dependency, every 90 s, with a timeout of 20 s. Its details are
+/// Registered as `key-value`, every 90 s, with a timeout of 20 s. Its details are
 /// `result` (`ok`, `corrupt`, `timeout`, `failed`), `looks` (how often the value was read), and those of
 /// the [module](super). `latency_ms` is the time from the put until the value was returned.
 ///
@@ -194,7 +194,6 @@ impl From<KeyValueCheck> for Registration {
             .description("puts a value and gets it back")
             .interval(Duration::from_secs(90))
             .timeout(Duration::from_secs(20))
-            .shared_dependency(true)
     }
 }
 

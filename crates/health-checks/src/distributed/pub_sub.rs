@@ -79,7 +79,7 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 /// nothing else uses. A duplicate is noticed if it has arrived by the time the first copy is read; to wait
 /// for it, see [`linger`](Self::linger). The subscription ends with the run, also if the run is dropped.
 ///
-/// Registered as `pub-sub`, a shared dependency, every 60 s, with a timeout of 15 s. Its details are
+/// Registered as `pub-sub`, every 60 s, with a timeout of 15 s. Its details are
 /// `result` (`ok`, `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other messages),
 /// and those of the [module](super). `latency_ms` is the time from publishing to arrival.
 ///
@@ -202,7 +202,6 @@ impl From<PubSubCheck> for Registration {
             .description("publishes a message and waits for it")
             .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(15))
-            .shared_dependency(true)
     }
 }
 

@@ -35,8 +35,8 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// `STARTTLS` is not supported.
 ///
-/// Registered as `certificate`, every hour, with a timeout of 10 s, as a shared dependency
-/// unless it is on loopback. Its details are `days_left` (negative if expired),
+/// Registered as `certificate`, every hour, with a timeout of 10 s.
+/// Its details are `days_left` (negative if expired),
 /// `not_after`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`),
 /// `latency_ms`, and `expires_first`: the subject of the certificate to which `days_left` and
 /// `not_after` belong.
@@ -175,12 +175,10 @@ impl Check for CertificateCheck {
 
 impl From<CertificateCheck> for Registration {
     fn from(check: CertificateCheck) -> Self {
-        let is_remote = !check.endpoint.is_loopback();
         Registration::new(NAME, check)
             .description("a TLS certificate that must not expire")
             .interval(Duration::from_hours(1))
             .timeout(Duration::from_secs(10))
-            .shared_dependency(is_remote)
     }
 }
 

@@ -184,11 +184,9 @@ impl Check for HttpCheck {
 
 impl From<HttpCheck> for Registration {
     fn from(check: HttpCheck) -> Self {
-        let is_remote = !check.url.endpoint().is_loopback();
         Registration::new(NAME, check)
             .description("a URL that must answer as expected")
             .timeout(Duration::from_secs(10))
-            .shared_dependency(is_remote)
     }
 }
 
@@ -240,13 +238,5 @@ mod tests {
         assert_eq!(format!("{check:?}"), "HttpCheck(\"GET https://host/path\")");
         let registration = Registration::from(check);
         assert!(!format!("{registration:?}").contains("hunter2"));
-    }
-
-    #[test]
-    fn remote_servers_are_shared_dependencies() {
-        for (url, shared) in [("http://localhost/", false), ("http://api.example/", true)] {
-            let registration = Registration::from(HttpCheck::new(url).unwrap());
-            assert_eq!(registration.spec().shared_dependency, shared, "{url}");
-        }
     }
 }

@@ -25,7 +25,7 @@ const MAX_SHOWN: usize = 10;
 /// Healthy if there are enough addresses (one, or as many as [`at_least`](Self::at_least) says),
 /// and all [expected](Self::expects) ones.
 ///
-/// Registered as `dns`, every 60 s, with a timeout of 5 s, as a shared dependency. Its details are
+/// Registered as `dns`, every 60 s, with a timeout of 5 s. Its details are
 /// `answers` (the first ten), `answer_count` and `latency_ms`.
 ///
 /// ```
@@ -125,7 +125,6 @@ impl From<DnsCheck> for Registration {
             .description("a name that this machine must resolve")
             .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(5))
-            .shared_dependency(true)
     }
 }
 

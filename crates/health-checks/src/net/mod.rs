@@ -6,9 +6,6 @@
 //! | [`UnixSocketCheck`] | a local socket accepts connections | 10 s | 5 s |
 //! | [`DnsCheck`] | this machine resolves a name | 60 s | 5 s |
 //!
-//! A remote target is registered as a
-//! [shared dependency](health_core::Registration::shared_dependency), because all replicas use it.
-//!
 //! Each run opens a new connection. An old one would not prove that the next client can connect.
 //!
 //! The system resolves names, on a thread of each check. Proxies and their environment variables

@@ -27,8 +27,7 @@ const NAME: &str = "tcp";
 /// does not work on other systems, through a proxy, or if this machine is too busy to close the
 /// connection within 200 ms. For a database, use its own check, such as `MysqlCheck`.
 ///
-/// Registered as `tcp`, every 10 s, with a timeout of 5 s, as a shared dependency unless it is on
-/// loopback. Its details are `latency_ms` and `remote_address`.
+/// Registered as `tcp`, every 10 s, with a timeout of 5 s. Its details are `latency_ms` and `remote_address`.
 ///
 /// ```
 /// use health_checks::net::TcpCheck;
@@ -70,11 +69,9 @@ impl Check for TcpCheck {
 
 impl From<TcpCheck> for Registration {
     fn from(check: TcpCheck) -> Self {
-        let is_remote = !check.endpoint.is_loopback();
         Registration::new(NAME, check)
             .description("a TCP port that must accept connections")
             .timeout(Duration::from_secs(5))
-            .shared_dependency(is_remote)
     }
 }
 

@@ -77,7 +77,7 @@ pub use expectations::{
 
 use crate::clock;
 
-/// The defaults of a server's check: non-critical, a shared dependency, every 10 s, with a timeout of
+/// The defaults of a server's check: non-critical, every 10 s, with a timeout of
 /// 10 s, unhealthy after 3 failures and healthy after 2 successes.
 pub fn registration(
     name: &'static str,
@@ -86,7 +86,6 @@ pub fn registration(
 ) -> Registration {
     Registration::new(name, check)
         .description(description)
-        .shared_dependency(true)
         .timeout(Duration::from_secs(10))
         .thresholds(3, 2)
 }

@@ -43,8 +43,8 @@ const RESERVE: Duration = Duration::from_millis(100);
 /// requests is not queried for an hour, and one that denies its service for a day. Use servers of
 /// your own or of your provider where you can.
 ///
-/// Registered as `ntp-drift`, every 5 min with a jitter of 30 s, with a timeout of 5 s, as a
-/// shared dependency. Its details are `drift_ms` (positive if this clock is ahead),
+/// Registered as `ntp-drift`, every 5 min with a jitter of 30 s, with a timeout of 5 s.
+/// Its details are `drift_ms` (positive if this clock is ahead),
 /// `uncertainty_ms`, `servers`, `answers`, `outvoted` and `failed`.
 ///
 /// ```
@@ -178,7 +178,6 @@ impl From<NtpDriftCheck> for Registration {
             .interval(Duration::from_mins(5))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
-            .shared_dependency(true)
     }
 }
 

@@ -98,8 +98,6 @@ macro_rules! registration_options {
                 live();
                 /// The node is starting until this check has passed once.
                 startup();
-                /// Whether all replicas depend on the same thing: then it never starts a shutdown.
-                shared_dependency(shared: bool);
                 /// Runs once every `interval`.
                 interval(interval: ::std::time::Duration);
                 /// How long one run may take.
@@ -165,7 +163,6 @@ mod tests {
         assert_eq!(spec(Ready.probes(Probes::NONE)).probes, Probes::NONE);
         assert!(spec(Ready.live()).probes.contains(Probe::Live));
         assert!(spec(Ready.startup()).probes.contains(Probe::Startup));
-        assert!(spec(Ready.shared_dependency(true)).shared_dependency);
         assert_eq!(spec(Ready.interval(second)).interval, second);
         assert_eq!(spec(Ready.timeout(second)).timeout, second);
         assert_eq!(spec(Ready.thresholds(3, 2)).thresholds.down, 3);

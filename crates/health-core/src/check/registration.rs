@@ -87,14 +87,6 @@ impl Registration {
 
     common_options!();
 
-    /// Whether all replicas depend on the same thing; `false` by default. If set, the
-    /// check never starts a shutdown of the node, because one outage would end every
-    /// replica at once. It changes nothing else: a critical check still fails readiness.
-    pub fn shared_dependency(mut self, shared: bool) -> Self {
-        self.spec.shared_dependency = shared;
-        self
-    }
-
     /// Runs in the background once every `interval`.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.spec.interval = interval;

@@ -23,8 +23,6 @@ pub struct Spec {
     pub impact: Impact,
     /// The probes it counts for; health and readiness by default.
     pub probes: Probes,
-    /// All replicas depend on the same thing, so the check never starts a shutdown.
-    pub shared_dependency: bool,
     /// How many members of a cluster may be unready because of it; no limit by default.
     pub budget: Option<Budget>,
     /// Time between the starts of two runs; 10 s by default.
@@ -93,7 +91,6 @@ impl Spec {
             kind: Kind::Active,
             impact: Impact::NonCritical,
             probes: Probes::default(),
-            shared_dependency: false,
             budget: None,
             interval: Duration::from_secs(10),
             min_interval: Duration::ZERO,
@@ -222,11 +219,6 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!(with(|_| ()), [Some(C), Some(C), None, None]);
-        assert_eq!(
-            with(|s| s.shared_dependency = true),
-            [Some(C), Some(C), None, None],
-            "critical means critical"
-        );
         assert_eq!(
             with(|s| s.probes = Probes::NONE.with(Probe::Live)),
             [None, None, Some(C), None]

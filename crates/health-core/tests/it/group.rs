@@ -261,12 +261,12 @@ async fn a_score_depends_on_the_history() {
 #[tokio::test(start_paused = true)]
 async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
     let health = Health::new();
-    let shared = part("shared", Status::Unhealthy).shared_dependency(true);
+    let shared = part("shared", Status::Unhealthy);
     health.register(shared).unwrap();
     health.start().unwrap();
     settle().await;
     let statuses = || [Probe::Health, Probe::Ready, Probe::Live].map(|p| health.verdict(p).status);
-    assert_eq!(statuses(), [U, U, H], "a shared dependency too");
+    assert_eq!(statuses(), [U, U, H]);
     health
         .replace(part("shared", Status::Unhealthy).non_critical().live())
         .unwrap();

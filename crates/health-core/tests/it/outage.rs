@@ -27,7 +27,7 @@ async fn an_outage_and_its_end_count_within_the_interval_and_five_seconds() {
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
     health
-        .register(database(&manual).interval(secs(30)).shared_dependency(true))
+        .register(database(&manual).interval(secs(30)))
         .unwrap();
     health.start().unwrap();
     settle().await;

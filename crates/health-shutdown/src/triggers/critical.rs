@@ -34,9 +34,6 @@ pub enum Mode {
 /// A failure counts after 3 failed runs in a row, *and* after 30 s, *and* not in the first 60 s of the
 /// service. Then the check is run once more. If it fails again, the guards are asked, and the shutdown
 /// begins.
-///
-/// A check with [`shared_dependency`](health_core::Registration::shared_dependency) never begins a shutdown:
-/// it would take down all replicas at once.
 #[derive(Clone)]
 #[must_use = "pass it to `Shutdown::on_critical_failure`"]
 pub struct CriticalPolicy {

@@ -30,8 +30,7 @@ impl<'a> CheckObservation<'a> {
         );
         // While a recovery is being confirmed, the latest result was a success.
         let fails = fails && check.confirmation.is_none();
-        let counts =
-            check.enabled && check.spec.impact == Impact::Critical && !check.spec.shared_dependency;
+        let counts = check.enabled && check.spec.impact == Impact::Critical;
         (fails && counts).then(|| Self {
             name: check.name(),
             runs: (!check.reporter).then_some(check.consecutive_failures),

@@ -76,7 +76,7 @@ async fn a_reporter_that_has_failed_once_begins_a_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn other_failures_begin_no_shutdown() {
     type Register = fn(Registration) -> Registration;
-    let shared: Register = |check| check.critical().shared_dependency(true);
+    let shared: Register = |check| check.critical();
     let disabled: Register = |check| check.critical().disabled();
     for (what, registration, policy) in [
         (

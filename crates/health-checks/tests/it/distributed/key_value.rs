@@ -178,12 +178,7 @@ fn constructors_validate_and_default() {
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(
-        (
-            spec.name.as_str(),
-            spec.interval,
-            spec.timeout,
-            spec.shared_dependency
-        ),
-        ("key-value", secs(90), secs(20), true)
+        (spec.name.as_str(), spec.interval, spec.timeout,),
+        ("key-value", secs(90), secs(20))
     );
 }

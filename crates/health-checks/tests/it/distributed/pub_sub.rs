@@ -230,12 +230,7 @@ fn constructors_validate_and_default() {
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(
-        (
-            spec.name.as_str(),
-            spec.interval,
-            spec.timeout,
-            spec.shared_dependency
-        ),
-        ("pub-sub", secs(60), secs(15), true)
+        (spec.name.as_str(), spec.interval, spec.timeout,),
+        ("pub-sub", secs(60), secs(15))
     );
 }

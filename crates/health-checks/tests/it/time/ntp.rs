@@ -186,7 +186,6 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.name, "ntp-drift");
     assert_eq!(spec.interval, Duration::from_mins(5));
     assert_eq!(spec.timeout, Duration::from_secs(5));
-    assert!(spec.shared_dependency);
     let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval, Duration::from_secs(15));
 }

@@ -26,7 +26,6 @@ fn native_responses_match_the_golden_files() {
                 .detail("dsn", "postgres://app:hunter2@db/orders")
         })
         .critical()
-        .shared_dependency(true)
         .description("the primary")
         .tag("storage"),
         check_fn("cache", |_| async {
