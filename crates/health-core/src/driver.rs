@@ -14,7 +14,6 @@ use crate::engine::Engine;
 use crate::engine::effect::{Effect, LogLine};
 use crate::integration::section::Sections;
 use crate::log::PendingLogs;
-use crate::model::aggregation::Aggregation;
 use crate::model::event::Event;
 use crate::model::moment::{Moment, Now, nanos};
 use crate::model::report::{Identity, Report};
@@ -52,8 +51,8 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(aggregation: Aggregation, identity: Identity, redaction: Redaction) -> Self {
-        let mut engine = Engine::new(aggregation, identity, clock::wall());
+    pub(crate) fn new(identity: Identity, redaction: Redaction) -> Self {
+        let mut engine = Engine::new(identity, clock::wall());
         engine.seed = RandomState::new().hash_one(());
         let (events, _) = broadcast::channel(EVENT_BACKLOG);
         Self {

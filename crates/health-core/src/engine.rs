@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::model::aggregation::Aggregation;
 use crate::model::event::{Event, EventKind};
 use crate::model::moment::set_back;
 use crate::model::moment::{Moment, Now};
@@ -64,11 +63,7 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    pub(crate) fn new(
-        aggregation: Aggregation,
-        identity: Identity,
-        start_time: SystemTime,
-    ) -> Self {
+    pub(crate) fn new(identity: Identity, start_time: SystemTime) -> Self {
         let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup];
         let node = Node::default();
         Self {
@@ -78,9 +73,7 @@ impl Engine {
             registered: 0,
             names: BTreeMap::new(),
             timers: BTreeSet::new(),
-            scopes: probes
-                .map(|probe| Scope::for_probe(probe, aggregation, &node))
-                .into(),
+            scopes: probes.map(|probe| Scope::for_probe(probe, &node)).into(),
             verdicts_changed: true,
             report: None,
             revision: 0,

@@ -63,7 +63,7 @@ impl Default for Health {
 }
 
 impl Health {
-    /// A node without a name, with the default aggregation.
+    /// A node without a name.
     pub fn new() -> Self {
         Self::builder().build()
     }

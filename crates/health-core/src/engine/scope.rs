@@ -79,13 +79,8 @@ impl Scope {
         scope
     }
 
-    pub(super) fn for_probe(probe: Probe, aggregation: Aggregation, node: &Node) -> Self {
-        let aggregation = match probe {
-            // Liveness ignores the node's aggregation: a restart cannot restore a quorum.
-            Probe::Live => Aggregation::WorstOf,
-            _ => aggregation,
-        };
-        Self::new(ScopeKind::Probe(probe), aggregation, node)
+    pub(super) fn for_probe(probe: Probe, node: &Node) -> Self {
+        Self::new(ScopeKind::Probe(probe), Aggregation::WorstOf, node)
     }
 
     pub(super) fn for_group(group: Group, node: &Node) -> Self {
@@ -263,7 +258,7 @@ mod tests {
                 has_run: true,
                 ..Node::default()
             };
-            let mut scope = Scope::for_probe(probe, Aggregation::WorstOf, &node);
+            let mut scope = Scope::for_probe(probe, &node);
             scope.tallies = cells
                 .iter()
                 .fold(Tallies::EMPTY, |t, (i, s)| t.with(*i, Some(*s)));

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::driver::Shared;
 use crate::health::Health;
-use crate::model::aggregation::Aggregation;
 use crate::model::report::Identity;
 use crate::sanitize::redact::Redaction;
 use crate::sanitize::sanitize_line;
@@ -19,7 +18,6 @@ pub const MAX_IDENTITY: usize = 256;
 pub struct HealthBuilder {
     node_id: String,
     version: String,
-    aggregation: Aggregation,
     redaction: Redaction,
 }
 
@@ -34,13 +32,6 @@ impl HealthBuilder {
     /// The service's version in reports; empty by default, and limited like the node id.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.version = version.into();
-        self
-    }
-
-    /// How the checks become the status of the node; worst-of by default.
-    /// Liveness is always worst-of.
-    pub fn aggregation(mut self, aggregation: Aggregation) -> Self {
-        self.aggregation = aggregation;
         self
     }
 
@@ -68,7 +59,7 @@ impl HealthBuilder {
             Arc::from(&*shown)
         });
         let identity = Identity { node_id, version };
-        let shared = Shared::new(self.aggregation, identity, self.redaction);
+        let shared = Shared::new(identity, self.redaction);
         Health::from_shared(Arc::new(shared))
     }
 }

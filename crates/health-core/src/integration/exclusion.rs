@@ -19,11 +19,10 @@ pub fn passes_without(
 ) -> bool {
     let verdict = health.verdict(probe);
     let depends_on_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
-    let aggregation = health.shared().verdicts.load().probe(probe).aggregation;
     // Liveness never fails for lack of a result.
     let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
     let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
-    verdict.passing || depends_on_checks && passes(aggregation, report, impact, excluded)
+    verdict.passing || depends_on_checks && passes(Aggregation::WorstOf, report, impact, excluded)
 }
 
 /// Like [`passes_without`], for a group and the report on it; `None` if there
@@ -71,8 +70,8 @@ mod tests {
     use crate::model::group::Group;
     use crate::reporter::{Reporter, ReporterSpec};
 
-    fn node(aggregation: Aggregation) -> (Health, Vec<Reporter>) {
-        let health = Health::builder().aggregation(aggregation).build();
+    fn node() -> (Health, Vec<Reporter>) {
+        let health = Health::new();
         let parts = ["a", "b", "c"].map(|name| {
             let part = health.reporter(ReporterSpec::new(name).critical()).unwrap();
             part.set_healthy();
@@ -95,7 +94,7 @@ mod tests {
             (Aggregation::Quorum(3), &["a"], &["a"], true),
         ] {
             let case = format!("{aggregation:?} {failing:?} {excluded:?}");
-            let (health, parts) = node(aggregation);
+            let (health, parts) = node();
             health
                 .group(Group::listed("all", ["a", "b", "c"]).aggregation(aggregation))
                 .unwrap();
@@ -142,7 +141,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_is_starting_or_stopping_never_passes() {
-        let (health, parts) = node(Aggregation::WorstOf);
+        let (health, parts) = node();
         let passes = |probe| passes_without(&health, probe, &health.report(), |_| true);
         assert!(!passes(Probe::Ready) && passes(Probe::Live) && !passes(Probe::Startup));
         health.start().unwrap();

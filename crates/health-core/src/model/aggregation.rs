@@ -3,14 +3,12 @@
 use crate::model::status::Status;
 use crate::model::tallies::Tallies;
 
-/// How the checks of a node or group become one status. A node without checks is healthy; a group in which no
-/// check counts is unhealthy.
+pub(super) const HEALTHY_SCORE: f64 = 0.95;
+pub(super) const DEGRADED_SCORE: f64 = 0.75;
+
+/// How the checks of a [`Group`](crate::Group) become one status. A group in which no check counts is unhealthy.
 ///
-/// ```
-/// use health_core::{Aggregation, Health};
-/// // Two of the checks that count must be healthy.
-/// let health = Health::builder().aggregation(Aggregation::Quorum(2)).build();
-/// ```
+/// The node itself always has the worst status of its checks, so a failing critical check always counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Aggregation {
     /// The worst of what each check contributes (see [`Impact::node_status`](crate::Impact::node_status)).
@@ -34,8 +32,8 @@ impl Aggregation {
     /// Score thresholds with the defaults 0.95 and 0.75.
     pub const fn score() -> Self {
         Self::Score {
-            healthy: 0.95,
-            degraded: 0.75,
+            healthy: HEALTHY_SCORE,
+            degraded: DEGRADED_SCORE,
         }
     }
 
@@ -78,7 +76,7 @@ fn at_least(needed: u32, healthy: u32, serving: u32) -> Status {
 }
 
 /// A threshold that is NaN is never reached, so the status is unhealthy.
-fn by_score(score: f64, healthy: f64, degraded: f64) -> Status {
+pub(super) fn by_score(score: f64, healthy: f64, degraded: f64) -> Status {
     if score >= healthy {
         Status::Healthy
     } else if score >= degraded {

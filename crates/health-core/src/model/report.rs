@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::model::aggregation::{DEGRADED_SCORE, HEALTHY_SCORE, by_score};
 use crate::model::state::CheckState;
-use crate::model::status::{Lifecycle, NodeStatus};
+use crate::model::status::{Lifecycle, NodeStatus, Status};
 
 /// The name and the version of the node.
 #[derive(Debug, Default)]
@@ -45,6 +46,11 @@ pub struct Report {
 }
 
 impl Report {
+    /// Rates the [`score`](Self::score): healthy from 0.95, degraded from 0.75. No probe depends on it.
+    pub fn score_status(&self) -> Status {
+        by_score(self.score, HEALTHY_SCORE, DEGRADED_SCORE)
+    }
+
     /// The check of this name.
     pub fn check(&self, name: &str) -> Option<&Arc<CheckState>> {
         let at = self

@@ -98,7 +98,7 @@ async fn aggregations() {
     ] {
         let rows: [&[Status]; 5] = [&[h, h], &[h, d], &[h, u], &[u, u], &[]];
         for (row, expected) in rows.into_iter().zip(expected) {
-            let health = Health::builder().aggregation(aggregation).build();
+            let health = Health::new();
             for (i, status) in row.iter().enumerate() {
                 let member = part(&format!("part-{i}"), *status).tag("all");
                 health.register(member).unwrap();
@@ -110,9 +110,10 @@ async fn aggregations() {
             // Without checks a node is healthy, and a group is not.
             let of_group = if row.is_empty() { U } else { expected };
             assert_eq!(verdict(&health, "g"), of_group, "{name} of {row:?}");
-            assert_eq!(health.report().status, expected, "{name} of {row:?}");
+            let worst = row.iter().max().map_or(H, |status| (*status).into());
+            assert_eq!(health.report().status, worst, "{name} of {row:?}");
             let ready = health.verdict(Probe::Ready);
-            assert_eq!(ready.status, expected, "{name} of {row:?}");
+            assert_eq!(ready.status, worst, "{name} of {row:?}");
             assert!(health.verdict(Probe::Live).passing);
         }
     }
@@ -124,9 +125,7 @@ fn message(health: &Health, group: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn a_group_in_which_no_check_counts_is_unhealthy() {
-    let health = Health::builder()
-        .aggregation(Aggregation::Quorum(2))
-        .build();
+    let health = Health::new();
     let any = || Aggregation::Any;
     for group in [
         Group::tagged("misspelt", "bd"),
@@ -241,19 +240,25 @@ async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
 
 #[tokio::test(start_paused = true)]
 async fn a_score_depends_on_the_history() {
-    let health = Health::builder().aggregation(Aggregation::score()).build();
+    let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
     // The thresholds keep the effective status, so only the score changes.
     let flaky = manual.check("flaky").thresholds(1000, 1000).history(4);
     health.register(flaky.critical()).unwrap();
+    let scored = Group::listed("scored", ["flaky"]).aggregation(Aggregation::score());
+    health.group(scored).unwrap();
     health.start().unwrap();
     settle().await;
     let mut observed = Vec::new();
     for healthy in [true, true, true, false, false, true, true, true] {
         manual.set(move || healthy.into());
         health.run_now("flaky").await.unwrap();
-        observed.push(health.verdict(Probe::Ready).status);
-        assert_eq!(health.report().status, health.verdict(Probe::Health).status);
+        observed.push(verdict(&health, "scored"));
+        assert_eq!(
+            verdict(&health, "scored"),
+            health.report().score_status().into()
+        );
+        assert_eq!(health.verdict(Probe::Ready).status, H);
     }
     assert_eq!(observed, [H, H, H, D, U, U, U, D]);
 }

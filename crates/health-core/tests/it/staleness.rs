@@ -111,9 +111,12 @@ fn stale_results_count_in_each_aggregation() {
     ] {
         let runtime = paused_runtime();
         let health = runtime.block_on(async {
-            let health = Health::builder().aggregation(aggregation).build();
+            let health = Health::new();
             let only = check_fn("only", |_| async {}).interval(secs(1));
             health.register(only.critical()).unwrap();
+            health
+                .group(Group::listed("all", ["only"]).aggregation(aggregation))
+                .unwrap();
             health.start().unwrap();
             sleep(secs(5)).await;
             assert!(health.verdict(Probe::Ready).passing);
@@ -121,8 +124,8 @@ fn stale_results_count_in_each_aggregation() {
         });
         drop(runtime);
         later(100, || {
-            let verdict = health.verdict(Probe::Ready);
-            let report = health.report();
+            let verdict = health.group_verdict("all").unwrap();
+            let report = health.group_report("all").unwrap();
             assert_ne!(verdict.status, NodeStatus::Healthy, "{aggregation:?}");
             if !matches!(aggregation, Aggregation::Score { .. }) {
                 assert!(!verdict.passing, "{aggregation:?}");

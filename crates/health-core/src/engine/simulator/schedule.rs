@@ -79,11 +79,7 @@ impl Schedule {
             Duration::from_hours(1),
         ];
         let unit = pick(&mut random, &units);
-        let engine = Engine::new(
-            aggregation(&mut random),
-            Identity::default(),
-            SystemTime::UNIX_EPOCH,
-        );
+        let engine = Engine::new(Identity::default(), SystemTime::UNIX_EPOCH);
         Self {
             random,
             unit,
