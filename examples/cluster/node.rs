@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, ClusterCollector, JoinError};
-use health_core::{Health, Registration, check_fn_with_state, integration::Budget};
+use health_core::{Health, Registration, check_fn_with_state, model::Budget};
 use health_http::{HealthService, axum::ConnectionCloseLayer};
 use health_postgres::PostgresStore;
 use health_shutdown::{CriticalPolicy, Shutdown, Step};

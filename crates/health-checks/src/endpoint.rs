@@ -1,10 +1,9 @@
 //! A host and a port.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::Ipv6Addr;
 
 use crate::invalid::InvalidCheck;
-use crate::resolver::is_localhost;
 
 /// The longest name of DNS, RFC 1035 section 2.3.4.
 const MAX_NAME: usize = 253;
@@ -57,11 +56,6 @@ impl Endpoint {
 
     pub(crate) fn port(&self) -> u16 {
         self.port
-    }
-
-    pub(crate) fn is_loopback(&self) -> bool {
-        let address = self.host.parse::<IpAddr>();
-        is_localhost(&self.host) || address.is_ok_and(|ip| ip.to_canonical().is_loopback())
     }
 }
 
@@ -117,21 +111,20 @@ mod tests {
 
     #[test]
     fn endpoints_are_parsed_and_displayed() {
-        for (text, host, port, loopback) in [
-            ("db:5432", "db", 5432, false),
-            ("db.example.com.:1", "db.example.com.", 1, false),
-            ("_x._tcp.example.com:1", "_x._tcp.example.com", 1, false),
-            ("10.0.0.1:65535", "10.0.0.1", 65535, false),
-            ("127.9.9.9:80", "127.9.9.9", 80, true),
-            ("LocalHost:80", "LocalHost", 80, true),
-            ("localhost.:80", "localhost.", 80, true),
-            ("[::1]:80", "::1", 80, true),
-            ("[::ffff:127.0.0.1]:80", "::ffff:127.0.0.1", 80, true),
-            ("[fe80::1%eth0]:80", "fe80::1%eth0", 80, false),
+        for (text, host, port) in [
+            ("db:5432", "db", 5432),
+            ("db.example.com.:1", "db.example.com.", 1),
+            ("_x._tcp.example.com:1", "_x._tcp.example.com", 1),
+            ("10.0.0.1:65535", "10.0.0.1", 65535),
+            ("127.9.9.9:80", "127.9.9.9", 80),
+            ("LocalHost:80", "LocalHost", 80),
+            ("localhost.:80", "localhost.", 80),
+            ("[::1]:80", "::1", 80),
+            ("[::ffff:127.0.0.1]:80", "::ffff:127.0.0.1", 80),
+            ("[fe80::1%eth0]:80", "fe80::1%eth0", 80),
         ] {
             let endpoint = Endpoint::parse("tcp", text).unwrap();
             assert_eq!((endpoint.host(), endpoint.port()), (host, port), "{text}");
-            assert_eq!(endpoint.is_loopback(), loopback, "{text}");
             assert_eq!(endpoint.to_string(), text);
         }
     }

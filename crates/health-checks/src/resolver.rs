@@ -49,7 +49,7 @@ impl Resolver {
 }
 
 /// Whether `host` is `localhost` or a name below it. Both are always on loopback (RFC 6761).
-pub(crate) fn is_localhost(host: &str) -> bool {
+fn is_localhost(host: &str) -> bool {
     let name = host.trim_end_matches('.').to_ascii_lowercase();
     name == "localhost" || name.ends_with(".localhost")
 }

@@ -17,7 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::{Cause, error_chain, run_isolated};
+use health_core::integration::{error_chain, run_isolated};
+use health_core::model::Cause;
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use serde_json::json;
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use health_core::{CheckStatus, integration::Budget};
+use health_core::{CheckStatus, model::Budget};
 
 use crate::member::{Member, count};
 

@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use health_core::{
-    EventKind, Health, ReporterSpec, Subscription,
-    integration::{Lifecycle, SectionSpec},
+    EventKind, Health, ReporterSpec, Subscription, extension::SectionSpec, model::Lifecycle,
 };
 use thiserror::Error;
 use tokio::sync::watch;

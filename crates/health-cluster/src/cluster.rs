@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use health_core::{
     CheckStatus, Health, Status,
-    integration::{Budget, Field, Guard, Row},
+    extension::{Field, Guard, Row},
+    model::Budget,
 };
 use serde::Serialize;
 use tokio::sync::watch;

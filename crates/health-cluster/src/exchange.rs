@@ -5,8 +5,10 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use health_core::{
-    CheckState, EventKind, Health, Subscription, integration,
-    integration::{Budget, Cause, Section},
+    CheckState, EventKind, Health, Subscription,
+    extension::Section,
+    integration,
+    model::{Budget, Cause},
 };
 use tokio::time::{sleep, timeout};
 

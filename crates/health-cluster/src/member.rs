@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use health_core::{
     CheckState, CheckStatus, Health, Impact, Probe, Status,
-    integration::{Cause, Field, SectionState},
+    extension::{Field, SectionState},
+    model::Cause,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use health_core::{Outcome, Reporter, Status, integration::Budget};
+use health_core::{Outcome, Reporter, Status, model::Budget};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -5,7 +5,8 @@ use std::sync::Weak;
 
 use async_trait::async_trait;
 use health_core::CheckStatus;
-use health_core::integration::{Budget, CriticalFailure, Guard, Veto};
+use health_core::extension::{CriticalFailure, Guard, Veto};
+use health_core::model::Budget;
 
 use crate::cluster::Inner;
 use crate::member::Member;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Health, Probe, ReporterSpec, Status, integration::Budget};
+use health_core::{Health, Probe, ReporterSpec, Status, model::Budget};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep, sleep_until};
 

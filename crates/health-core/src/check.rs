@@ -1,6 +1,7 @@
-//! The check trait, and checks from closures.
+//! The check trait.
 
 pub(crate) mod blocking;
+pub(crate) mod closure;
 pub(crate) mod options;
 pub(crate) mod registration;
 
@@ -11,11 +12,11 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use tokio::time::timeout_at;
 
-use crate::check::registration::Registration;
 use crate::clock;
-use crate::model::outcome::{IntoOutcome, Outcome};
+use crate::isolation::catch_panic;
+use crate::model::outcome::Outcome;
 
-/// A health check. For a closure, see [`check_fn`].
+/// A health check. For a closure, see [`check_fn`](crate::check_fn).
 ///
 /// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and reported. Code
 /// that blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
@@ -94,70 +95,25 @@ impl CheckContext {
     }
 }
 
-struct CheckFn<F>(F);
-
-#[async_trait]
-impl<F, Fut, T> Check for CheckFn<F>
-where
-    F: Fn(CheckContext) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = T> + Send + 'static,
-    T: Into<Outcome> + Send + 'static,
-{
-    async fn check(&self, cx: &CheckContext) -> Outcome {
-        (self.0)(cx.clone()).await.into()
-    }
-}
-
-/// A check from an async closure. It returns `()`, a `bool`, a [`Status`](crate::Status), an
-/// [`Outcome`], or a `Result` of one of these: `?` works with any error. To return the
-/// `Result` of another function, write `Ok(function().await?)`.
+/// Runs `check` once; a panic in it becomes an outcome with the cause `panic`.
 ///
-/// For a closure that uses something of the service, such as a connection pool, see
-/// [`check_fn_with_state`].
+/// For checks that are made of checks: a panic in one part does not end the others. It has no timeout. Cancel
+/// safe if `check` is.
 ///
 /// ```
-/// use health_core::check_fn;
-/// let port = check_fn("port-file", |_| async {
-///     std::fs::metadata("/run/service.port")?;
-///     Ok(())
-/// });
-/// ```
-pub fn check_fn<F, Fut, T>(name: impl Into<String>, check: F) -> Registration
-where
-    F: Fn(CheckContext) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = T> + Send + 'static,
-    T: IntoOutcome + Send + 'static,
-{
-    Registration::new(name, CheckFn(check))
-}
-
-/// A check from an async closure that gets a clone of `state` for each run: a connection pool,
-/// a client, or anything in an `Arc`. What it returns is as for [`check_fn`].
+/// use health_core::{Check, CheckContext, Outcome, check_fn, model::Cause, integration::run_isolated};
 ///
+/// async fn first_of(checks: &[std::sync::Arc<dyn Check>], cx: &CheckContext) -> Outcome {
+///     for check in checks {
+///         let outcome = run_isolated(check, cx).await;
+///         if outcome.cause() != Cause::Panic {
+///             return outcome;
+///         }
+///     }
+///     Outcome::unhealthy("all parts panicked")
+/// }
 /// ```
-/// use std::sync::Arc;
-/// use health_core::{Health, check_fn_with_state};
-/// use tokio::sync::RwLock;
-///
-/// let prices = Arc::new(RwLock::new(vec![1.5, 2.5]));
-///
-/// let health = Health::new();
-/// health.register(check_fn_with_state("prices", prices.clone(), |prices| async move {
-///     let first = *prices.read().await.first().ok_or("no prices loaded")?;
-///     Ok(first > 0.0)
-/// }))?;
-/// # Ok::<(), health_core::Error>(())
-/// ```
-pub fn check_fn_with_state<S, F, Fut, T>(
-    name: impl Into<String>,
-    state: S,
-    check: F,
-) -> Registration
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(S) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = T> + Send + 'static,
-    T: IntoOutcome + Send + 'static,
-{
-    check_fn(name, move |_| check(state.clone()))
+pub async fn run_isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outcome {
+    let outcome = catch_panic(|| check.check(cx)).await;
+    outcome.unwrap_or_else(|text| Outcome::panicked(&text))
 }

@@ -4,6 +4,7 @@ pub(crate) mod runner;
 pub(crate) mod tasks;
 
 use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
@@ -12,7 +13,6 @@ use tokio::sync::{Notify, broadcast, watch};
 use crate::clock::{self, Clock, WallClock};
 use crate::engine::Engine;
 use crate::engine::effect::{Effect, LogLine};
-use crate::integration::section::Sections;
 use crate::log::PendingLogs;
 use crate::model::event::Event;
 use crate::model::moment::{Moment, Now, nanos};
@@ -42,7 +42,8 @@ pub(crate) struct Shared {
     /// What probes read, without the engine's lock.
     pub(crate) verdicts: ArcSwap<Verdicts>,
     pub(crate) redaction: Redaction,
-    pub(crate) sections: Sections,
+    /// Whether a probe before the start was logged.
+    pub(crate) warned_unstarted: AtomicBool,
     events: broadcast::Sender<Arc<Event>>,
     /// Wakes the sweeper when something is due earlier than before.
     pub(crate) wake_sweeper: Notify,
@@ -65,7 +66,7 @@ impl Shared {
             }),
             clock: Clock::new(),
             redaction,
-            sections: Sections::default(),
+            warned_unstarted: AtomicBool::new(false),
             events,
             wake_sweeper: Notify::new(),
             streams_closed: watch::Sender::new(false),

@@ -6,7 +6,8 @@
 pub(crate) mod effect;
 mod entry;
 mod lifecycle;
-pub(crate) mod messages;
+mod messages;
+pub(crate) mod node;
 mod probe_log;
 mod read;
 mod registry;
@@ -28,7 +29,7 @@ use crate::model::status::{Lifecycle, Probe};
 use effect::Effect;
 use entry::Entry;
 pub(crate) use entry::Key;
-use lifecycle::Node;
+use node::Node;
 use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
 use scope::Scope;

@@ -2,7 +2,6 @@
 
 use thiserror::Error;
 
-use crate::integration::section::MAX_SECTIONS;
 use crate::model::spec::MAX_NAME;
 
 /// Why a call was refused. A refused call changes nothing.
@@ -22,7 +21,7 @@ pub enum Error {
         /// What is wrong with which option.
         problem: String,
     },
-    /// There is a check, a group or a section of this name.
+    /// There is a check, a group or an extension of this name.
     #[error("`{0}` is registered already; choose another name, or remove the other one first")]
     Taken(String),
     /// No check has this name.
@@ -55,7 +54,4 @@ pub enum Error {
     /// The node was started before.
     #[error("`Health::start` was called before")]
     Started,
-    /// There are as many sections as a node can have.
-    #[error("a node has at most {MAX_SECTIONS} sections; add the rows to an existing one")]
-    TooManySections,
 }

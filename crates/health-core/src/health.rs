@@ -1,9 +1,11 @@
 //! The handle on a node.
 
 pub(crate) mod builder;
+mod extensions;
+mod maintenance;
 pub(crate) mod subscription;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -13,19 +15,19 @@ use crate::driver::Shared;
 use crate::driver::tasks::Tasks;
 use crate::engine::Engine;
 use crate::error::Error;
-use crate::health::builder::HealthBuilder;
+use crate::extension::registry::Extensions;
 use crate::health::subscription::Subscription;
-use crate::integration::section::{Section, SectionSpec, SectionState};
 use crate::model::group::Group;
 use crate::model::history::History;
 use crate::model::moment::Moment;
 use crate::model::report::Report;
+use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Probe};
 use crate::reporter::{Reporter, ReporterSpec};
 use crate::verdict::Verdict;
 
-/// How long `stop` waits for tasks that do not end when they are aborted.
+/// How long `stop` waits for the extensions, and for tasks that do not end when they are aborted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The health of one node: runs checks, and answers probes.
@@ -45,6 +47,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
+#[must_use = "dropping the last handle stops the checks"]
 pub struct Health {
     inner: Arc<Inner>,
 }
@@ -54,30 +57,32 @@ pub struct Health {
 struct Inner {
     shared: Arc<Shared>,
     tasks: Mutex<Tasks>,
+    extensions: Extensions,
 }
 
-impl Default for Health {
-    fn default() -> Self {
-        Self::new()
+/// A handle that does not keep the node alive, for the extensions and tasks that the node owns.
+#[derive(Clone, Debug)]
+pub struct WeakHealth(Weak<Inner>);
+
+impl WeakHealth {
+    /// A weak handle on `health`.
+    pub fn new(health: &Health) -> Self {
+        Self(Arc::downgrade(&health.inner))
+    }
+
+    /// The node; `None` after its last [`Health`] was dropped.
+    pub fn upgrade(&self) -> Option<Health> {
+        self.0.upgrade().map(|inner| Health { inner })
     }
 }
 
 impl Health {
-    /// A node without a name.
-    pub fn new() -> Self {
-        Self::builder().build()
-    }
-
-    /// Sets up a node.
-    pub fn builder() -> HealthBuilder {
-        HealthBuilder::default()
-    }
-
     pub(crate) fn from_shared(shared: Arc<Shared>) -> Self {
         Self {
             inner: Arc::new(Inner {
                 shared,
                 tasks: Mutex::default(),
+                extensions: Extensions::default(),
             }),
         }
     }
@@ -94,9 +99,21 @@ impl Health {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Refuses a budget that no cluster would apply.
+    fn check_budget(&self, spec: &Spec) -> Result<(), Error> {
+        if spec.budget.is_some() && !self.inner.extensions.state().in_cluster {
+            return Err(Error::InvalidOption {
+                check: spec.name.clone(),
+                problem: "a budget needs a cluster; join one first".to_owned(),
+            });
+        }
+        Ok(())
+    }
+
     /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started.
     pub fn register(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check } = registration.into();
+        self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let added = self
             .shared()
@@ -109,6 +126,7 @@ impl Health {
     /// counts as unknown until its first result.
     pub fn replace(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check } = registration.into();
+        self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let (old, added) = self
             .shared()
@@ -160,6 +178,7 @@ impl Health {
 
     /// Adds a reporter, and returns its handle.
     pub fn reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
+        self.check_budget(&spec.spec)?;
         let key = self
             .shared()
             .update(|engine, now| engine.register_reporter(spec.spec, now))?;
@@ -248,13 +267,15 @@ impl Health {
         }
     }
 
-    /// Ends all tasks and [streams](Self::close_streams), and drops runs in progress. Waits at most 5 s for a task
-    /// that blocks its thread.
+    /// Stops the checks, the [streams](Self::close_streams), the extensions and all tasks. Waits at most 5 s for the
+    /// extensions, and 5 s for a task that blocks its thread.
+    ///
     /// Cancel safe: the tasks end all the same.
     pub async fn stop(&self) {
         self.shared().update(Engine::stop);
         self.close_streams();
         let tasks = self.tasks().take();
+        let _ = tokio::time::timeout(STOP_TIMEOUT, self.inner.extensions.stop()).await;
         tasks.end(STOP_TIMEOUT).await;
     }
 
@@ -300,14 +321,15 @@ impl Health {
         self.shared().read(|engine, _| engine.history(name))
     }
 
-    /// Adds a section to the page of `health-http`, until the handle is dropped.
-    pub fn section(&self, spec: SectionSpec) -> Result<Section, Error> {
-        Section::open(self.shared(), spec)
-    }
-
-    /// The state of all [sections](Self::section), sorted by name.
-    pub fn sections(&self) -> Vec<Arc<SectionState>> {
-        self.shared().sections.lock().values().cloned().collect()
+    /// Removes credentials from `text`, puts it on one line, and cuts it to 2 KiB. Redaction is best effort: see
+    /// [`HealthBuilder::secret_key`](crate::HealthBuilder::secret_key).
+    ///
+    /// ```
+    /// let health = health_core::Health::new();
+    /// assert_eq!(health.redact("postgres://app:hunter2@db/x is down"), "postgres://***@db/x is down");
+    /// ```
+    pub fn redact(&self, text: &str) -> String {
+        self.shared().redaction.line(text)
     }
 
     /// The time since this `Health` was made.

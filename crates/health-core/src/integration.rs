@@ -3,29 +3,21 @@
 //! A service needs none of this to register checks and to answer probes.
 
 mod exclusion;
-pub(crate) mod guard;
-pub(crate) mod section;
 
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::health::Health;
+use crate::model::readiness::{KeptReady, Stall};
+use crate::model::status::Lifecycle;
 
+pub use crate::check::run_isolated;
+pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
-pub use crate::integration::guard::{CriticalFailure, Guard, Veto};
-pub use crate::integration::section::{
-    Field, MAX_FIELDS, MAX_POINTS, MAX_ROWS, MAX_SECTIONS, NamedField, Row, Section, SectionSpec,
-    SectionState, Series,
-};
-pub use crate::isolation::{catch_panic, is_isolated, run_isolated};
+pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
-pub use crate::model::history::{History, HistoryEntry};
-pub use crate::model::hysteresis::{Confirmation, Thresholds};
-pub use crate::model::outcome::IntoOutcome;
-pub use crate::model::spec::{Budget, MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS, Spec};
-pub use crate::model::state::Totals;
-pub use crate::model::status::{Cause, Kind, Lifecycle};
+pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 
@@ -41,9 +33,32 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
 /// check fail readiness again.
 ///
 /// Liveness and groups do not change. Has no effect if there is no such check.
-pub fn keep_ready(health: &Health, name: &str, reason: Option<&str>) {
-    let reason = reason.map(Arc::from);
+pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
     health
         .shared()
         .update(|engine, now| engine.keep_ready(name, reason, now));
+}
+
+/// Reports a stall of the application's runtime, or its end. Returns the log lines instead of writing them,
+/// because a blocked log may be the cause of the stall.
+pub fn set_stall(health: &Health, stall: Option<Stall>) -> PendingLogs {
+    health
+        .shared()
+        .update_deferring_logs(|engine, now| engine.set_stall(stall, now))
+}
+
+/// The node's redaction, for code that keeps no handle on the node.
+pub fn redaction(health: &Health) -> Redaction {
+    health.shared().redaction.clone()
+}
+
+/// Logs one warning if the node was not started. Servers call this when they respond to a probe.
+pub fn warn_if_unstarted(health: &Health) {
+    let shared = health.shared();
+    if health.lifecycle() == Lifecycle::Starting
+        && !shared.warned_unstarted.swap(true, Ordering::Relaxed)
+        && !shared.read(|engine, _| engine.is_started())
+    {
+        tracing::warn!("no check runs and the node is not ready until `Health::start` is called");
+    }
 }

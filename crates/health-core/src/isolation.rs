@@ -7,32 +7,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
-use crate::check::{Check, CheckContext};
-use crate::model::outcome::Outcome;
-
-/// Runs `check` once; a panic in it becomes an outcome with the cause `panic`.
-///
-/// For checks that are made of checks: a panic in one part does not end the others. It has no timeout. Cancel
-/// safe if `check` is.
-///
-/// ```
-/// use health_core::{Check, CheckContext, Outcome, check_fn, integration::{Cause, run_isolated}};
-///
-/// async fn first_of(checks: &[std::sync::Arc<dyn Check>], cx: &CheckContext) -> Outcome {
-///     for check in checks {
-///         let outcome = run_isolated(check, cx).await;
-///         if outcome.cause() != Cause::Panic {
-///             return outcome;
-///         }
-///     }
-///     Outcome::unhealthy("all parts panicked")
-/// }
-/// ```
-pub async fn run_isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outcome {
-    let outcome = catch_panic(|| check.check(cx)).await;
-    outcome.unwrap_or_else(|text| Outcome::panicked(&text))
-}
-
 /// Awaits the future that `make` returns; a panic in either is an error with its message.
 ///
 /// For user code that is not a check, such as a source that is polled. While it runs,

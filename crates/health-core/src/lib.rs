@@ -43,7 +43,10 @@
 //!   abandoned at its timeout.
 //! - Each state of a check, of readiness and of liveness that lasts is logged by `tracing`, with its reason.
 //! - Messages, details, histories and events are bounded, and what was dropped is counted.
-//! - Credentials are removed before anything is stored, logged or served: see [`HealthBuilder::secret_key`].
+//! - Credentials are removed before anything is stored, logged or served. This is best effort: see
+//!   [`HealthBuilder::secret_key`].
+//!
+//! A shutdown manager, a lag monitor or a cluster attaches itself to the node as an [`extension`].
 //!
 //! The feature `testing` adds a check whose result a test sets.
 
@@ -52,21 +55,24 @@ mod clock;
 mod driver;
 mod engine;
 mod error;
+pub mod extension;
 mod health;
 pub mod integration;
 mod isolation;
 mod log;
-mod model;
+pub mod model;
 mod reporter;
 mod sanitize;
+mod validate;
 mod verdict;
 
 #[cfg(feature = "testing")]
 pub mod testing;
 
 pub use check::blocking::{BlockingPool, blocking_fn};
+pub use check::closure::{check_fn, check_fn_with_state};
 pub use check::registration::Registration;
-pub use check::{Check, CheckContext, check_fn, check_fn_with_state};
+pub use check::{Check, CheckContext};
 pub use error::Error;
 pub use health::Health;
 pub use health::builder::HealthBuilder;

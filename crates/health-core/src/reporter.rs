@@ -31,7 +31,10 @@ impl ReporterSpec {
 
     common_options!();
 
-    /// After `ttl` without a report or a [`Reporter::beat`] it is stale.
+    /// After `ttl` without a report or a [`Reporter::beat`] the reporter is unhealthy, also for liveness and for a
+    /// critical shutdown if it counts for them. The first `ttl` begins at the start of the node.
+    ///
+    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report.
     pub fn heartbeat(mut self, ttl: Duration) -> Self {
         self.spec.max_age = Some(ttl);
         self.spec.interval = ttl;
@@ -100,7 +103,7 @@ impl Reporter {
         self.record(Outcome::unhealthy(message), Some(CheckStatus::Stopping));
     }
 
-    /// Sends a heartbeat, which keeps the last report valid.
+    /// Sends a heartbeat, which keeps the last report valid. Before the first report it makes the reporter healthy.
     pub fn beat(&self) {
         self.shared.update(|engine, now| engine.beat(self.key, now));
     }

@@ -48,7 +48,7 @@ impl Sanitized {
             // `Display` and `Drop` of the error are user code.
             let chain = catch(move || error_chain(error.as_ref()))
                 .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
-            sanitize_line(Cow::Owned(chain), redaction, 4 * MAX_MESSAGE).into_owned()
+            redaction.line(&chain)
         });
         Self {
             outcome,
@@ -72,6 +72,27 @@ impl Sanitized {
             error: None,
         }
     }
+}
+
+impl Redaction {
+    /// `text` without credentials, on one line, and cut to 2 KiB.
+    pub fn line(&self, text: &str) -> String {
+        sanitize_line(
+            scanned_prefix(text).to_owned().into(),
+            self,
+            4 * MAX_MESSAGE,
+        )
+        .into_owned()
+    }
+}
+
+/// Masks the secrets in `value`, and limits its depth.
+pub(crate) fn sanitize_json(value: Value, redaction: &Redaction) -> Value {
+    let mut cleaner = Cleaner {
+        redaction,
+        dropped: 0,
+    };
+    cleaner.value(value, 0)
 }
 
 /// The texts of an error and of its first eight sources. A source is omitted if the text already ends with it.

@@ -27,7 +27,7 @@
 use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::check::check_fn;
+use crate::check::closure::check_fn;
 use crate::check::registration::Registration;
 use crate::model::outcome::Outcome;
 

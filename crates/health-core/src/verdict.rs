@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::engine::messages;
 use crate::model::aggregation::Aggregation;
 use crate::model::moment::Moment;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe};
@@ -62,6 +61,8 @@ pub(crate) struct ScopeVerdict {
     pub(crate) aggregation: Aggregation,
     pub(crate) answers: Answers,
     pub(crate) expiries: Expiries,
+    /// Whether a maintenance or a stall decides, instead of the checks.
+    pub(crate) is_overridden: bool,
     /// Explains [`Answers::fresh`].
     pub(crate) message: Arc<str>,
 }
@@ -111,6 +112,7 @@ impl Default for ScopeVerdict {
             aggregation: Aggregation::WorstOf,
             answers: Answers::from_fn(|_| (NodeStatus::Starting, false)),
             expiries: Expiries::NEVER,
+            is_overridden: false,
             message: Arc::default(),
         }
     }
@@ -129,13 +131,21 @@ impl ScopeVerdict {
         let message = if answer == answers.fresh {
             Arc::clone(&self.message)
         } else {
-            messages::stale(status).into()
+            stale_message(status).into()
         };
         Verdict {
             passing,
             status,
             message,
         }
+    }
+}
+
+/// The sentence for a verdict whose evidence has expired.
+pub(crate) fn stale_message(status: NodeStatus) -> &'static str {
+    match status {
+        NodeStatus::Stopping => "stopping: the shutdown has overrun its deadline",
+        _ => "a check that counts has no fresh result",
     }
 }
 
@@ -162,8 +172,8 @@ mod tests {
         };
         for (now, status, passing, message) in [
             (9, Healthy, true, "fine"),
-            (10, Degraded, true, messages::stale(Degraded)),
-            (20, Unhealthy, false, messages::stale(Unhealthy)),
+            (10, Degraded, true, stale_message(Degraded)),
+            (20, Unhealthy, false, stale_message(Unhealthy)),
         ] {
             let found = verdict.at(Moment(now));
             let found = (found.status, found.passing, &*found.message);

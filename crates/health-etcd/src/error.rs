@@ -103,7 +103,7 @@ fn classify_status(status: &Status) -> ErrorKind {
 
 #[cfg(test)]
 mod tests {
-    use health_core::integration::Cause;
+    use health_core::model::Cause;
 
     use super::*;
 

@@ -28,7 +28,7 @@ use std::task::{Context, Poll};
 use ::axum::Router;
 use ::axum::extract::MatchedPath;
 use ::axum::routing::get_service;
-use health_core::{Health, integration::Lifecycle};
+use health_core::{Health, model::Lifecycle};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::{Request, Response, Version};
 use tower_layer::Layer;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use health_core::integration::Cause;
+use health_core::model::Cause;
 use health_core::{CheckState, CheckStatus, Event, EventKind, Health, Impact, Probe, Subscription};
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Response, StatusCode};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use health_core::{
     CheckStatus, Error, Health,
-    integration::{Field, MAX_POINTS, MAX_ROWS, Row, Section, SectionSpec, Series},
+    extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, SectionSpec, Series},
 };
 use tokio::runtime::Handle;
 use tokio::time::{MissedTickBehavior, interval};

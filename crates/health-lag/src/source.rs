@@ -6,7 +6,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use health_core::integration::{Cause, MAX_MESSAGE, Redaction};
+use health_core::integration::{MAX_MESSAGE, Redaction};
+use health_core::model::Cause;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 

@@ -50,7 +50,7 @@ fn classify(failure: &ClientError) -> ErrorKind {
 
 #[cfg(test)]
 mod tests {
-    use health_core::{Status, integration::Cause};
+    use health_core::{Status, model::Cause};
 
     use super::*;
 

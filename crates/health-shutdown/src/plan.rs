@@ -1,11 +1,10 @@
 //! What a shutdown stops, in which order, and how long each part may take.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use serde::{Serialize, Serializer};
+pub use health_core::model::Phase;
 use thiserror::Error;
 
 use crate::shutdown::Inner;
@@ -15,67 +14,6 @@ use crate::step::{Step, TaskOutput};
 const DEFAULT_STEP_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a step may go on after its deadline before it is aborted.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
-
-/// A phase of the shutdown. Each phase ends before the next one begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phase {
-    /// Readiness fails, and hooks run, for example to deregister the service.
-    Announce,
-    /// Everything is still served while load balancers notice that readiness fails.
-    DrainDelay,
-    /// Servers and consumers stop taking new work.
-    StopIntake,
-    /// Requests in progress are finished.
-    DrainInFlight,
-    /// Background tasks end.
-    StopServices,
-    /// Buffers are written.
-    Flush,
-    /// Pools, files and connections are closed.
-    CloseResources,
-    /// Parts that must outlive all others stop, such as the health endpoint.
-    Final,
-}
-
-impl Phase {
-    /// All phases, in order.
-    pub const ALL: [Self; 8] = [
-        Self::Announce,
-        Self::DrainDelay,
-        Self::StopIntake,
-        Self::DrainInFlight,
-        Self::StopServices,
-        Self::Flush,
-        Self::CloseResources,
-        Self::Final,
-    ];
-
-    /// The name in logs, reports and metrics, such as `stop_intake`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Announce => "announce",
-            Self::DrainDelay => "drain_delay",
-            Self::StopIntake => "stop_intake",
-            Self::DrainInFlight => "drain_in_flight",
-            Self::StopServices => "stop_services",
-            Self::Flush => "flush",
-            Self::CloseResources => "close_resources",
-            Self::Final => "final",
-        }
-    }
-}
-
-impl fmt::Display for Phase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-impl Serialize for Phase {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
-    }
-}
 
 /// When a step runs. Steps of equal order run in parallel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use health_core::{
     CheckStatus,
-    integration::{Field, Row, SectionSpec},
+    extension::{Field, Row, SectionSpec},
 };
 use tokio::runtime::Handle;
 

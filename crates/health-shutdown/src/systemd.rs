@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, io, process};
 
-use health_core::{Probe, integration::Lifecycle};
+use health_core::{Probe, model::Lifecycle};
 use tokio::time::MissedTickBehavior;
 
 use crate::plan::Phase;

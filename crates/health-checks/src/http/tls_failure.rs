@@ -182,7 +182,7 @@ fn names(presented: &[String]) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use health_core::{Status, integration::Cause};
+    use health_core::{Status, model::Cause};
     use rustls::OtherError;
     use rustls::pki_types::ServerName;
 

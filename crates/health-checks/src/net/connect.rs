@@ -170,7 +170,7 @@ fn describe(error: &io::Error) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use health_core::{Status, integration::Cause};
+    use health_core::{Status, model::Cause};
 
     use super::*;
 

@@ -126,7 +126,7 @@ mod tests {
             assert!(outcome.error().is_some());
         }
         let outcome = check.outcome(begin, None);
-        assert_eq!(outcome.cause(), health_core::integration::Cause::Timeout);
+        assert_eq!(outcome.cause(), health_core::model::Cause::Timeout);
         assert_eq!(
             outcome.message(),
             "socket /run/x.sock does not accept the connection in time"

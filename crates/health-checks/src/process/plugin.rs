@@ -156,7 +156,7 @@ pub fn fuzz(code: i32, stdout: &[u8], stderr: &[u8]) -> Outcome {
 mod tests {
     use std::io;
 
-    use health_core::integration::Cause;
+    use health_core::model::Cause;
 
     use super::*;
 

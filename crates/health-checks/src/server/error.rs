@@ -238,7 +238,7 @@ pub async fn timed<T, E>(work: impl Future<Output = Result<T, E>>) -> Result<(T,
 
 #[cfg(test)]
 mod tests {
-    use health_core::{Status, integration::Cause};
+    use health_core::{Status, model::Cause};
 
     use super::*;
 

@@ -7,7 +7,7 @@
 //! ```
 //! use health_checks::distributed::PubSubCheck;
 //! use health_checks::testing::{Fault, MemoryPubSub};
-//! use health_core::{Health, integration::Cause};
+//! use health_core::{Health, model::Cause};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // In a test: #[tokio::test(start_paused = true)] async fn …

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_checks::passive::RateCheck;
-use health_core::{CheckStatus, Registration, integration::Kind};
+use health_core::{CheckStatus, Registration, model::Kind};
 use tokio::time::sleep;
 
 use crate::harness::{Monitored, alone, leaks_nothing, result};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
-use health_core::integration::{CriticalFailure, Guard};
+use health_core::extension::{CriticalFailure, Guard};
 use health_core::{
     CheckStatus, Health, Probe, Probes, Reporter, ReporterSpec, check_fn, check_fn_with_state,
 };

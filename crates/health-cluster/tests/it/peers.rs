@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use health_cluster::Cluster;
-use health_core::integration::{CriticalFailure, Guard};
+use health_core::extension::{CriticalFailure, Guard};
 use health_core::{Health, Probe, Reporter, ReporterSpec};
 use health_testkit::harness::eventually;
 use health_testkit::log::Log;

@@ -22,6 +22,18 @@ use super::transition_log::{Change, TransitionLog};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(pub(super) u64);
 
+/// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter then gets another
+/// heartbeat period.
+const SUSPENSION: Duration = Duration::from_millis(250);
+
+/// The heartbeat of a reporter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Heartbeat {
+    NotExpected,
+    Due(Moment),
+    Missed,
+}
+
 /// Whether there is a result that counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Validity {
@@ -47,6 +59,7 @@ pub(super) struct Entry {
     pub(super) memberships: Vec<(usize, Impact)>,
     pub(super) enabled: bool,
     pub(super) validity: Validity,
+    heartbeat: Heartbeat,
     hysteresis: Hysteresis,
     /// The cause of the latest result.
     cause: Cause,
@@ -91,6 +104,7 @@ impl Entry {
             memberships: Vec::new(),
             enabled: false,
             validity: Validity::Pending(Moment::NEVER),
+            heartbeat: Heartbeat::NotExpected,
             hysteresis: Hysteresis::default(),
             cause: Cause::Pending,
             error: None,
@@ -142,14 +156,40 @@ impl Entry {
 
     /// When something is due next.
     pub(super) fn next_change(&self) -> Moment {
-        [self.run_overdue_at(), self.expires(), self.log.due()]
-            .into_iter()
-            .flatten()
-            .min()
-            .unwrap_or(Moment::NEVER)
+        [
+            self.run_overdue_at(),
+            self.heartbeat_due(),
+            self.expires(),
+            self.log.due(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+        .unwrap_or(Moment::NEVER)
+    }
+
+    fn heartbeat_due(&self) -> Option<Moment> {
+        match self.heartbeat {
+            Heartbeat::Due(at) if self.enabled => Some(at),
+            _ => None,
+        }
+    }
+
+    fn expect_heartbeat(&mut self, now: Moment) {
+        self.heartbeat = match self.spec.max_age {
+            Some(period) if self.is_reporter() && self.ending.is_none() => {
+                Heartbeat::Due(now.after(period))
+            }
+            _ => Heartbeat::NotExpected,
+        };
     }
 
     pub(super) fn expire(&mut self, now: Moment) {
+        match self.heartbeat_due() {
+            Some(due) if now.since(due) > SUSPENSION => self.expect_heartbeat(now),
+            Some(due) if due <= now => self.heartbeat = Heartbeat::Missed,
+            _ => {}
+        }
         if self.expires().is_some_and(|at| at <= now) {
             self.validity = if self.has_result() {
                 Validity::Stale
@@ -163,6 +203,7 @@ impl Entry {
     /// it does not count during a grace period.
     pub(super) fn expect_result(&mut self, unknown: bool, now: Moment) {
         if !self.has_result() {
+            self.expect_heartbeat(now);
             let grace = self
                 .spec
                 .initial_delay
@@ -181,6 +222,7 @@ impl Entry {
     pub(super) fn forget(&mut self) {
         let lasts = self.is_reporter() && self.validity == Validity::Valid(Moment::NEVER);
         if self.ending.is_none() && !lasts {
+            self.heartbeat = Heartbeat::NotExpected;
             self.hysteresis = Hysteresis::default();
             self.validity = Validity::Pending(Moment::NEVER);
         }
@@ -201,6 +243,7 @@ impl Entry {
         let thresholds = self.spec.thresholds;
         self.hysteresis = self.hysteresis.observe(status, thresholds);
         self.validity = self.validity_from(now.mono);
+        self.expect_heartbeat(now.mono);
         self.passed_startup |= status != Status::Unhealthy;
         self.cause = outcome.cause;
         self.error = error;
@@ -230,6 +273,7 @@ impl Entry {
     pub(super) fn beat(&mut self, now: Moment) {
         if self.has_result() && self.enabled && self.ending.is_none() {
             self.validity = self.validity_from(now);
+            self.expect_heartbeat(now);
         }
     }
 
@@ -237,6 +281,7 @@ impl Entry {
     pub(super) fn freeze(&mut self) {
         if self.has_result() {
             self.validity = Validity::Valid(Moment::NEVER);
+            self.heartbeat = Heartbeat::NotExpected;
         }
     }
 
@@ -251,6 +296,7 @@ impl Entry {
         match (self.ending, self.validity) {
             _ if !self.enabled => (CheckStatus::Unknown, Cause::Disabled),
             (Some(ending), _) => (ending, self.cause),
+            _ if self.heartbeat == Heartbeat::Missed => (CheckStatus::Unhealthy, Cause::Stale),
             (None, Validity::Stale) => (CheckStatus::Unknown, Cause::Stale),
             (None, Validity::Valid(_)) => (self.hysteresis.effective().into(), self.cause),
             (None, _) if self.is_reporter() => (CheckStatus::Starting, Cause::Pending),
@@ -263,6 +309,7 @@ impl Entry {
         let (status, cause) = self.status_and_cause();
         let (counted, effective) = match self.validity {
             _ if !self.enabled => (false, None),
+            _ if self.heartbeat == Heartbeat::Missed => (true, Some(Status::Unhealthy)),
             Validity::Pending(_) => (false, None),
             Validity::Missing | Validity::Stale => (true, None),
             Validity::Valid(_) => (true, self.hysteresis.effective()),

@@ -1,45 +1,18 @@
 //! The lifecycle of the node: `Starting`, `Running`, `Stopping`, `Stopped`. It never goes back.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::error::Error;
 use crate::model::event::EventKind;
 use crate::model::moment::{Moment, Now};
+use crate::model::readiness::Stall;
 use crate::model::state::CheckState;
 use crate::model::status::Lifecycle;
 
 use super::Engine;
 use super::effect::{Effect, LogLine};
+use super::node::MaintenanceSource;
 use super::scope::ScopeKind;
-
-/// What the answers of probes depend on, besides the results of the checks.
-#[derive(Debug)]
-pub(super) struct Node {
-    pub(super) lifecycle: Lifecycle,
-    /// Whether the checks were started.
-    pub(super) started: bool,
-    /// Whether the node has been running, which the startup probe remembers.
-    pub(super) has_run: bool,
-    /// The checks that keep the node in `Starting`.
-    pub(super) awaited: BTreeSet<Arc<str>>,
-    pub(super) shutdown_deadline: Moment,
-    /// Whether the shutdown is past its deadline.
-    pub(super) shutdown_overrun: bool,
-}
-
-impl Default for Node {
-    fn default() -> Self {
-        Self {
-            lifecycle: Lifecycle::Starting,
-            started: false,
-            has_run: false,
-            awaited: BTreeSet::new(),
-            shutdown_deadline: Moment::NEVER,
-            shutdown_overrun: false,
-        }
-    }
-}
 
 impl Engine {
     /// Starts the schedules of all checks.
@@ -86,6 +59,29 @@ impl Engine {
             self.node.has_run = true;
             self.enter_lifecycle(Lifecycle::Running, now);
         } else {
+            self.evaluate_all(now);
+        }
+    }
+
+    /// Begins the maintenance of `source`, or ends it if there is no `reason`.
+    pub(crate) fn set_maintenance(
+        &mut self,
+        source: MaintenanceSource,
+        reason: Option<Arc<str>>,
+        now: Now,
+    ) {
+        if self.node.maintenance.get(&source) == reason.as_ref() {
+            return;
+        }
+        match reason {
+            Some(reason) => self.node.maintenance.insert(source, reason),
+            None => self.node.maintenance.remove(&source),
+        };
+        self.evaluate_all(now);
+    }
+
+    pub(crate) fn set_stall(&mut self, stall: Option<Stall>, now: Now) {
+        if std::mem::replace(&mut self.node.stall, stall) != stall {
             self.evaluate_all(now);
         }
     }

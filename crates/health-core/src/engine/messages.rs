@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::model::status::NodeStatus;
 use crate::model::tallies::Tallies;
 
 /// How many names a sentence lists.
@@ -59,18 +58,10 @@ pub(crate) fn starting<'a>(
     awaited: impl ExactSizeIterator<Item = &'a str>,
 ) -> Arc<str> {
     if !started {
-        return "starting: the checks have not been started yet".into();
+        return "starting: `Health::start` has not been called".into();
     }
     let total = awaited.len();
     format!("starting: waiting for {}", names(awaited, total)).into()
-}
-
-/// The sentence for a verdict whose evidence has expired.
-pub(crate) fn stale(status: NodeStatus) -> &'static str {
-    match status {
-        NodeStatus::Stopping => "stopping: the shutdown has overrun its deadline",
-        _ => "a check that counts has no fresh result",
-    }
 }
 
 #[cfg(test)]

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use crate::model::history::History;
 use crate::model::moment::Now;
+use crate::model::readiness::ReadinessOverride;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
-use crate::model::status::{NodeStatus, Probe};
+use crate::model::status::{Lifecycle, NodeStatus, Probe, Status};
 use crate::verdict::{ScopeVerdict, Verdicts};
 
 use super::Engine;
@@ -49,6 +50,7 @@ impl Engine {
             status: NodeStatus::Unhealthy,
             message: Arc::default(),
             lifecycle: self.node.lifecycle,
+            readiness_override: self.readiness_override(&checks),
             at: now.wall,
             uptime: Duration::from_nanos(now.mono.0),
             start_time: self.start_time,
@@ -64,6 +66,25 @@ impl Engine {
         let report = Arc::new(report);
         self.report = Some(Arc::clone(&report));
         report
+    }
+
+    fn readiness_override(&self, checks: &[Arc<CheckState>]) -> Option<ReadinessOverride> {
+        if self.node.lifecycle >= Lifecycle::Stopping {
+            return Some(ReadinessOverride::Stopping);
+        }
+        self.node.overriding(Some(Probe::Ready)).or_else(|| {
+            let (_, is_ready) = self
+                .scopes
+                .get(Probe::Ready as usize)?
+                .verdict
+                .answers
+                .fresh;
+            let mut failing = checks.iter().filter(|check| {
+                check.counted && matches!(check.effective, None | Some(Status::Unhealthy))
+            });
+            let reason = failing.find_map(|check| check.kept_ready)?;
+            is_ready.then_some(ReadinessOverride::KeptReady(reason))
+        })
     }
 
     /// The report on a group, derived from the report on the node; `None` if there is none of that

@@ -8,9 +8,11 @@ use crate::error::Error;
 use crate::model::event::EventKind;
 use crate::model::group::{Group, Members};
 use crate::model::moment::{Moment, Now};
-use crate::model::spec::{Spec, validate_name};
+use crate::model::readiness::KeptReady;
+use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::{CheckStatus, Impact, Lifecycle, Probe, Status};
+use crate::validate::validate_name;
 
 use super::Engine;
 use super::effect::Effect;
@@ -67,7 +69,7 @@ impl Engine {
             entry.log.hold(now.mono);
             if entry.spec.budget.is_some() {
                 let state = Arc::make_mut(&mut entry.state);
-                state.kept_ready.clone_from(&old.state.kept_ready);
+                state.kept_ready = old.state.kept_ready;
             }
         }
         self.replacing = true;
@@ -199,7 +201,7 @@ impl Engine {
 
     /// With a reason, the failure of a critical check only degrades the node. Liveness and groups do not
     /// change.
-    pub(crate) fn keep_ready(&mut self, name: &str, reason: Option<Arc<str>>, now: Now) {
+    pub(crate) fn keep_ready(&mut self, name: &str, reason: Option<KeptReady>, now: Now) {
         let entry = self.entry(name);
         let Some(entry) = entry.filter(|it| it.state.kept_ready != reason) else {
             return;

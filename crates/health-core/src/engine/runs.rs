@@ -146,8 +146,16 @@ impl Engine {
         self.record(key, result, None, now);
     }
 
-    /// Records a heartbeat of a reporter.
+    /// Records a heartbeat of a reporter. Without an earlier report it counts as a healthy one.
     pub(crate) fn beat(&mut self, key: Key, now: Now) {
+        if self
+            .entries
+            .get(&key)
+            .is_some_and(|entry| entry.enabled && !entry.has_result())
+        {
+            let healthy = Sanitized::trusted(Status::Healthy, Cause::Reported, "");
+            return self.record(key, healthy, None, now);
+        }
         let report = self.report.take();
         let was_stale = self.change(key, now, |entry| {
             let was_stale = entry.validity == Validity::Stale;

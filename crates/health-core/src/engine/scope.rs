@@ -7,14 +7,15 @@ use crate::engine::messages;
 use crate::model::aggregation::Aggregation;
 use crate::model::group::{Group, Members};
 use crate::model::moment::Moment;
+use crate::model::readiness::ReadinessOverride;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
 use crate::model::tallies::Tallies;
-use crate::verdict::{Answer, Answers, Expiries, ScopeVerdict};
+use crate::verdict::{Answer, Answers, Expiries, ScopeVerdict, stale_message};
 
 use super::entry::{Entry, Key};
-use super::lifecycle::Node;
+use super::node::Node;
 
 /// A scope belongs to a probe or to a group.
 #[derive(Clone, Debug)]
@@ -156,7 +157,16 @@ impl Scope {
     /// Brings the verdict up to date.
     pub(super) fn update(&mut self, node: &Node) {
         self.verdict.answers = self.answers(node);
-        self.verdict.message = self.message(node);
+        let overriding = node.overriding(self.probe());
+        self.verdict.is_overridden = overriding.is_some();
+        self.verdict.message = match (overriding, node.overriding(Some(Probe::Ready))) {
+            (Some(reason), _) => reason.to_string().into(),
+            // The report explains why a healthy node gets no traffic.
+            (None, Some(reason)) if self.probe() == Some(Probe::Health) => {
+                format!("{reason}; {}", self.message(node)).into()
+            }
+            _ => self.message(node),
+        };
         self.update_expiries(node);
     }
 
@@ -179,6 +189,11 @@ impl Scope {
 
     /// The answer if the results of all checks with an impact in `expired` have expired.
     fn answer(&self, node: &Node, expired: &[Impact]) -> Answer {
+        match node.overriding(self.probe()) {
+            Some(ReadinessOverride::Maintenance(_)) => return (NodeStatus::Maintenance, false),
+            Some(_) => return (NodeStatus::Unhealthy, false),
+            None => {}
+        }
         match (node.lifecycle, self.probe()) {
             // A restart would cut the drain short, but a shutdown that hangs has to end.
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) => (
@@ -228,7 +243,7 @@ impl Scope {
                 messages::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
-                messages::stale(NodeStatus::Stopping).into()
+                stale_message(NodeStatus::Stopping).into()
             }
             (Lifecycle::Stopping, _) => "stopping".into(),
             (Lifecycle::Stopped, _) => "stopped".into(),

@@ -1,6 +1,7 @@
 //! The options of a `Health`.
 
 use std::borrow::Cow;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::driver::Shared;
@@ -19,6 +20,25 @@ pub struct HealthBuilder {
     node_id: String,
     version: String,
     redaction: Redaction,
+    maintenance_file: Option<PathBuf>,
+}
+
+impl Health {
+    /// A node without a name.
+    pub fn new() -> Self {
+        Self::builder().build()
+    }
+
+    /// Sets up a node.
+    pub fn builder() -> HealthBuilder {
+        HealthBuilder::default()
+    }
+}
+
+impl Default for Health {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl HealthBuilder {
@@ -35,8 +55,18 @@ impl HealthBuilder {
         self
     }
 
+    /// The node is in [maintenance](Health::begin_maintenance) while a file exists at `path`. The content of the file
+    /// is the reason. The file is read by [`build`](Self::build), and then once a second.
+    pub fn maintenance_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.maintenance_file = Some(path.into());
+        self
+    }
+
     /// Masks the values of keys that contain `key` (case and separators aside), in addition to the built-in
     /// keys such as `password` and `token`.
+    ///
+    /// Redaction is best effort. It finds the user info of URLs, the values of secret keys, and bearer tokens. It cannot
+    /// recognize a secret that appears without any of these.
     ///
     /// ```
     /// use health_core::{Health, ReporterSpec};
@@ -60,7 +90,11 @@ impl HealthBuilder {
         });
         let identity = Identity { node_id, version };
         let shared = Shared::new(identity, self.redaction);
-        Health::from_shared(Arc::new(shared))
+        let health = Health::from_shared(Arc::new(shared));
+        if let Some(path) = self.maintenance_file {
+            health.watch_maintenance_file(path);
+        }
+        health
     }
 }
 

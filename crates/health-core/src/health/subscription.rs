@@ -26,7 +26,7 @@ impl Subscription {
         }
     }
 
-    /// The next event; `None` after the `Health`, its reporters and its sections were dropped. Cancel safe.
+    /// The next event; `None` after the `Health` and its reporters were dropped. Cancel safe.
     ///
     /// A subscriber that is more than 256 events behind loses the oldest ones, and receives
     /// [`EventKind::Missed`] in their place.

@@ -9,8 +9,8 @@ use crate::model::tallies::Tallies;
 
 /// Whether `probe` would pass if the `excluded` checks were healthy, according to `report`.
 ///
-/// Without checks to exclude this is the verdict. Exclusions have no effect while the status is starting or
-/// stopping.
+/// Without checks to exclude this is the verdict. Exclusions have no effect while the node is starting,
+/// stopping, stalled or in maintenance.
 pub fn passes_without(
     health: &Health,
     probe: Probe,
@@ -18,7 +18,9 @@ pub fn passes_without(
     excluded: impl Fn(&str) -> bool,
 ) -> bool {
     let verdict = health.verdict(probe);
-    let depends_on_checks = !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
+    let is_overridden = health.shared().verdicts.load().probe(probe).is_overridden;
+    let depends_on_checks =
+        !is_overridden && !matches!(verdict.status, NodeStatus::Starting | NodeStatus::Stopping);
     // Liveness never fails for lack of a result.
     let counts = |check: &CheckState| probe != Probe::Live || check.effective.is_some();
     let impact = |check: &CheckState| check.impact_for(probe).filter(|_| counts(check));
@@ -33,13 +35,14 @@ pub fn group_passes_without(
     report: &Report,
     excluded: impl Fn(&str) -> bool,
 ) -> Option<bool> {
-    let aggregation = health.shared().verdicts.load().group(name)?.aggregation;
+    let verdict = health.shared().verdicts.load().group(name)?.clone();
     let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
     let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
-    let depends_on_checks =
-        report.lifecycle == Lifecycle::Running && report.checks.iter().any(|check| counts(check));
+    let depends_on_checks = !verdict.is_overridden
+        && report.lifecycle == Lifecycle::Running
+        && report.checks.iter().any(|check| counts(check));
     let impact = |check: &CheckState| Some(check.spec.impact);
-    Some(passing || depends_on_checks && passes(aggregation, report, impact, &excluded))
+    Some(passing || depends_on_checks && passes(verdict.aggregation, report, impact, &excluded))
 }
 
 /// Whether the checks of `report` pass if those that are `excluded` count as healthy. `impact` returns

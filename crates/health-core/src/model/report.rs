@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::model::aggregation::{DEGRADED_SCORE, HEALTHY_SCORE, by_score};
+use crate::model::readiness::ReadinessOverride;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, NodeStatus, Status};
 
@@ -26,6 +27,8 @@ pub struct Report {
     pub message: Arc<str>,
     /// The lifecycle of the node.
     pub lifecycle: Lifecycle,
+    /// Why the checks do not decide readiness, if they do not.
+    pub readiness_override: Option<ReadinessOverride>,
     /// When this snapshot was taken.
     pub at: SystemTime,
     /// How long the node had been up.

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use crate::error::Error;
 use crate::model::hysteresis::Thresholds;
 use crate::model::status::{Impact, Kind, Probe, Probes};
-use crate::sanitize::redact::Redaction;
-use crate::sanitize::sanitize_line;
 
 /// Everything about a check but the check itself. The defaults are those of
 /// [`Registration::new`](crate::Registration::new).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Spec {
     /// Unique in its `Health`: 1 to 64 of `a-z A-Z 0-9 - _ . :`.
@@ -50,24 +47,33 @@ pub struct Spec {
     pub enabled: bool,
 }
 
-/// How many members of a cluster may be unready because they fail the same check. It has an effect on nodes that
-/// have joined a cluster of `health-cluster`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How many members of a cluster may be unready because they fail the same check. `Cluster::budget` of
+/// `health-cluster` creates it.
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
-    percent: u8,
+    share: f64,
 }
 
 impl Budget {
-    /// This share of the members, rounded up; above 100 it is 100.
-    pub fn percent(percent: u8) -> Self {
-        Self {
-            percent: percent.min(100),
-        }
+    /// A share of the members, from 0 to 1. A check with any other value cannot be registered.
+    pub fn new(share: f64) -> Self {
+        Self { share }
     }
 
-    /// How many of `members` may be unready. One always stays ready.
+    pub(crate) fn is_valid(self) -> bool {
+        (0.0..=1.0).contains(&self.share)
+    }
+
+    /// How many of `members` may be unready: the share, rounded up. One always stays ready.
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a small count"
+    )]
     pub fn of(self, members: usize) -> usize {
-        let share = (members * usize::from(self.percent)).div_ceil(100);
+        // In binary floating point, 0.07 × 100 is slightly more than 7.
+        let share = (self.share * members as f64 - 1e-9).ceil() as usize;
         share.min(members.saturating_sub(1))
     }
 }
@@ -137,69 +143,6 @@ impl Spec {
                 (_, impact) => impact,
             })
     }
-
-    pub(crate) fn validate(&self) -> Result<(), Error> {
-        validate_name(&self.name)?;
-        self.tags.iter().try_for_each(|tag| validate_name(tag))?;
-        let refuse = |problem: String| {
-            let check = self.name.clone();
-            Err(Error::InvalidOption { check, problem })
-        };
-        let max_age = self.max_age.unwrap_or(Duration::MAX);
-        for (duration, what) in [
-            (self.interval, "interval"),
-            (self.timeout, "timeout"),
-            (
-                self.confirm_interval.unwrap_or(Duration::MAX),
-                "confirm_interval",
-            ),
-            (max_age, "max_age"),
-        ] {
-            if duration.is_zero() {
-                return refuse(format!("{what} is zero; give it a positive duration"));
-            }
-        }
-        if self.thresholds.down == 0 || self.thresholds.up == 0 {
-            return refuse("a threshold is 0; the minimum is 1".to_owned());
-        }
-        if max_age < self.interval {
-            return refuse(format!(
-                "max_age {max_age:?} is shorter than its interval {:?}; raise it",
-                self.interval
-            ));
-        }
-        for (what, got, max) in [
-            ("runs of history", self.history, MAX_HISTORY),
-            ("tags", self.tags.len(), MAX_TAGS),
-            (
-                "bytes of description",
-                self.description.len(),
-                MAX_DESCRIPTION,
-            ),
-        ] {
-            if got > max {
-                return refuse(format!("{got} {what}; at most {max} are allowed"));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Checks the name of a check, reporter, group, section or tag. It needs no escaping in a URL path, JSON, a log line
-/// or a Prometheus label.
-pub(crate) fn validate_name(name: &str) -> Result<(), Error> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
-    // `.` and `..` have a meaning of their own in a path.
-    let is_valid = (1..=MAX_NAME).contains(&name.len())
-        && name.chars().all(allowed)
-        && name.chars().any(|c| c != '.');
-    if is_valid {
-        Ok(())
-    } else {
-        // The caller may have passed the address of a database by mistake.
-        let name = sanitize_line(name.to_owned().into(), &Redaction::default(), MAX_NAME);
-        Err(Error::InvalidName(name.into_owned()))
-    }
 }
 
 #[cfg(test)]
@@ -234,81 +177,22 @@ mod tests {
 
     #[test]
     fn a_budget_rounds_up_and_keeps_one_member() {
-        for (percent, members, expected) in [
-            (30, 10, 3),
-            (30, 11, 4),
-            (30, 3, 1),
-            (30, 2, 1),
-            (30, 1, 0),
-            (30, 0, 0),
-            (0, 10, 0),
-            (100, 10, 9),
-            (255, 3, 2),
+        for (share, members, expected) in [
+            (0.3, 10, 3),
+            (0.3, 11, 4),
+            (0.3, 3, 1),
+            (0.3, 2, 1),
+            (0.3, 1, 0),
+            (0.3, 0, 0),
+            (0.0, 10, 0),
+            (1.0, 10, 9),
+            (0.07, 100, 7),
         ] {
             assert_eq!(
-                Budget::percent(percent).of(members),
+                Budget::new(share).of(members),
                 expected,
-                "{percent} % of {members}"
+                "{share} of {members}"
             );
         }
-    }
-
-    #[test]
-    fn invalid_specs_are_refused() {
-        let refused = |change: fn(&mut Spec)| {
-            let mut spec = Spec::new("db");
-            change(&mut spec);
-            spec.validate().unwrap_err().to_string()
-        };
-        for (text, word) in [
-            (refused(|s| s.interval = Duration::ZERO), "interval is zero"),
-            (refused(|s| s.timeout = Duration::ZERO), "timeout is zero"),
-            (refused(|s| s.thresholds.up = 0), "threshold is 0"),
-            (
-                refused(|s| s.max_age = Some(Duration::from_secs(1))),
-                "shorter than its interval",
-            ),
-            (
-                refused(|s| s.history = 1_000_000),
-                "1000000 runs of history",
-            ),
-            (refused(|s| s.tags = vec!["a b".into()]), "\"a b\""),
-            (
-                refused(|s| s.name = "postgres://app:hunter2@db".into()),
-                "postgres://***@db",
-            ),
-        ] {
-            assert!(text.contains(word), "{text}");
-        }
-        assert_eq!(Spec::new("db").validate(), Ok(()));
-        assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(40));
-    }
-
-    #[test]
-    fn names() {
-        for good in [
-            "db",
-            "disk:/var".split('/').next().unwrap(),
-            "A-1_b.c:d",
-            &"x".repeat(64),
-        ] {
-            assert_eq!(validate_name(good), Ok(()), "{good}");
-        }
-        for bad in [
-            "",
-            ".",
-            "..",
-            "a b",
-            "a/b",
-            "dé",
-            "a\n",
-            "a\0b",
-            "a%2e",
-            &"x".repeat(65),
-        ] {
-            assert!(validate_name(bad).is_err(), "{bad:?}");
-        }
-        let text = validate_name(&"x".repeat(10_000)).unwrap_err().to_string();
-        assert!(text.len() < 200, "{text}");
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::model::hysteresis::Confirmation;
 use crate::model::outcome::Outcome;
+use crate::model::readiness::KeptReady;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 
@@ -44,7 +45,7 @@ pub struct CheckState {
     pub details_dropped: u32,
     /// Why a failure of this critical check leaves the node ready; `None` if the failure counts as usual. Also set
     /// while the check passes.
-    pub kept_ready: Option<Arc<str>>,
+    pub kept_ready: Option<KeptReady>,
     /// How long the last run took.
     pub latency: Option<Duration>,
     /// When the last result was measured.
@@ -204,6 +205,9 @@ impl CheckState {
 
     fn status_reason(&self) -> Cow<'_, str> {
         let message = match (self.cause, self.message.as_ref()) {
+            (Cause::Stale, _) if self.reporter => {
+                return format!("no heartbeat within {:?}", self.spec.effective_max_age()).into();
+            }
             (Cause::Stale, _) => "no fresh result: the last one is past its max age",
             (Cause::Pending, _) => "no result yet",
             (Cause::Disabled, _) => "disabled",

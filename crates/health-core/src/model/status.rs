@@ -64,10 +64,12 @@ pub enum NodeStatus {
     Starting,
     /// It is shutting down.
     Stopping,
+    /// It is in [maintenance](crate::Health::begin_maintenance). Only readiness has this status.
+    Maintenance,
 }
 wire_names!(NodeStatus {
     Healthy => "healthy", Degraded => "degraded", Unhealthy => "unhealthy",
-    Starting => "starting", Stopping => "stopping",
+    Starting => "starting", Stopping => "stopping", Maintenance => "maintenance",
 });
 
 impl From<Status> for NodeStatus {
@@ -88,7 +90,7 @@ pub enum CheckStatus {
     Healthy,
     /// Its results are degraded.
     Degraded,
-    /// Its results are unhealthy, or the check times out or panics.
+    /// Its results are unhealthy, the check times out or panics, or the reporter has missed its heartbeat.
     Unhealthy,
     /// No valid result: it never ran, is stale or disabled; see its [`Cause`].
     Unknown,
@@ -143,7 +145,7 @@ pub enum Cause {
     Timeout,
     /// It panicked.
     Panic,
-    /// Its last result is older than its max age.
+    /// Its last result is older than its max age, or a reporter has missed its heartbeat.
     Stale,
     /// It has given no result yet.
     Pending,

@@ -34,9 +34,23 @@ const SECRET_PARTS: [&str; 20] = [
     "signature",
 ];
 /// Keys that are secret only as a whole.
-const SECRET_WORDS: [&str; 6] = ["pass", "auth", "sig", "pin", "jwt", "session"];
+const SECRET_WORDS: [&str; 4] = ["auth", "sig", "jwt", "session"];
+/// Endings of folded keys that name a password, as in `DB_PASS` and `requirepass`.
+const PASSWORD_ENDINGS: [&str; 7] = [
+    "pass",
+    "password",
+    "passwd",
+    "passcode",
+    "pwd",
+    "pw",
+    "masterauth",
+];
+/// Endings of environment variables that make them secret.
+const VARIABLE_ENDINGS: [&str; 4] = ["_KEY", "_AUTH", "_PIN", "_JWT"];
+/// How many bytes of a password with spaces are searched for its end.
+const MAX_PASSWORD: usize = 128;
 
-/// Removes credentials from text.
+/// Removes credentials from text, as far as they can be recognized.
 ///
 /// ```
 /// use health_core::integration::Redaction;
@@ -64,6 +78,15 @@ impl Redaction {
         let folded = fold(key);
         SECRET_WORDS.contains(&folded.as_str())
             || SECRET_PARTS.iter().any(|part| folded.contains(part))
+            || VARIABLE_ENDINGS.iter().any(|end| key.ends_with(end))
+            || self.is_password(&folded)
+    }
+
+    /// Whether even a short number under the `folded` key is a secret.
+    fn is_password(&self, folded: &str) -> bool {
+        let ends_with = |endings: &[&str]| endings.iter().any(|end| folded.ends_with(end));
+        folded == "pin"
+            || ends_with(&PASSWORD_ENDINGS) && !ends_with(&["bypass", "compass"])
             || self.extra.iter().any(|part| folded.contains(part.as_str()))
     }
 
@@ -108,6 +131,11 @@ impl Redaction {
             return next;
         }
         let rest = rest_of(out.text, next);
+        // `auth:8080` is an address.
+        let follows_key = rest_of(out.text, before.len()).starts_with(':');
+        if follows_key && starts_with_port(rest) && !self.is_password(&fold(key)) {
+            return next;
+        }
         let value =
             rest.trim_start_matches(|c: char| c.is_whitespace() || matches!(c, '=' | '>' | ':'));
         let start = next + (rest.len() - value.len());
@@ -128,30 +156,52 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
         return start;
     }
     let rest = rest_of(out.text, start);
-    let stop = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '<' | '>' | '`');
-    let token = until(rest, stop);
-    if !token.contains('@') {
-        out.plain_until = start + token.len();
-        return start;
-    }
-    let authority = until(token, |c| matches!(c, '/' | '?' | '#'));
-    let user_info = authority.rfind('@').or_else(|| {
-        // A password with a raw `/`, `?` or `#`, unless what follows the colon is a port.
-        let (_, port) = authority.split_once(':')?;
-        let web = out.text.get(..colon).is_some_and(|before| {
-            let scheme = before.rsplit(|c: char| !c.is_alphanumeric()).next();
-            scheme.is_some_and(|s| ["http", "https", "ws", "wss"].contains(&s))
-        });
-        if web && port.parse::<u16>().is_ok() {
-            None
-        } else {
-            token.rfind('@')
+    // A password may contain quotes, so only a quote before a comma ends the URL.
+    let ends = |(at, c): &(usize, char)| {
+        c.is_whitespace() || matches!(c, '"' | '\'') && rest_of(rest, at + 1).starts_with(',')
+    };
+    let length = rest
+        .char_indices()
+        .find(ends)
+        .map_or(rest.len(), |(at, _)| at);
+    let url = rest.get(..length).unwrap_or_default();
+    let authority = until(url, |c| matches!(c, '/' | '?' | '#'));
+    // A password or a port.
+    let after_colon = authority
+        .split_once(':')
+        .map(|(_, after)| after)
+        .filter(|after| !after.is_empty() || authority != url)
+        .filter(|_| !authority.starts_with('['));
+    let Some(last_at) = url.rfind('@') else {
+        out.plain_until = start + url.len();
+        // A password with a space.
+        let line = until(
+            rest.get(..rest.floor_char_boundary(MAX_PASSWORD))
+                .unwrap_or_default(),
+            |c| c == '\n',
+        );
+        return match (after_colon, line.find('@')) {
+            (Some(after), Some(at)) if !starts_with_port(after) => out.mask(start, start + at),
+            _ => start,
+        };
+    };
+    let before = out.text.get(..colon).unwrap_or_default();
+    let scheme = before.rsplit(|c: char| !c.is_alphanumeric()).next();
+    let is_web = scheme.is_some_and(|it| ["http", "https", "ws", "wss"].contains(&it));
+    // A password may contain a raw `/`, `?` or `#`. The path of a web address may contain an `@`.
+    let user_info = match after_colon {
+        Some(after) if !is_web || !(after.contains('@') || after.parse::<u16>().is_ok()) => {
+            Some(last_at)
         }
-    });
-    match user_info {
-        Some(at) => out.mask(start, start + at),
-        None => start,
-    }
+        _ => authority.rfind('@'),
+    };
+    user_info.map_or(start, |at| out.mask(start, start + at))
+}
+
+/// Whether `text` begins with a port number, and not with a longer word.
+fn starts_with_port(text: &str) -> bool {
+    let word = until(text, |c| c.is_whitespace() || ":/,;)]}>\"'`\\".contains(c));
+    word.trim_end_matches('.').parse::<u16>().is_ok()
 }
 
 /// Masks the token after the word `Bearer`.
@@ -308,6 +358,20 @@ mod tests {
                 "latency: 3 ms, compass=north",
             ),
             ("secret => hunter2", "secret => ***"),
+            ("postgres://app:hun'ter2@db/x", "postgres://***@db/x"),
+            ("'postgres://app:1\"<2>`@db/x'", "'postgres://***@db/x'"),
+            ("postgres://app:hun ter2@db/x", "postgres://***@db/x"),
+            ("postgres://app:h@n/ter2@db/x", "postgres://***@db/x"),
+            ("redis://db:6379 mail a@b", "redis://db:6379 mail a@b"),
+            ("redis://[::1]:1 mail a@b", "redis://[::1]:1 mail a@b"),
+            ("[\"redis://db:1\",\"a@b\"]", "[\"redis://db:1\",\"a@b\"]"),
+            ("DB_PASS=hunter2 dbPass=x", "DB_PASS=*** dbPass=***"),
+            ("STRIPE_KEY=hunter2", "STRIPE_KEY=***"),
+            ("password=hun'te&r2 x", "password=*** x"),
+            ("auth:8080: refused", "auth:8080: refused"),
+            ("http://token-api:80/x", "http://token-api:80/x"),
+            ("auth:8080x token:12-ab", "auth:*** token:***"),
+            ("pin:1234 password:1234", "pin:*** password:***"),
         ] {
             assert_eq!(redaction.text(text), expected, "{text}");
         }
@@ -323,7 +387,7 @@ mod tests {
 
         #[test]
         fn planted_credentials_never_survive(
-            before in "[a-z ]{0,20}", secret in "[A-Za-z0-9!$%^*+/?#.~-]{9,30}", after in "[a-z ]{0,20}",
+            before in "[a-z ]{0,20}", secret in "[A-Za-z0-9!$%^*+/?#.~<-]{9,30}", after in "[a-z ]{0,20}",
         ) {
             let redaction = Redaction::default();
             for text in [

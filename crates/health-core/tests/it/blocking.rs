@@ -2,9 +2,7 @@
 
 use std::panic::panic_any;
 
-use health_core::{
-    BlockingPool, CheckStatus, Health, Probe, blocking_fn, check_fn, integration::Cause,
-};
+use health_core::{BlockingPool, CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
 use tokio::task::JoinSet;
 
 use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};

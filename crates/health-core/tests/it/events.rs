@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use health_core::{
     CheckStatus, Event, EventKind, Health, Outcome, Probe, Report, ReporterSpec, check_fn,
-    integration::Lifecycle,
+    model::Lifecycle,
 };
 use tokio::time::sleep;
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use health_core::{
     Error, Health, NodeStatus, Outcome, Probe, Probes, ReporterSpec, check_fn,
-    integration::{Cause, Lifecycle},
+    model::{Cause, Lifecycle},
 };
 use tokio::time::sleep;
 

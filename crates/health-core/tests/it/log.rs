@@ -91,9 +91,8 @@ async fn stale_results_and_recoveries_are_logged() {
     sleep(secs(600)).await;
     db.set_healthy();
     sleep(secs(20)).await;
-    let expected = ["healthy>unknown", "unknown>healthy"];
-    assert_eq!(changes(&log, "check=\"db\""), expected, "{}", log.text());
     let expected = ["healthy>unhealthy", "unhealthy>healthy"];
+    assert_eq!(changes(&log, "check=\"db\""), expected, "{}", log.text());
     assert_eq!(changes(&log, "probe=\"ready\""), expected, "{}", log.text());
 }
 

@@ -4,7 +4,8 @@ use std::future::pending;
 
 use health_core::{
     CheckStatus, Health, Outcome, Probe, Status, check_fn,
-    integration::{Cause, MAX_DETAILS, MAX_MESSAGE},
+    integration::{MAX_DETAILS, MAX_MESSAGE},
+    model::Cause,
 };
 use serde_json::{Value, json};
 use tokio::time::sleep;

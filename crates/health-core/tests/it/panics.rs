@@ -7,7 +7,7 @@ use std::pin::Pin;
 
 use health_core::{
     Check, CheckContext, CheckStatus, Health, NodeStatus, Outcome, Registration, check_fn,
-    integration::Cause,
+    model::Cause,
 };
 use tokio::time::sleep;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use health_core::{
     CheckStatus, Error, EventKind, Health, Outcome, Probe, Report, ReporterSpec, check_fn,
-    integration::{Cause, MAX_HISTORY},
+    integration::MAX_HISTORY, model::Cause,
 };
 use tokio::time::{sleep, timeout};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use health_core::{
     CheckStatus, Error, Health, NodeStatus, Outcome, Probe, Reporter, ReporterSpec, check_fn,
-    integration::{Cause, Lifecycle},
+    model::{Cause, Lifecycle},
 };
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -129,7 +129,7 @@ async fn a_dropped_handle_is_shown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reporter_without_a_heartbeat_is_stale_until_the_next_one() {
+async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
     let (health, part) = node(ReporterSpec::new("part").heartbeat(secs(10)));
     for _ in 0..10 {
         sleep(secs(9)).await;
@@ -139,7 +139,10 @@ async fn a_reporter_without_a_heartbeat_is_stale_until_the_next_one() {
     }
     let runs = check(&health, "part").runs;
     sleep(secs(10) + ms(5)).await;
-    assert_eq!(shown(&health, "part"), (CheckStatus::Unknown, Cause::Stale));
+    assert_eq!(
+        shown(&health, "part"),
+        (CheckStatus::Unhealthy, Cause::Stale)
+    );
     assert!(!health.verdict(Probe::Ready).passing);
     part.beat();
     assert_eq!(
@@ -179,18 +182,11 @@ async fn a_late_heartbeat_changes_the_report() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_heartbeat_is_not_a_report() {
+async fn a_heartbeat_does_not_revive_a_stopping_reporter() {
     let health = Health::new();
     let spec = ReporterSpec::new("part").heartbeat(secs(10)).critical();
     let part = health.reporter(spec).unwrap();
     health.start().unwrap();
-    part.beat();
-    assert_eq!(
-        shown(&health, "part"),
-        (CheckStatus::Starting, Cause::Pending)
-    );
-    assert_eq!(health.lifecycle(), Lifecycle::Starting);
-    assert!(!health.verdict(Probe::Ready).passing);
     part.set_stopping("bye");
     part.beat();
     sleep(secs(100)).await;

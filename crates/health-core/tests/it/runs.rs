@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use health_core::{
     CheckContext, CheckStatus, Error, Health, NodeStatus, Outcome, Probe, Status, check_fn,
-    integration::Cause,
+    model::Cause,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use health_core::{
-    BlockingPool, Health, NodeStatus, Outcome, Probe, Registration, check_fn, integration::Cause,
+    BlockingPool, Health, NodeStatus, Outcome, Probe, Registration, check_fn, model::Cause,
 };
 use tokio::time::sleep;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use health_core::{
     Aggregation, CheckStatus, Group, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn,
-    integration::Cause,
+    model::Cause,
 };
 use tokio::time::sleep;
 
@@ -186,8 +186,8 @@ async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
     assert_eq!(
         transitions,
         [
-            (CheckStatus::Healthy, CheckStatus::Unknown),
-            (CheckStatus::Unknown, CheckStatus::Healthy)
+            (CheckStatus::Healthy, CheckStatus::Unhealthy),
+            (CheckStatus::Unhealthy, CheckStatus::Healthy)
         ]
     );
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use fastrand::Rng;
 use health_core::{
     CheckStatus, EventKind, Group, Health, NodeStatus, Outcome, Probe, Registration, Report,
-    ReporterSpec, Status, check_fn, integration::Lifecycle,
+    ReporterSpec, Status, check_fn, model::Lifecycle,
 };
 use tokio::task::JoinSet;
 

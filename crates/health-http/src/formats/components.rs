@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use health_core::{
     CheckState, CheckStatus, NodeStatus,
-    integration::{Cause, Lifecycle},
+    model::{Cause, Lifecycle},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};

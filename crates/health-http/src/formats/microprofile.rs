@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use health_core::{CheckState, CheckStatus, integration::Cause};
+use health_core::{CheckState, CheckStatus, model::Cause};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
-    integration::{Cause, Confirmation, History, HistoryEntry, Kind},
+    model::{Cause, Confirmation, History, HistoryEntry, Kind},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};

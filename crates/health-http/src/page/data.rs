@@ -7,7 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Report, Status,
-    integration::{Cause, History, Row, SectionState},
+    extension::{Row, SectionState},
+    model::{Cause, History},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use health_core::{Health, integration::Lifecycle};
+use health_core::{Health, model::Lifecycle};
 use tokio::runtime;
 
 use super::stall_log::StallLog;

@@ -2,7 +2,7 @@
 
 use std::thread::{Builder, JoinHandle};
 
-use health_core::integration::Lifecycle;
+use health_core::model::Lifecycle;
 use health_core::{Health, NodeStatus, Probe};
 
 use super::Stall;

@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::integration::Cause;
+use health_core::model::Cause;
 use health_lag::{
     Condition, FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Readings, Sample,
     SourceError,

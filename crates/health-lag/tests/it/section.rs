@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckStatus, Error, Health, integration::SectionSpec};
+use health_core::{CheckStatus, Error, Health, extension::SectionSpec};
 use health_lag::{FollowerSpec, LagMonitor, Sample};
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use health_core::integration::Cause;
+use health_core::model::Cause;
 use health_postgres::{ConnectionSource, PostgresCheck};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use health_core::integration::{CriticalFailure, Guard, Veto, catch_panic};
+use health_core::extension::{CriticalFailure, Guard, Veto};
+use health_core::integration::catch_panic;
 
 use super::failures::{CheckObservation, FailureTracker};
 use crate::clock;

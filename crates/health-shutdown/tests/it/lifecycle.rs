@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{Probe, ReporterSpec, integration::Lifecycle};
+use health_core::{Probe, ReporterSpec, model::Lifecycle};
 use health_shutdown::{Phase, Reason, Step, StepResult};
 
 use crate::journal::{Journal, running};

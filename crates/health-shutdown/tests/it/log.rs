@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::{
     Health, ReporterSpec,
-    integration::{CriticalFailure, Guard, Veto},
+    extension::{CriticalFailure, Guard, Veto},
 };
 use health_shutdown::{CriticalPolicy, Step};
 use tracing::span::{Attributes, Id, Record};

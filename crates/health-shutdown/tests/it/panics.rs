@@ -8,7 +8,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::{
     Health, blocking_fn, check_fn,
-    integration::{Cause, CriticalFailure, Guard, Veto},
+    extension::{CriticalFailure, Guard, Veto},
+    model::Cause,
 };
 use health_shutdown::{CriticalPolicy, Reason, Step};
 use health_testkit::harness::{alone, eventually};

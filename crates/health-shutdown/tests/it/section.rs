@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use health_core::{
     Health,
-    integration::{Field, SectionSpec, SectionState},
+    extension::{Field, SectionSpec, SectionState},
 };
 use health_shutdown::{Step, StepContext};
 use health_testkit::harness::eventually;
@@ -28,7 +28,7 @@ async fn wait_for_rows(health: &Health, expected: impl Fn(&[String]) -> bool) ->
 }
 
 fn lines(state: &Arc<SectionState>) -> Vec<String> {
-    let line = |row: &health_core::integration::Row| match &row.fields[0].field {
+    let line = |row: &health_core::extension::Row| match &row.fields[0].field {
         Field::Text(text) => format!("{}: {text} {}", row.name, row.message),
         other => panic!("{other:?}"),
     };

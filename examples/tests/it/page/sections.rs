@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use health_core::{
     CheckStatus, Impact, Reporter, ReporterSpec,
-    integration::{Field, Row, Section, SectionSpec, Series},
+    extension::{Field, Row, Section, SectionSpec, Series},
 };
 use health_shutdown::{Shutdown, Step, StepContext};
 use tokio::sync::oneshot;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_checks::distributed::KeyValueCheck;
 use health_checks::testing::{Fault, MemoryKeyValue};
-use health_core::{CheckStatus, Registration, integration::Cause};
+use health_core::{CheckStatus, Registration, model::Cause};
 
 use crate::harness::result;
 use crate::support::{detail, ms, secs};

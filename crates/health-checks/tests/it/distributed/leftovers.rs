@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::distributed::KeyValueCheck;
 use health_checks::testing::{Fault, MemoryKeyValue};
-use health_core::{Check, CheckContext, CheckStatus, Outcome, Registration, integration::Cause};
+use health_core::{Check, CheckContext, CheckStatus, Outcome, Registration, model::Cause};
 use tokio::time::timeout;
 
 use crate::harness::{Monitored, result};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::distributed::{AdapterError, Messages, PubSub, PubSubCheck};
 use health_checks::testing::MemoryPubSub;
-use health_core::{CheckStatus, integration::Cause};
+use health_core::{CheckStatus, model::Cause};
 use tokio::time::sleep;
 
 use crate::harness::result;

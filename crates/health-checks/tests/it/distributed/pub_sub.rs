@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_checks::distributed::PubSubCheck;
 use health_checks::testing::{Fault, MemoryPubSub};
-use health_core::{CheckStatus, Registration, integration::Cause};
+use health_core::{CheckStatus, Registration, model::Cause};
 use tokio::time::sleep;
 
 use crate::harness::{Monitored, result};

@@ -109,7 +109,7 @@ async fn a_port_that_drops_packets_times_out_and_recovers() {
             state.message.contains("no answer from")
         })
         .await;
-    assert_eq!(state.cause, health_core::integration::Cause::Timeout);
+    assert_eq!(state.cause, health_core::model::Cause::Timeout);
     full.drain();
     monitored.run_until("recovery", CheckState::healthy).await;
     monitored.stop().await;

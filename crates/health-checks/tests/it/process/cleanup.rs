@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use health_checks::process::CommandCheck;
-use health_core::{CheckStatus, Health, Registration, integration::Cause};
+use health_core::{CheckStatus, Health, Registration, model::Cause};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 

@@ -110,6 +110,11 @@ impl Schedule {
         if !model.enabled || is_pending && !state.counted {
             return None;
         }
-        Some(state.effective.filter(|_| model.is_valid(self.now)))
+        // A missed heartbeat is a failure, unless the engine was suspended meanwhile.
+        let has_heartbeat = state.reporter && spec.max_age.is_some();
+        let counts = |status: &Status| {
+            model.is_valid(self.now) || has_heartbeat && *status == Status::Unhealthy
+        };
+        Some(state.effective.filter(counts))
     }
 }

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 
 use crate::engine::effect::Effect;
 use crate::engine::{Engine, Key, NextStep};
+use crate::model::KeptReady;
 use crate::model::aggregation::Aggregation;
 use crate::model::group::Group;
 use crate::model::hysteresis::Thresholds;
@@ -350,7 +351,7 @@ impl Schedule {
 
     fn keep_ready(&mut self) {
         let name = pick(&mut self.random, &NAMES);
-        let reason = self.random.bool().then(|| "budget".into());
+        let reason = self.random.bool().then_some(KeptReady::Isolated);
         self.step(|engine, now| engine.keep_ready(name, reason, now));
     }
 
@@ -423,7 +424,8 @@ impl Schedule {
         };
         spec.impact = pick(random, Impact::ALL);
         for probe in [Probe::Live, Probe::Startup] {
-            if random.u32(0..4) == 0 {
+            let is_allowed = probe != Probe::Live || spec.impact != Impact::Informational;
+            if random.u32(0..4) == 0 && is_allowed {
                 spec.probes = spec.probes.with(probe);
             }
         }

@@ -62,13 +62,13 @@ pub(super) fn wrapped_length(value: &str) -> Option<usize> {
     Some(value.len())
 }
 
-/// Whether a value without quotes ends before `rest`. A password may contain commas and brackets: they
+/// Whether a value without quotes ends before `rest`. A password may contain quotes, commas and brackets: they
 /// end it only if another key follows.
 fn ends_value(rest: &str) -> bool {
     let mut chars = rest.chars();
     match chars.next() {
-        Some(c) if c.is_whitespace() || matches!(c, '&' | '"' | '\'') => true,
-        Some(',' | ';' | ')' | '}' | ']') => {
+        Some(c) if c.is_whitespace() => true,
+        Some('&' | '"' | '\'' | ',' | ';' | ')' | '}' | ']') => {
             let after = chars.as_str();
             let key: usize = after
                 .chars()

@@ -2,7 +2,7 @@
 
 use health_core::{
     Health, ReporterSpec,
-    integration::{Field, Row, SectionSpec},
+    extension::{Field, Row, SectionSpec},
 };
 
 use super::{get, node};

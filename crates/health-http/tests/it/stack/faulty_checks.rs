@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use health_core::{
     BlockingPool, CheckState, CheckStatus, Health, Outcome, Registration, check_fn,
-    integration::{Cause, MAX_DETAILS, MAX_MESSAGE},
+    integration::{MAX_DETAILS, MAX_MESSAGE},
+    model::Cause,
 };
 use health_http::server::Limits;
 use health_testkit::harness::{alone, until};

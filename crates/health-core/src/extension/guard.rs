@@ -14,7 +14,7 @@ use thiserror::Error;
 /// ```
 /// use std::sync::atomic::{AtomicBool, Ordering};
 /// use async_trait::async_trait;
-/// use health_core::integration::{CriticalFailure, Guard, Veto};
+/// use health_core::extension::{CriticalFailure, Guard, Veto};
 ///
 /// struct Switch(AtomicBool);
 ///

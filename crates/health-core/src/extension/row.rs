@@ -7,7 +7,7 @@ use crate::model::status::CheckStatus;
 /// One row of a section: a name, with a status, a message and fields if wanted.
 ///
 /// ```
-/// use health_core::{CheckStatus, integration::{Field, Row}};
+/// use health_core::{CheckStatus, extension::{Field, Row}};
 ///
 /// let row = Row::new("standby-1")
 ///     .status(CheckStatus::Degraded)

@@ -1,0 +1,75 @@
+//! Checks from async closures.
+
+use async_trait::async_trait;
+
+use crate::check::registration::Registration;
+use crate::check::{Check, CheckContext};
+use crate::model::outcome::{IntoOutcome, Outcome};
+
+struct CheckFn<F>(F);
+
+#[async_trait]
+impl<F, Fut, T> Check for CheckFn<F>
+where
+    F: Fn(CheckContext) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+    T: Into<Outcome> + Send + 'static,
+{
+    async fn check(&self, cx: &CheckContext) -> Outcome {
+        (self.0)(cx.clone()).await.into()
+    }
+}
+
+/// A check from an async closure. It returns `()`, a `bool`, a [`Status`](crate::Status), an
+/// [`Outcome`], or a `Result` of one of these: `?` works with any error. To return the
+/// `Result` of another function, write `Ok(function().await?)`.
+///
+/// For a closure that uses something of the service, such as a connection pool, see
+/// [`check_fn_with_state`].
+///
+/// ```
+/// use health_core::check_fn;
+/// let port = check_fn("port-file", |_| async {
+///     std::fs::metadata("/run/service.port")?;
+///     Ok(())
+/// });
+/// ```
+pub fn check_fn<F, Fut, T>(name: impl Into<String>, check: F) -> Registration
+where
+    F: Fn(CheckContext) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+    T: IntoOutcome + Send + 'static,
+{
+    Registration::new(name, CheckFn(check))
+}
+
+/// A check from an async closure that gets a clone of `state` for each run: a connection pool,
+/// a client, or anything in an `Arc`. What it returns is as for [`check_fn`].
+///
+/// ```
+/// use std::sync::Arc;
+/// use health_core::{Health, check_fn_with_state};
+/// use tokio::sync::RwLock;
+///
+/// let prices = Arc::new(RwLock::new(vec![1.5, 2.5]));
+///
+/// let health = Health::new();
+/// health.register(check_fn_with_state("prices", prices.clone(), |prices| async move {
+///     let first = *prices.read().await.first().ok_or("no prices loaded")?;
+///     Ok(first > 0.0)
+/// }))?;
+/// # Ok::<(), health_core::Error>(())
+/// ```
+pub fn check_fn_with_state<S, F, Fut, T>(
+    name: impl Into<String>,
+    state: S,
+    check: F,
+) -> Registration
+where
+    S: Clone + Send + Sync + 'static,
+    F: Fn(S) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+    T: IntoOutcome + Send + 'static,
+{
+    check_fn(name, move |_| check(state.clone()))
+}

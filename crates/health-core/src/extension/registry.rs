@@ -1,0 +1,104 @@
+//! The extension trait, and the extensions of one node.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use super::guard::Guard;
+use super::metric::Metric;
+use super::section::Section;
+use crate::isolation::{catch, catch_panic};
+use crate::model::phase::Phase;
+
+/// Adds state, metrics and a section of the page to a node; see [`Health::attach`](crate::Health::attach).
+///
+/// Readers call the methods on demand, so the methods must not block. The node redacts their results and catches
+/// their panics. Probes never call an extension: to affect the node's health, register a check.
+#[async_trait]
+pub trait Extension: Any + Send + Sync {
+    /// Sets the fields of `state` that this extension knows.
+    fn state(&self, _state: &mut ExtensionState) {}
+
+    /// The state for other programs, which `health-http` serves at `/health/extensions/NAME`.
+    fn json(&self) -> Option<Value> {
+        None
+    }
+
+    /// The metrics, which `health-http` serves at `/metrics`.
+    fn metrics(&self) -> Vec<Metric> {
+        Vec::new()
+    }
+
+    /// A table on the page of `health-http`; `None` while there is nothing to show.
+    fn section(&self) -> Option<Section> {
+        None
+    }
+
+    /// A guard that may veto a shutdown after a critical failure.
+    fn guard(&self) -> Option<Arc<dyn Guard>> {
+        None
+    }
+
+    /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.
+    async fn stop(&self) {}
+}
+
+/// The state that extensions share without depending on each other's crates.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExtensionState {
+    /// The phase of the shutdown in progress.
+    pub shutdown_phase: Option<Phase>,
+    /// The greatest replication lag that the node monitors.
+    pub lag: Option<Duration>,
+    /// Whether the node is a member of a cluster.
+    pub in_cluster: bool,
+}
+
+/// The extensions of a node, by name. Their code never runs under the lock.
+#[derive(Default)]
+pub(crate) struct Extensions(Mutex<BTreeMap<String, Arc<dyn Extension>>>);
+
+impl Extensions {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<dyn Extension>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Calls `read` for each extension. An extension that panics is left out.
+    pub(crate) fn read<T>(
+        &self,
+        mut read: impl FnMut(&dyn Extension) -> Option<T>,
+    ) -> BTreeMap<String, T> {
+        let extensions = self.lock().clone().into_iter();
+        extensions
+            .filter_map(|(name, extension)| Some((name, catch(|| read(&*extension)).ok()??)))
+            .collect()
+    }
+
+    pub(crate) fn state(&self) -> ExtensionState {
+        let mut state = ExtensionState::default();
+        let extensions = self.lock().clone();
+        for extension in extensions.values() {
+            let _ = catch(|| extension.state(&mut state));
+        }
+        state
+    }
+
+    pub(crate) async fn stop(&self) {
+        let extensions = self.lock().clone();
+        for extension in extensions.values() {
+            let _ = catch_panic(|| extension.stop()).await;
+        }
+    }
+}
+
+impl fmt::Debug for Extensions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.lock().keys()).finish()
+    }
+}

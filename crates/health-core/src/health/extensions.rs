@@ -1,0 +1,87 @@
+//! Attaches extensions to a node, and reads them.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::extension::{Extension, ExtensionState, Guard, Metric, Section};
+use crate::health::Health;
+use crate::isolation::catch;
+use crate::sanitize::sanitize_json;
+use crate::validate::validate_name;
+
+impl Health {
+    /// Adds an [extension](crate::extension). The node owns it until [`detach`](Self::detach) is called.
+    ///
+    /// # Errors
+    ///
+    /// The name is invalid, or another extension has it.
+    pub fn attach(&self, name: &str, extension: impl Extension) -> Result<(), Error> {
+        validate_name(name)?;
+        let mut extensions = self.inner.extensions.lock();
+        if extensions.contains_key(name) {
+            return Err(Error::Taken(name.to_owned()));
+        }
+        extensions.insert(name.to_owned(), Arc::new(extension));
+        Ok(())
+    }
+
+    /// Removes the extension `name`, if there is one.
+    pub fn detach(&self, name: &str) {
+        // Dropped after the lock, because dropping it runs user code.
+        let _removed = self.inner.extensions.lock().remove(name);
+    }
+
+    /// The extension of type `E`; the first by name if there are several.
+    pub fn extension<E: Extension>(&self) -> Option<Arc<E>> {
+        let downcast = |extension: Arc<dyn Any + Send + Sync>| extension.downcast().ok();
+        self.inner
+            .extensions
+            .lock()
+            .values()
+            .find_map(|extension| downcast(extension.clone()))
+    }
+
+    /// The [state](Extension::state) that the extensions share.
+    pub fn extension_state(&self) -> ExtensionState {
+        self.inner.extensions.state()
+    }
+
+    /// The [JSON](Extension::json) of the extension `name`.
+    pub fn extension_json(&self, name: &str) -> Option<Value> {
+        let extension = self.inner.extensions.lock().get(name).cloned()?;
+        let json = catch(|| extension.json()).ok()??;
+        Some(sanitize_json(json, &self.shared().redaction))
+    }
+
+    /// The [metrics](Extension::metrics) of all extensions.
+    pub fn extension_metrics(&self) -> Vec<Metric> {
+        let metrics = self.inner.extensions.read(|it| Some(it.metrics()));
+        let mut metrics: Vec<_> = metrics.into_values().flatten().collect();
+        let samples = metrics.iter_mut().flat_map(|metric| &mut metric.samples);
+        for (_, label) in samples.flat_map(|sample| &mut sample.labels) {
+            *label = self.redact(label);
+        }
+        metrics
+    }
+
+    /// The [sections](Extension::section) by the names of their extensions.
+    pub fn extension_sections(&self) -> BTreeMap<String, Section> {
+        let redaction = &self.shared().redaction;
+        self.inner
+            .extensions
+            .read(|it| Some(it.section()?.sanitize(redaction)))
+    }
+
+    /// The [guards](Extension::guard) of all extensions.
+    pub fn extension_guards(&self) -> Vec<Arc<dyn Guard>> {
+        self.inner
+            .extensions
+            .read(Extension::guard)
+            .into_values()
+            .collect()
+    }
+}

@@ -1,0 +1,98 @@
+//! The reasons for which readiness differs from the results of the checks.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Why the checks do not decide readiness. If several reasons apply, the first variant wins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReadinessOverride {
+    /// Not ready: the node is shutting down.
+    Stopping,
+    /// Not ready: the node is in [maintenance](crate::Health::begin_maintenance), for this reason.
+    Maintenance(Arc<str>),
+    /// Not ready: the application's runtime does not respond.
+    Stalled(Stall),
+    /// Ready although a critical check fails, because of a cluster's budget.
+    KeptReady(KeptReady),
+}
+
+impl ReadinessOverride {
+    /// The name in JSON and metrics: `stopping`, `maintenance`, `stalled` or `kept_ready`.
+    pub const fn as_str(&self) -> &'static str {
+        match self {
+            Self::Stopping => "stopping",
+            Self::Maintenance(_) => "maintenance",
+            Self::Stalled(_) => "stalled",
+            Self::KeptReady(_) => "kept_ready",
+        }
+    }
+}
+
+impl fmt::Display for ReadinessOverride {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stopping => f.write_str("stopping"),
+            Self::Maintenance(reason) if reason.is_empty() => f.write_str("in maintenance"),
+            Self::Maintenance(reason) => write!(f, "in maintenance: {reason}"),
+            Self::Stalled(stall) => write!(
+                f,
+                "the application has not responded for {} s",
+                stall.duration.as_secs()
+            ),
+            Self::KeptReady(reason) => reason.fmt(f),
+        }
+    }
+}
+
+/// A stall of the application's runtime. It fails health and readiness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// How long the runtime has not responded.
+    pub duration: Duration,
+    /// Whether the stall is long enough to fail liveness too.
+    pub fails_liveness: bool,
+}
+
+/// Why a cluster's budget keeps the node ready while a critical check fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeptReady {
+    /// The results of the other members are not known yet.
+    Undecided,
+    /// No other member can be reached.
+    Isolated,
+    /// No other member could take the traffic.
+    NoHealthyMember,
+    /// More members fail the check or are unavailable than the budget allows.
+    OverBudget {
+        /// The members that fail the check or are unavailable.
+        unavailable: usize,
+        /// All members that count.
+        members: usize,
+        /// How many members may be unready.
+        allowed: usize,
+    },
+}
+
+impl fmt::Display for KeptReady {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Undecided => {
+                f.write_str("stays ready while the other members run the same check")
+            }
+            Self::Isolated => f.write_str("stays ready: no other member can be reached"),
+            Self::NoHealthyMember => f.write_str("stays ready: no other member is healthy"),
+            Self::OverBudget {
+                unavailable,
+                members,
+                allowed,
+            } => write!(
+                f,
+                "stays ready: {unavailable} of {members} members fail this check or are unavailable, \
+                 and at most {allowed} may be unready"
+            ),
+        }
+    }
+}

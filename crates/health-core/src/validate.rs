@@ -1,0 +1,170 @@
+//! Refuses invalid names, and options that are invalid or can have no effect.
+
+use std::time::Duration;
+
+use crate::error::Error;
+use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS, Spec};
+use crate::model::status::{Impact, Probe};
+use crate::sanitize::redact::Redaction;
+use crate::sanitize::sanitize_line;
+
+impl Spec {
+    pub(crate) fn validate(&self) -> Result<(), Error> {
+        validate_name(&self.name)?;
+        self.tags.iter().try_for_each(|tag| validate_name(tag))?;
+        let refuse = |problem: String| {
+            let check = self.name.clone();
+            Err(Error::InvalidOption { check, problem })
+        };
+        let max_age = self.max_age.unwrap_or(Duration::MAX);
+        for (duration, what) in [
+            (self.interval, "interval"),
+            (self.timeout, "timeout"),
+            (
+                self.confirm_interval.unwrap_or(Duration::MAX),
+                "confirm_interval",
+            ),
+            (max_age, "max_age"),
+        ] {
+            if duration.is_zero() {
+                return refuse(format!("{what} is zero; give it a positive duration"));
+            }
+        }
+        if self.thresholds.down == 0 || self.thresholds.up == 0 {
+            return refuse("a threshold is 0; the minimum is 1".to_owned());
+        }
+        if self.impact_for(Probe::Live) == Some(Impact::Informational) {
+            return refuse("`live` has no effect on an informational check".to_owned());
+        }
+        if let Some(budget) = self.budget {
+            if !budget.is_valid() {
+                return refuse("a budget is a share from 0 to 1, such as 0.3".to_owned());
+            }
+            if self.impact_for(Probe::Ready) != Some(Impact::Critical) {
+                return refuse(
+                    "a budget needs a check that fails readiness; add `critical`".to_owned(),
+                );
+            }
+        }
+        if max_age < self.interval {
+            return refuse(format!(
+                "max_age {max_age:?} is shorter than its interval {:?}; raise it",
+                self.interval
+            ));
+        }
+        for (what, got, max) in [
+            ("runs of history", self.history, MAX_HISTORY),
+            ("tags", self.tags.len(), MAX_TAGS),
+            (
+                "bytes of description",
+                self.description.len(),
+                MAX_DESCRIPTION,
+            ),
+        ] {
+            if got > max {
+                return refuse(format!("{got} {what}; at most {max} are allowed"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks the name of a check, reporter, group, extension or tag. It needs no escaping in a URL path, JSON, a log line
+/// or a Prometheus label.
+pub(crate) fn validate_name(name: &str) -> Result<(), Error> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
+    // `.` and `..` have a meaning of their own in a path.
+    let is_valid = (1..=MAX_NAME).contains(&name.len())
+        && name.chars().all(allowed)
+        && name.chars().any(|c| c != '.');
+    if is_valid {
+        Ok(())
+    } else {
+        // The caller may have passed the address of a database by mistake.
+        let name = sanitize_line(name.to_owned().into(), &Redaction::default(), MAX_NAME);
+        Err(Error::InvalidName(name.into_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::spec::Budget;
+
+    #[test]
+    fn invalid_specs_are_refused() {
+        let refused = |change: fn(&mut Spec)| {
+            let mut spec = Spec::new("db");
+            change(&mut spec);
+            spec.validate().unwrap_err().to_string()
+        };
+        for (text, word) in [
+            (refused(|s| s.interval = Duration::ZERO), "interval is zero"),
+            (refused(|s| s.timeout = Duration::ZERO), "timeout is zero"),
+            (refused(|s| s.thresholds.up = 0), "threshold is 0"),
+            (
+                refused(|s| s.budget = Some(Budget::new(0.3))),
+                "add `critical`",
+            ),
+            (
+                refused(|s| s.budget = Some(Budget::new(30.0))),
+                "from 0 to 1",
+            ),
+            (
+                refused(|s| s.budget = Some(Budget::new(f64::NAN))),
+                "from 0 to 1",
+            ),
+            (
+                refused(|s| {
+                    (s.impact, s.probes) = (Impact::Informational, s.probes.with(Probe::Live))
+                }),
+                "no effect",
+            ),
+            (
+                refused(|s| s.max_age = Some(Duration::from_secs(1))),
+                "shorter than its interval",
+            ),
+            (
+                refused(|s| s.history = 1_000_000),
+                "1000000 runs of history",
+            ),
+            (refused(|s| s.tags = vec!["a b".into()]), "\"a b\""),
+            (
+                refused(|s| s.name = "postgres://app:hunter2@db".into()),
+                "postgres://***@db",
+            ),
+        ] {
+            assert!(text.contains(word), "{text}");
+        }
+        assert_eq!(Spec::new("db").validate(), Ok(()));
+        assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(40));
+    }
+
+    #[test]
+    fn names() {
+        for good in [
+            "db",
+            "disk:/var".split('/').next().unwrap(),
+            "A-1_b.c:d",
+            &"x".repeat(64),
+        ] {
+            assert_eq!(validate_name(good), Ok(()), "{good}");
+        }
+        for bad in [
+            "",
+            ".",
+            "..",
+            "a b",
+            "a/b",
+            "dé",
+            "a\n",
+            "a\0b",
+            "a%2e",
+            &"x".repeat(65),
+        ] {
+            assert!(validate_name(bad).is_err(), "{bad:?}");
+        }
+        let text = validate_name(&"x".repeat(10_000)).unwrap_err().to_string();
+        assert!(text.len() < 200, "{text}");
+    }
+}

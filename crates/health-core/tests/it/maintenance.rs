@@ -1,0 +1,61 @@
+//! Maintenance fails readiness and nothing else.
+
+use std::time::Duration;
+
+use health_core::integration::{keep_ready, passes_without};
+use health_core::model::{KeptReady, ReadinessOverride};
+use health_core::{Health, NodeStatus, Probe, ReporterSpec};
+use tokio::time::sleep;
+
+#[tokio::test(start_paused = true)]
+async fn neither_a_budget_nor_an_exclusion_overrides_maintenance() {
+    let health = Health::new();
+    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    health.start().unwrap();
+    db.set_unhealthy("down");
+    keep_ready(&health, "db", Some(KeptReady::Isolated));
+    let reason = || health.report().readiness_override.clone().unwrap();
+
+    health.begin_maintenance("moving to postgres://app:hunter2@db");
+    for probe in Probe::ALL {
+        assert_eq!(health.verdict(*probe).passing, *probe != Probe::Ready);
+    }
+    assert_eq!(
+        reason(),
+        ReadinessOverride::Maintenance("moving to postgres://***@db".into())
+    );
+    assert!(health.report().message.starts_with("in maintenance: "));
+    assert!(!passes_without(
+        &health,
+        Probe::Ready,
+        &health.report(),
+        |_| true
+    ));
+
+    health.end_maintenance();
+    assert!(health.verdict(Probe::Ready).passing);
+    assert_eq!(reason(), ReadinessOverride::KeptReady(KeptReady::Isolated));
+
+    health.begin_maintenance("again");
+    health.begin_shutdown();
+    health.end_maintenance();
+    assert_eq!(health.verdict(Probe::Ready).status, NodeStatus::Stopping);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_file_and_the_call_are_independent() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "new disk\n").unwrap();
+    let health = Health::builder().maintenance_file(file.path()).build();
+    health.start().unwrap();
+    let message = || health.verdict(Probe::Ready).message.to_string();
+    health.end_maintenance();
+    assert_eq!(message(), "in maintenance: new disk");
+
+    health.begin_maintenance("reindexing");
+    drop(file);
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(message(), "in maintenance: reindexing");
+    health.end_maintenance();
+    assert!(health.verdict(Probe::Ready).passing);
+}
