@@ -1,7 +1,6 @@
-//! Shared code of the examples.
+//! Flags and output of the programs `node` and `lag_replay`.
 
 pub mod shutdown_flags;
-pub mod verdict_table;
 
 use std::error::Error;
 use std::fmt::Display;

@@ -1,5 +1,5 @@
-//! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests, the simulators, changed
-//! alerts, and the fuzz targets.
+//! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests, the simulators,
+//! and the fuzz targets.
 
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -15,8 +15,6 @@ pub(crate) fn run() -> Result<(), Failure> {
         .run()?;
     test("--package health-http --release --test it mutated_requests_do_no_harm")
         .env("HEALTH_MUTATION_REQUESTS", "1000000")
-        .run()?;
-    test("--package health-examples --all-features --test it every_change_to_a_rule -- --ignored")
         .run()?;
     simulate::run(&simulate::Options::default())?;
     fuzz::run(&workspace::load()?)

@@ -17,8 +17,8 @@ const fn figure(title: &'static str, at_most: f64, unit: &'static str) -> Figure
 }
 
 pub(crate) const CLEAN_CLONE: Figure = figure("clean clone to the first 200 of `node`", 60.0, "s");
-pub(crate) const CLEAN_BUILD: Figure = figure("minimal server: clean build", 45.0, "s");
-pub(crate) const BINARY: Figure = figure("minimal server: stripped binary", 1.6, "MiB");
+pub(crate) const CLEAN_BUILD: Figure = figure("first program ÷ hand-written endpoint, clean build", 1.5, "×");
+pub(crate) const BINARY: Figure = figure("first program − hand-written endpoint, stripped", 1.0, "MiB");
 pub(crate) const MEMORY: Figure = figure("minimal server: memory at start", 3.5, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU per minute", 15.0, "ms");
 pub(crate) const READY_KEEP_ALIVE: Figure = figure(
@@ -84,7 +84,6 @@ pub(crate) const OVERLOAD: Figure = figure(
 pub(crate) const SERVER_CPU: Figure = figure("100 members: CPU of the server", 3.0, "% of a core");
 pub(crate) const MEMBER_CPU: Figure = figure("100 members: CPU of each member", 0.5, "% of a core");
 
-pub(crate) const PAINT: Figure = figure("first contentful paint with 100 checks", 300.0, "ms");
 pub(crate) const EVENTS: Figure = figure(
     "1,000 readers of events: memory for one that never reads",
     1.0,

@@ -24,9 +24,9 @@ pub(crate) fn program_with_metrics(name: &str) -> Result<PathBuf> {
     Ok(directory()?.join(name))
 }
 
-/// Builds the program of a package, and returns its path.
-pub(crate) fn package(name: &str) -> Result<PathBuf> {
-    build(&["--package", name])?;
+/// Builds a fixture of the system tests, and returns its path.
+pub(crate) fn fixture(name: &str) -> Result<PathBuf> {
+    build(&["--package", "health-system-tests", "--bin", name])?;
     Ok(directory()?.join(name))
 }
 

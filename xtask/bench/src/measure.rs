@@ -13,7 +13,6 @@ mod members;
 mod memory;
 mod metrics;
 mod overload;
-mod paint;
 mod ready;
 mod render;
 mod shutdown;
@@ -49,7 +48,7 @@ const fn measurement(
 #[rustfmt::skip]
 pub(crate) const ALL: &[Measurement] = &[
     measurement("budgets", "clean_clone", clean_clone::run, "time from a clean clone to the first response of `node`"),
-    measurement("budgets", "binary", binary::run, "build time and binary size of a minimal server"),
+    measurement("budgets", "binary", binary::run, "build time and binary size of the README's first program"),
     measurement("budgets", "memory", memory::run, "resident memory of a minimal server"),
     measurement("budgets", "idle", idle::run, "CPU time of an idle server with 100 checks (75 s)"),
     measurement("budgets", "ready", ready::run, "instructions of /ready"),
@@ -64,7 +63,6 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("cluster", "takeover", takeover::run, "time from the end of a leader to the next one (6 min)"),
     measurement("cluster", "overload", overload::run, "leaderships lost on an overloaded machine (1 min)"),
     measurement("cluster", "members", members::run, "CPU time of 100 members and their PostgreSQL (90 s)"),
-    measurement("page", "paint", paint::run, "first contentful paint of the page in Chromium"),
     measurement("page", "events", events::run, "memory for 1,000 readers of events and a slow one (1 min)"),
     measurement("lag", "lag", lag::run, "CPU time and memory of replication lag monitoring"),
 ];

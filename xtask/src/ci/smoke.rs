@@ -20,13 +20,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["--listen", "127.0.0.1:0", "--grpc", "127.0.0.1:0"],
     ),
     ("health_server", &["127.0.0.1:0"]),
-    ("axum_service", &["--listen", "127.0.0.1:0"]),
-];
-/// The examples that end by themselves.
-const FINITE: &[(&str, &[&str])] = &[
-    ("checks", &[]),
-    ("lag_demo", &["--fast", "--svg", "/dev/null"]),
-    ("cluster_demo", &[]),
+    ("axum_service", &["127.0.0.1:0"]),
+    ("replication_lag", &["127.0.0.1:0"]),
 ];
 /// The paths that must respond with 200 once the example is ready.
 const PATHS: &[&str] = &["/ready", "/live", "/startup", "/health", "/health/checks"];
@@ -41,10 +36,8 @@ pub(super) fn run(workspace: &Workspace) -> Result<(), Failure> {
     for (name, arguments) in EXAMPLES {
         smoke(&folder.join(name), arguments)?;
     }
-    for (name, arguments) in FINITE {
-        Invocation::new(&folder.join(name).display().to_string(), arguments).run()?;
-    }
-    Ok(())
+    // It exits by itself.
+    Invocation::new::<&str>(&folder.join("cluster_demo").display().to_string(), &[]).run()
 }
 
 fn smoke(program: &Path, arguments: &[&str]) -> Result<(), Failure> {

@@ -15,6 +15,8 @@ const JOBS: [&str; 6] = [
 ];
 /// Shared by the tests of all crates, so it must not depend on the crate of a server.
 const TESTKIT: &str = "health-testkit";
+/// Tests all crates together.
+const SYSTEM_TESTS: &str = "health-system-tests";
 
 /// What several crates of servers are built on.
 const SERVERS: &str = "health-sqlx";
@@ -60,7 +62,7 @@ fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
     if package.folder == "xtask" {
         return Some("xtask must compile quickly; run the other program as a command");
     }
-    if !package.folder.starts_with("crates/") {
+    if !package.folder.starts_with("crates/") || package.name == SYSTEM_TESTS {
         return None;
     }
     let allowed = match (package.name.as_str(), on) {

@@ -6,7 +6,7 @@ use crate::workspace::Workspace;
 
 const README: &str = "README.md";
 /// The crates that no service names in its `Cargo.toml`.
-const INTERNAL: [&str; 2] = ["health-sqlx", "health-testkit"];
+const INTERNAL: [&str; 3] = ["health-sqlx", "health-system-tests", "health-testkit"];
 
 pub(super) fn check(tree: &Tree, workspace: &Workspace) -> Vec<Violation> {
     let readme = tree.text(README).unwrap_or_default();

@@ -12,24 +12,16 @@
 )]
 
 mod details;
-#[cfg(feature = "testing")]
 mod distributed;
 mod gauge;
-#[cfg(feature = "http")]
 mod net;
-#[cfg(feature = "passive")]
 mod passive;
-#[cfg(feature = "process")]
 mod process;
 mod runtime;
 mod support;
-#[cfg(feature = "system")]
 mod system;
-#[cfg(feature = "testing")]
 mod testing;
-#[cfg(feature = "time")]
 mod time;
 mod wrap;
 
-#[allow(unused_imports, reason = "a feature may be disabled")]
 use health_testkit::{authority, harness, server};

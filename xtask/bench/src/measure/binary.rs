@@ -1,48 +1,59 @@
-//! The time of a clean build of the example `health_server`, a minimal server, and its size without symbols.
+//! Build time and stripped size of the README's first program, compared with a hand-written axum endpoint.
 
-use anyhow::Result;
+use std::fs;
+
+use anyhow::{Context, Result};
 
 use crate::budgets::{BINARY, CLEAN_BUILD};
 use crate::build;
 use crate::clock::now;
 use crate::table::Row;
 
-/// A service is built with its own profile, which is often the default one.
-const CARGO_DEFAULTS: &[(&str, &str)] = &[
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3"),
-    ("CARGO_PROFILE_RELEASE_LTO", "false"),
-    ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16"),
-];
+const PACKAGE: &str = "[workspace]\n[package]\nname = \"service\"\nedition = \"2024\"\n";
+const HAND_WRITTEN: &str = r#"
+#[tokio::main]
+async fn main() -> std::io::Result<()> {
+    let app = axum::Router::new().route("/health", axum::routing::get(|| async { "ok" }));
+    axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8080").await?, app).await
+}"#;
 
 pub(crate) fn run() -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    for (profile, settings) in [
-        ("our profile", &[][..]),
-        ("Cargo's defaults", CARGO_DEFAULTS),
-    ] {
-        let target = build::temporary_directory()?;
-        let begin = now();
-        build::run(
-            build::cargo()
-                .args(["build", "--release", "--example", "health_server"])
-                .args(["--package", "health-example-server"])
-                .envs(settings.iter().copied())
-                .env("CARGO_PROFILE_RELEASE_STRIP", "true")
-                .env("CARGO_TARGET_DIR", target.path())
-                .current_dir(build::workspace()),
-        )?;
-        rows.push(Row::new(
-            CLEAN_BUILD,
-            profile,
-            begin.elapsed().as_secs_f64(),
-        ));
-        let server = target.path().join("release/examples/health_server");
-        let bytes = u32::try_from(server.metadata()?.len())?;
-        rows.push(Row::new(
-            BINARY,
-            profile,
-            f64::from(bytes) / 1024.0 / 1024.0,
-        ));
-    }
-    Ok(rows)
+    let root = build::workspace().canonicalize()?;
+    let readme = fs::read_to_string(root.join("README.md"))?;
+    let first_block = |language| {
+        let rest = readme.split(&format!("```{language}\n")).nth(1);
+        let block = rest.and_then(|rest| rest.split("```").next());
+        block.context("the README has no program")
+    };
+    let dependencies = first_block("toml")?.replace("../health", &root.display().to_string());
+    let (time, size) = measure(&dependencies, first_block("rust")?)?;
+    let without_health = dependencies.replace("\nhealth-", "\n# health-");
+    let (base_time, base_size) = measure(&without_health, HAND_WRITTEN)?;
+    Ok(vec![
+        Row::new(CLEAN_BUILD, "", time / base_time),
+        Row::new(BINARY, "", size - base_size),
+    ])
+}
+
+/// Builds a new project. Returns the time in seconds and the size in MiB.
+fn measure(dependencies: &str, code: &str) -> Result<(f64, f64)> {
+    let directory = build::temporary_directory()?;
+    let project = directory.path();
+    fs::create_dir(project.join("src"))?;
+    fs::write(project.join("src/main.rs"), code)?;
+    fs::write(project.join("Cargo.toml"), [PACKAGE, dependencies].concat())?;
+    fs::copy(build::workspace().join("Cargo.lock"), project.join("Cargo.lock"))?;
+    build::run(build::cargo().arg("fetch").current_dir(project))?;
+    let begin = now();
+    build::run(
+        build::cargo()
+            // With one job, the elapsed time is close to the CPU time.
+            .args(["build", "--release", "--jobs", "1"])
+            .env("CARGO_PROFILE_RELEASE_STRIP", "true")
+            .env("CARGO_TARGET_DIR", "target")
+            .current_dir(project),
+    )?;
+    let time = begin.elapsed().as_secs_f64();
+    let bytes = u32::try_from(project.join("target/release/service").metadata()?.len())?;
+    Ok((time, f64::from(bytes) / 1024.0 / 1024.0))
 }

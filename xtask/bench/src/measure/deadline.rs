@@ -27,7 +27,7 @@ const FLAGS: [&str; 7] = [
 const MISSED: i32 = 124;
 
 pub(crate) fn run() -> Result<Vec<Row>> {
-    let program = build::example("health-examples", "graceful")?;
+    let program = build::fixture("graceful")?;
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let mut server = Server::start_example(&program, &FLAGS)?;

@@ -1,0 +1,9 @@
+//! Compiles the code in `docs/`: each guide is a documentation test.
+
+#[doc = include_str!("../../../docs/axum.md")]
+#[cfg(doctest)]
+pub mod axum {}
+
+#[doc = include_str!("../../../docs/metrics.md")]
+#[cfg(doctest)]
+pub mod metrics {}

@@ -1,0 +1,7 @@
+//! Shutdowns of the fixture `graceful`, whose flags inject faults.
+
+mod ends;
+mod load;
+mod service;
+mod signals;
+mod systemd;

@@ -1,0 +1,16 @@
+//! Runs the examples as processes, and checks their flags, output, responses and exit codes.
+#![cfg(unix)]
+#![allow(
+    clippy::indexing_slicing,
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
+
+mod cluster;
+mod graceful;
+mod lag_replay;
+mod node;
+mod operations;
+mod page;
+mod process;

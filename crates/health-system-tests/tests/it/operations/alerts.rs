@@ -1,0 +1,121 @@
+//! The rules of alerts and their tests: each alert has a test in which it fires and one in which it does not.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::file::File;
+
+/// `alerts.test.yml`.
+#[derive(Deserialize)]
+struct Tests {
+    tests: Vec<Group>,
+}
+
+#[derive(Clone, Deserialize)]
+struct Group {
+    input_series: Vec<Series>,
+    alert_rule_test: Vec<Case>,
+}
+
+#[derive(Clone, Deserialize)]
+struct Series {
+    series: String,
+}
+
+#[derive(Clone, Deserialize)]
+struct Case {
+    alertname: String,
+    exp_alerts: Vec<Value>,
+}
+
+impl Tests {
+    fn read() -> Self {
+        serde_saphyr::from_str(File::read("alerts.test.yml").text()).unwrap()
+    }
+
+    /// The tests of one alert, with their series.
+    fn of(&self, alert: &str) -> Vec<Group> {
+        let mut groups = self.tests.clone();
+        for group in &mut groups {
+            group.alert_rule_test.retain(|it| it.alertname == alert);
+        }
+        groups.retain(|it| !it.alert_rule_test.is_empty());
+        groups
+    }
+}
+
+/// All rules.
+pub(super) fn rules() -> Vec<Value> {
+    let file: Value = serde_saphyr::from_str(File::read("alerts.yml").text()).unwrap();
+    let groups = file["groups"].as_array().unwrap().iter();
+    let rules: Vec<Value> = groups
+        .flat_map(|it| it["rules"].as_array().unwrap().clone())
+        .collect();
+    assert!(rules.len() > 10);
+    rules
+}
+
+pub(super) fn name(rule: &Value) -> &str {
+    rule["alert"].as_str().unwrap()
+}
+
+#[test]
+fn every_alert_has_tests_that_fire_and_that_do_not() {
+    let (rules, tests) = (rules(), Tests::read());
+    for rule in &rules {
+        let expression = rule["expr"].as_str().unwrap();
+        let groups = tests.of(name(rule));
+        let has = |fires: bool| {
+            groups.iter().any(|group| {
+                let cases = &mut group.alert_rule_test.iter();
+                // A test without an alert is only meaningful with series that the rule uses.
+                let metric = |it: &Series| it.series.split('{').next().unwrap().to_owned();
+                group
+                    .input_series
+                    .iter()
+                    .any(|it| expression.contains(&metric(it)))
+                    && cases.any(|it| it.exp_alerts.is_empty() != fires)
+            })
+        };
+        assert!(has(true), "{} never fires in a test", name(rule));
+        assert!(has(false), "{} is never silent in a test", name(rule));
+    }
+    for case in tests.tests.iter().flat_map(|it| &it.alert_rule_test) {
+        let known = rules.iter().any(|rule| name(rule) == case.alertname);
+        assert!(known, "there is no {}", case.alertname);
+    }
+}
+
+#[test]
+fn every_alert_has_annotations_and_a_row_in_the_guide() {
+    let file = File::read("README.md");
+    let lines = file.text().lines();
+    let rows = lines
+        .skip_while(|it| *it != "| alert | means | do |")
+        .skip(2);
+    let mut documented: Vec<&str> = rows
+        .take_while(|it| !it.is_empty())
+        .map(|row| {
+            let cells: Vec<&str> = row.trim_matches('|').split(" | ").collect();
+            assert_eq!(cells.len(), 3, "{row}");
+            cells[0].trim().trim_matches('`')
+        })
+        .collect();
+    documented.sort_unstable();
+    let rules = rules();
+    let mut names: Vec<&str> = rules.iter().map(name).collect();
+    names.sort_unstable();
+    assert_eq!(documented, names);
+    for rule in &rules {
+        for text in ["summary", "description"] {
+            let text = rule["annotations"][text].as_str();
+            assert!(text.is_some_and(|it| !it.is_empty()), "{}", name(rule));
+        }
+        let severity = rule["labels"]["severity"].as_str();
+        assert!(
+            matches!(severity, Some("critical" | "warning")),
+            "{}",
+            name(rule)
+        );
+    }
+}

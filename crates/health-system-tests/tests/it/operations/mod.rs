@@ -1,0 +1,25 @@
+//! Tests the files of `docs/operations` with the programs for which they are written. Only addresses and intervals
+//! are replaced.
+
+mod alertmanager;
+mod alerts;
+mod bare;
+mod blackbox;
+mod collectors;
+mod curl;
+mod dashboard;
+mod envoy;
+mod file;
+mod firing;
+mod haproxy;
+mod kubernetes;
+mod margins;
+mod mute;
+mod nginx;
+mod pair;
+mod program;
+mod prometheus;
+mod promtool;
+mod systemd;
+mod thresholds;
+mod varnish;
