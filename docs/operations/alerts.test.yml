@@ -26,6 +26,27 @@ tests:
               description: "The targets page of Prometheus shows the error. If /live does not answer on the machine itself either, read the log of the node and restart it."
       - { alertname: HealthScrapeAbsent, eval_time: 5m, exp_alerts: [] }
 
+  - name: a maintenance raises no alert until it seems forgotten
+    interval: 1m
+    input_series:
+      - series: health_readiness_override{job="health", instance="a:80", kind="maintenance"}
+        values: 1x250
+      - series: health_probe_passing{job="health", instance="a:80", probe="ready"}
+        values: 0x250
+      - series: probe_success{job="health-ready", instance="http://a:80/ready"}
+        values: 0x250
+    alert_rule_test:
+      - { alertname: HealthNodeNotReady, eval_time: 10m, exp_alerts: [] }
+      - { alertname: HealthProbeFailing, eval_time: 10m, exp_alerts: [] }
+      - { alertname: HealthNodeLongMaintenance, eval_time: 239m, exp_alerts: [] }
+      - alertname: HealthNodeLongMaintenance
+        eval_time: 241m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: health, instance: "a:80", kind: maintenance }
+            exp_annotations:
+              summary: "a:80 has been in maintenance for 4 h"
+              description: "It gets no traffic. /ready on the node shows the reason. If the work is done, end the maintenance or remove the maintenance file."
+
   - name: a job without targets
     interval: 30s
     input_series:
@@ -397,7 +418,7 @@ tests:
           - exp_labels: { severity: warning, instance: a, follower: r1 }
             exp_annotations:
               summary: "replication lag of r1 is high, measured by a"
-              description: "Look for a long transaction, a bulk load or a slow disk. /health/checks/lag:r1 shows the lag and its forecast."
+              description: "Look for a long transaction, a bulk load or a slow disk. /health/ui shows the lag and its forecast."
       - { alertname: HealthLagCritical, eval_time: 3m15s, exp_alerts: [] }
       - alertname: HealthLagCritical
         eval_time: 3m30s
@@ -405,7 +426,7 @@ tests:
           - exp_labels: { severity: critical, instance: a, follower: r1 }
             exp_annotations:
               summary: "replication lag of r1 is critical, measured by a"
-              description: "Send no more reads to this follower. /health/checks/lag:r1 shows the lag and its forecast."
+              description: "Send no more reads to this follower. /health/ui shows the lag and its forecast."
       - { alertname: HealthLagWarning, eval_time: 4m, exp_alerts: [] }
       - { alertname: HealthLagCritical, eval_time: 6m, exp_alerts: [] }
       - { alertname: HealthLagWarning, eval_time: 10m, exp_alerts: [] }
@@ -546,11 +567,11 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: "followers without metrics on a: 7"
-              description: "No alert on their lag can fire. Raise the limit of the collector (`LagCollector::followers`)."
+              description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
           - exp_labels: { severity: warning, instance: c }
             exp_annotations:
               summary: "followers without metrics on c: 1"
-              description: "No alert on their lag can fire. Raise the limit of the collector (`LagCollector::followers`)."
+              description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
       - { alertname: HealthLagFollowersNotShown, eval_time: 15m, exp_alerts: [] }
 
   # Scraped every 15 s. The process ends at the deadline of 25 s, so the last scrape before that sees at least 10 s.

@@ -30,12 +30,20 @@ groups:
           description: "It answers scrapes, but without `health_node_info`. Check the port and the path of the target. If the application serves /metrics itself, register HealthCollector there."
 
       - alert: HealthNodeNotReady
-        expr: health_probe_passing{probe="ready"} == 0 unless on (instance) health_node_status{status="stopping"} == 1
+        expr: health_probe_passing{probe="ready"} == 0 unless on (instance) (health_node_status{status="stopping"} == 1 or health_readiness_override{kind="maintenance"} == 1)
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not ready and gets no traffic"
           description: "It is not shutting down. /health on the node lists the failing checks: repair what they check. A restart does not help."
+
+      - alert: HealthNodeLongMaintenance
+        expr: health_readiness_override{kind="maintenance"} == 1
+        for: 4h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has been in maintenance for 4 h"
+          description: "It gets no traffic. /ready on the node shows the reason. If the work is done, end the maintenance or remove the maintenance file."
 
       - alert: HealthNodeUnhealthy
         expr: health_node_status{status="unhealthy"} == 1
@@ -137,7 +145,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "replication lag of {{ $labels.follower }} is critical, measured by {{ $labels.instance }}"
-          description: "Send no more reads to this follower. /health/checks/lag:{{ $labels.follower }} shows the lag and its forecast."
+          description: "Send no more reads to this follower. /health/ui shows the lag and its forecast."
 
       - alert: HealthLagWarning
         expr: |
@@ -147,7 +155,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "replication lag of {{ $labels.follower }} is high, measured by {{ $labels.instance }}"
-          description: "Look for a long transaction, a bulk load or a slow disk. /health/checks/lag:{{ $labels.follower }} shows the lag and its forecast."
+          description: "Look for a long transaction, a bulk load or a slow disk. /health/ui shows the lag and its forecast."
 
       # No `for`: a breach is predicted only a minute ahead.
       - alert: HealthLagBreachPredicted
@@ -203,7 +211,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "followers without metrics on {{ $labels.instance }}: {{ $value }}"
-          description: "No alert on their lag can fire. Raise the limit of the collector (`LagCollector::followers`)."
+          description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
 
   - name: health-shutdown
     rules:
@@ -269,8 +277,13 @@ groups:
 
   - name: health-endpoint
     rules:
+      # The instance of a probe is a URL. Its host and port identify a node in maintenance.
       - alert: HealthProbeFailing
-        expr: probe_success{job="health-ready"} == 0
+        expr: >-
+          max without (address) (
+            label_replace(probe_success{job="health-ready"} == 0, "address", "$1", "instance", "(?:https?://)?([^/]+).*")
+            unless on (address) label_replace(health_readiness_override{kind="maintenance"} == 1, "address", "$1", "instance", "(.*)")
+          )
         for: 2m
         labels: { severity: warning }
         annotations:

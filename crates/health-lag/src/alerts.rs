@@ -1,6 +1,6 @@
 //! The alerts of a monitor: their kinds, their events and their log.
 
-mod log;
+pub(crate) mod log;
 pub(crate) mod state;
 
 use std::sync::Arc;
@@ -8,11 +8,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-pub(crate) use self::log::AlertLog;
-pub use self::log::AlertPage;
 use crate::convert::seconds;
 use crate::level::Level;
-use crate::monitor::LagMonitor;
 
 /// What an alert is about. A follower has at most one alert of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -118,43 +115,4 @@ pub struct Alert {
     pub at: Duration,
     /// A sentence for operators.
     pub message: String,
-}
-
-/// The alerts of a [`LagMonitor`]. For a stream of them, see [`LagMonitor::subscribe`].
-#[derive(Clone, Debug)]
-pub struct Alerts {
-    monitor: LagMonitor,
-}
-
-impl Alerts {
-    pub(crate) fn new(monitor: LagMonitor) -> Self {
-        Self { monitor }
-    }
-
-    /// The entries of the log from number `sequence` on; 0 or 1 for all.
-    pub fn since(&self, sequence: u64) -> AlertPage {
-        self.monitor.shared.alerts().since(sequence)
-    }
-
-    /// The alerts that are pending or firing, sorted by follower.
-    pub fn active(&self) -> Vec<ActiveAlert> {
-        self.active_at(self.monitor.now())
-    }
-
-    /// Like [`active`](Self::active), at the given time.
-    pub fn active_at(&self, now: Duration) -> Vec<ActiveAlert> {
-        let followers = self.monitor.followers();
-        let active = followers.iter().flat_map(|it| it.active_alerts(now));
-        active.collect()
-    }
-
-    /// How many events of this kind there were.
-    pub fn count(&self, kind: AlertKind, event: AlertEvent) -> u64 {
-        self.monitor.shared.alerts().count(kind, event)
-    }
-
-    /// How many entries the log dropped because it was full.
-    pub fn dropped(&self) -> u64 {
-        self.monitor.shared.alerts().dropped()
-    }
 }

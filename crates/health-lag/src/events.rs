@@ -50,7 +50,7 @@ pub enum LagEvent {
 pub struct LagSubscription(pub(crate) Receiver<LagEvent>);
 
 impl LagSubscription {
-    /// Waits for the next event; `None` once the monitor is gone. Cancel safe.
+    /// Waits for the next event; `None` once the monitor and its node are dropped. Cancel safe.
     pub async fn next(&mut self) -> Option<LagEvent> {
         match self.0.recv().await {
             Ok(event) => Some(event),

@@ -1,15 +1,15 @@
 //! A follower: its registration, its samples and its status.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use health_core::integration::Redaction;
 
 use crate::alerts::ActiveAlert;
 use crate::forecast::Forecast;
-use crate::monitor::{LagMonitor, Shared, lock};
-use crate::policy::LagPolicy;
-use crate::position::Leader;
 use crate::sample::{Sample, SampleError, lag_from_seconds};
+use crate::shared::{FollowerEntry, RegisteredState, Shared, lock};
 use crate::source::SourceError;
 use crate::status::FollowerStatus;
 use crate::tracker::{FollowerTracker, Measurement};
@@ -22,10 +22,11 @@ pub(crate) const MAX_NAME: usize = 60;
 /// ```
 /// use health_lag::{FollowerSpec, LagMonitor};
 ///
-/// let monitor = LagMonitor::new();
+/// # let health = health_core::Health::new();
+/// let monitor = LagMonitor::new(&health)?;
 /// let one = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
 /// let two = monitor.follower(FollowerSpec::new("standby-2").of("primary"))?;
-/// # Ok::<(), health_lag::RegisterFollowerError>(())
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a spec does nothing until it is registered"]
@@ -50,13 +51,13 @@ impl FollowerSpec {
         self
     }
 
-    pub(crate) fn validated(self) -> Result<Self, RegisterFollowerError> {
+    pub(crate) fn validated(self, redaction: &Redaction) -> Result<Self, RegisterFollowerError> {
         for name in [Some(&self.name), self.leader.as_ref()]
             .into_iter()
             .flatten()
         {
             if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
-                let start = name.chars().take(MAX_NAME).collect();
+                let start = redaction.text(name).chars().take(MAX_NAME).collect();
                 return Err(RegisterFollowerError::Name(start));
             }
         }
@@ -90,58 +91,7 @@ pub enum RegisterFollowerError {
     Full,
 }
 
-/// A follower in the registry of a monitor.
-#[derive(Debug)]
-pub(crate) struct FollowerEntry {
-    pub(crate) name: Arc<str>,
-    pub(crate) leader: Option<Arc<str>>,
-    /// `None` once the follower is unregistered.
-    state: Mutex<Option<RegisteredState>>,
-}
-
-#[derive(Debug)]
-struct RegisteredState {
-    tracker: FollowerTracker,
-    leader: Arc<Mutex<Leader>>,
-}
-
-impl FollowerEntry {
-    pub(crate) fn new(
-        name: Arc<str>,
-        leader_name: Option<Arc<str>>,
-        leader: Arc<Mutex<Leader>>,
-        now: Duration,
-    ) -> Self {
-        let tracker = FollowerTracker::new(now);
-        Self {
-            name,
-            leader: leader_name,
-            state: Mutex::new(Some(RegisteredState { tracker, leader })),
-        }
-    }
-
-    /// Ends the alerts of the follower and forgets its state. Returns false if that was done already.
-    pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
-        let mut state = lock(&self.state);
-        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
-            return false;
-        };
-        let changes = tracker.end_alerts();
-        shared.report(self, &tracker, &changes, now);
-        true
-    }
-
-    pub(crate) fn status(
-        &self,
-        tracker: &FollowerTracker,
-        now: Duration,
-        policy: &LagPolicy,
-    ) -> FollowerStatus {
-        FollowerStatus::new(&self.name, self.leader.as_ref(), tracker, now, policy)
-    }
-}
-
-/// A follower of a [`LagMonitor`]. Cheap to clone; all clones are the same follower. Dropping it does
+/// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
 /// not unregister the follower, which then has no data.
 #[derive(Clone, Debug)]
 pub struct Follower {
@@ -253,7 +203,8 @@ impl Follower {
     /// ```
     /// use health_lag::{LagMonitor, SourceError};
     ///
-    /// let monitor = LagMonitor::new();
+    /// # let health = health_core::Health::new();
+    /// let monitor = LagMonitor::new(&health)?;
     /// let follower = monitor.follower("standby-1")?;
     /// follower.failed(&SourceError::new("the log is locked; see which process holds it"));
     /// assert_eq!(
@@ -264,7 +215,7 @@ impl Follower {
     /// ```
     pub fn failed(&self, error: &SourceError) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
-            tracker.source_error = Some(error.short_message());
+            tracker.source_error = Some(error.short_message(&self.shared.redaction));
         }
     }
 
@@ -321,8 +272,7 @@ impl Follower {
 
     /// Like [`unregister`](Self::unregister), at the given time.
     pub fn unregister_at(&self, now: Duration) {
-        let shared = Arc::clone(&self.shared);
-        LagMonitor { shared }.unregister(&self.entry, now);
+        self.shared.unregister(&self.entry, now);
     }
 }
 
@@ -342,12 +292,18 @@ mod tests {
             (&"x".repeat(61), false),
         ] {
             assert_eq!(
-                FollowerSpec::new(name).validated().is_ok(),
+                FollowerSpec::new(name)
+                    .validated(&Redaction::default())
+                    .is_ok(),
                 allowed,
                 "{name}"
             );
             let with_leader = FollowerSpec::new("a").of(name);
-            assert_eq!(with_leader.validated().is_ok(), allowed, "{name}");
+            assert_eq!(
+                with_leader.validated(&Redaction::default()).is_ok(),
+                allowed,
+                "{name}"
+            );
         }
     }
 }

@@ -6,18 +6,16 @@
 //! use health_lag::{FollowerSpec, LagMonitor, Sample};
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let monitor = LagMonitor::builder()
+//! let health = Health::new();
+//! let monitor = LagMonitor::builder(&health)
 //!     .warning(Duration::from_secs(5))
 //!     .critical(Duration::from_secs(30))
 //!     .build()?;
-//! monitor.start()?; // notices in time that samples fail to arrive
+//! health.start()?;
 //!
 //! // Push the positions of leader and follower wherever both are known.
 //! let follower = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
 //! follower.push(Sample::new(132_651_720, 132_651_720))?;
-//!
-//! let health = Health::new();
-//! health.register(follower.check())?; // critical: unhealthy; warning: degraded
 //!
 //! let status = follower.status().ok_or("unregistered")?;
 //! assert_eq!(status.explain(), "caught up"); // or "lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)"
@@ -27,8 +25,11 @@
 //! # Ok(()) }
 //! ```
 //!
-//! The example `lag_demo` draws [this plot][plot] of a follower that is slowed, stopped and resumed.
-//! `lag_replay` replays a recorded trace, and `postgres_lag` watches a real primary.
+//! The monitor adds a [check](#the-check), [metrics](#metrics) and a section of the page to its node. It logs
+//! alerts (at most 20 in 10 s), uses the node's redaction, and stops with the node. A node has one monitor.
+//!
+//! [This plot][plot] shows a follower that is slowed, stopped and resumed. The example `lag_replay` replays
+//! a recorded trace.
 //!
 //! [plot]: https://github.com/health-toolkit/health/blob/main/docs/images/lag_demo.svg
 //!
@@ -54,18 +55,52 @@
 //!
 //! // For example `health_postgres::lag::PostgresPrimary::new(pool)`.
 //! # fn begin(primary: impl LagSource) -> Result<(), Box<dyn std::error::Error>> {
-//! let monitor = LagMonitor::new();
+//! # let health = health_core::Health::new();
+//! let monitor = LagMonitor::new(&health)?;
 //! // `standby-1` must be there. Others are registered when the primary names them.
-//! let polling = monitor.poll("db1", primary).expect("standby-1").start()?;
+//! monitor.poll("db1", primary).expect("standby-1").start()?;
 //! # Ok(()) }
 //! ```
+//!
+//! # The check
+//!
+//! One check, `lag`, reports the worst follower or source every second. Its details are the [`FollowerStatus`]
+//! of the worst follower. It can only degrade the node, unless [`LagMonitorBuilder::check`] makes it critical.
+//!
+//! | check | a follower | a source |
+//! |---|---|---|
+//! | unhealthy | critical lag, stalled, ahead of its leader, no data | has never responded, or fails for [`LagPolicy::silence`] |
+//! | degraded | warning, predicted breach, reset, lag not known yet | its last poll failed, or the monitor refused a follower |
+//!
+//! Otherwise the check is healthy, also without followers. [`Poller::expect`] requires a follower.
+//!
+//! # Metrics
+//!
+//! | metric | kind | meaning |
+//! |---|---|---|
+//! | `health_lag_seconds{follower}` | gauge | the lag at the last sample; absent while it is not known |
+//! | `health_lag_behind{follower}` | gauge | positions or entries not applied yet |
+//! | `health_lag_level{follower}` | gauge | 0 normal, 1 warning, 2 critical |
+//! | `health_lag_condition{follower,condition}` | gauge | 1 while it holds, else 0 |
+//! | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
+//! | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
+//! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current pace; 0 if it is, absent if it will not be |
+//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases; absent while the lag is not known exactly |
+//! | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
+//! | `health_lag_max_seconds` | gauge | the maximum of the known lags |
+//! | `health_lag_followers_not_shown` | gauge | followers without series of their own |
+//! | `health_lag_samples_total` | counter | samples taken |
+//! | `health_lag_samples_refused_total` | counter | samples refused |
+//! | `health_lag_level_changes_total` | counter | how often a level changed |
+//! | `health_lag_alerts_total{kind,event}` | counter | events of alerts |
+//! | `health_lag_alerts_dropped_total` | counter | alerts that the log dropped because it was full |
+//! | `health_lag_source_up{leader}` | gauge | 1 if the last poll of each source of the leader succeeded, else 0 |
 //!
 //! # Features
 //!
 //! | feature | brings | crates it adds on Linux |
 //! |---|---|---|
 //! | (none) | everything that is not listed below | none besides those of `health-core` |
-//! | `prometheus` | [`LagCollector`] | `prometheus` |
 //! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
 //!
 //! # Known limits
@@ -76,15 +111,17 @@
 
 mod alerts;
 mod breach;
+mod builder;
 mod check;
 mod clock;
 mod convert;
 mod events;
 mod explain;
+mod extension;
 mod follower;
 mod forecast;
 mod level;
-#[cfg(feature = "prometheus")]
+mod logging;
 mod metrics;
 mod monitor;
 #[cfg(feature = "openraft")]
@@ -95,24 +132,25 @@ mod position;
 mod rates;
 mod sample;
 mod section;
+mod shared;
 mod source;
 mod statistics;
 mod status;
 mod timeline;
 mod tracker;
 
-pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind, AlertPage, Alerts};
+pub use alerts::log::AlertPage;
+pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind};
+pub use builder::LagMonitorBuilder;
 pub use events::{LagEvent, LagSubscription, Transition};
 pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
 pub use forecast::{Crossing, Forecast};
 pub use level::{Condition, Conditions, FollowerState, Level};
-#[cfg(feature = "prometheus")]
-pub use metrics::LagCollector;
-pub use monitor::{LagMonitor, NoRuntime};
-pub use policy::{LagMonitorBuilder, LagPolicy, PolicyError};
-pub use polling::{PollError, PollState, PollWatch, Poller, Polling};
+pub use monitor::{Alerts, LagMonitor};
+pub use policy::{BuildError, LagPolicy};
+pub use polling::{PollError, PollWatch, Poller, Polling};
 pub use rates::Rates;
 pub use sample::{Lag, Sample, SampleError};
-pub use source::{FollowerReading, LagSource, LeaderReading, Readings, SourceError};
+pub use source::{FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError};
 pub use statistics::Statistics;
 pub use status::FollowerStatus;

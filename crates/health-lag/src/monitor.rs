@@ -1,152 +1,37 @@
-//! The monitor: its followers, and what they share.
-//!
-//! Locks are taken in this order: the registry, a follower, its leader, the log of alerts. None is held
-//! across an await.
+//! The monitor: registers followers, and reads their statuses and alerts.
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 
-use health_core::Health;
-use tokio::runtime::Handle;
-use tokio::sync::broadcast;
-use tokio::task::AbortHandle;
-use tokio::time::{MissedTickBehavior, interval};
-
-use crate::alerts::{Alert, AlertKind, AlertLog, Alerts};
-use crate::clock;
-use crate::events::{CAPACITY, LagEvent, LagSubscription, Transition};
-use crate::explain;
-use crate::follower::{Follower, FollowerEntry, FollowerSpec, RegisterFollowerError};
+use crate::alerts::log::AlertPage;
+use crate::alerts::{ActiveAlert, AlertEvent, AlertKind};
+use crate::events::LagSubscription;
+use crate::follower::{Follower, FollowerSpec, RegisterFollowerError};
 use crate::level::Condition;
-use crate::policy::{LagMonitorBuilder, LagPolicy};
+use crate::policy::LagPolicy;
 use crate::position::Leader;
 use crate::sample::Lag;
-use crate::section;
+use crate::shared::{FollowerEntry, PolledSource, Shared, lock};
 use crate::statistics::Statistics;
 use crate::status::FollowerStatus;
-use crate::tracker::{Changes, FollowerTracker};
 
 /// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;
-/// How often the task of a monitor checks for missing samples and due alerts.
-const TICK: Duration = Duration::from_secs(1);
 
-/// Locks a mutex. Poisoning is ignored: a panic cannot leave this data half changed.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// What all handles of a monitor share.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    origin: Instant,
-    started: SystemTime,
-    pub(crate) policy: LagPolicy,
-    registry: Mutex<Registry>,
-    alerts: Mutex<AlertLog>,
-    events: broadcast::Sender<LagEvent>,
-    pub(crate) samples: AtomicU64,
-    pub(crate) refused: AtomicU64,
-    level_changes: AtomicU64,
-    task: Mutex<Option<AbortHandle>>,
-}
-
-#[derive(Debug, Default)]
-struct Registry {
-    followers: BTreeMap<Arc<str>, Arc<FollowerEntry>>,
-    leaders: HashMap<Arc<str>, Weak<Mutex<Leader>>>,
-}
-
-impl Registry {
-    /// The leader of this name, which its followers share. Without a name, creates a new leader.
-    fn leader(&mut self, name: Option<&Arc<str>>) -> Arc<Mutex<Leader>> {
-        let known = name.and_then(|name| self.leaders.get(name)?.upgrade());
-        known.unwrap_or_else(|| {
-            let leader = Arc::default();
-            if let Some(name) = name {
-                self.leaders
-                    .insert(Arc::clone(name), Arc::downgrade(&leader));
-            }
-            leader
-        })
-    }
-}
-
-impl Shared {
-    /// The time since the monitor was created.
-    pub(crate) fn now(&self) -> Duration {
-        clock::instant().saturating_duration_since(self.origin)
-    }
-
-    pub(crate) fn alerts(&self) -> MutexGuard<'_, AlertLog> {
-        lock(&self.alerts)
-    }
-
-    /// Reports what changed. The caller holds the lock of the follower, so that reports are in order.
-    pub(crate) fn report(
-        &self,
-        entry: &FollowerEntry,
-        tracker: &FollowerTracker,
-        changes: &Changes,
-        at: Duration,
-    ) {
-        if changes.from != changes.to {
-            let is_new_level = changes.from.level != changes.to.level;
-            self.level_changes
-                .fetch_add(u64::from(is_new_level), Ordering::Relaxed);
-            self.send(|| {
-                LagEvent::Transition(Arc::new(Transition {
-                    follower: Arc::clone(&entry.name),
-                    at,
-                    from: changes.from,
-                    to: changes.to,
-                }))
-            });
-        }
-        if changes.alerts.iter().all(Option::is_none) {
-            return;
-        }
-        let status = entry.status(tracker, at, &self.policy);
-        for (kind, report) in AlertKind::ALL.into_iter().zip(changes.alerts) {
-            let Some((event, level)) = report else {
-                continue;
-            };
-            let alert = Alert {
-                sequence: 0,
-                follower: Arc::clone(&entry.name),
-                kind,
-                event,
-                level,
-                at,
-                message: explain::alert(kind, event, level, &status),
-            };
-            // Sent under the lock of the log: subscribers receive alerts in the order of their numbers.
-            let mut log = self.alerts();
-            let alert = log.append(alert);
-            self.send(|| LagEvent::Alert(alert));
-        }
-    }
-
-    fn send(&self, event: impl FnOnce() -> LagEvent) {
-        if self.events.receiver_count() > 0 {
-            // Fails if the last subscriber has just been dropped.
-            let _ = self.events.send(event());
-        }
-    }
-}
-
-/// Watches the lag of any number of followers. Cheap to clone; all clones are the same monitor.
+/// Watches the lag of any number of followers. Cheap to clone; all clones are the same monitor. Its node
+/// owns it, so dropping a handle stops nothing.
 ///
 /// Methods that end in `_at` take the time as an argument, counted from when the monitor was
-/// created. They are for replaying a recording; do not mix them with the others.
+/// created. They are for replaying a recording on a node that is never started; do not mix them with the
+/// others.
 ///
 /// ```
 /// use std::time::Duration;
 /// use health_lag::{FollowerSpec, LagMonitor, Level, Sample};
 ///
-/// let monitor = LagMonitor::builder()
+/// let health = health_core::Health::new();
+/// let monitor = LagMonitor::builder(&health)
 ///     .warning(Duration::from_secs(2))
 ///     .critical(Duration::from_secs(20))
 ///     .build()?;
@@ -166,42 +51,13 @@ pub struct LagMonitor {
     pub(crate) shared: Arc<Shared>,
 }
 
-impl Default for LagMonitor {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl LagMonitor {
-    /// A monitor with the default limits.
-    pub fn new() -> Self {
-        LagMonitorBuilder::default().build_unchecked()
-    }
-
-    /// A builder for a monitor with other limits.
-    pub fn builder() -> LagMonitorBuilder {
-        LagMonitorBuilder::default()
-    }
-
-    pub(crate) fn with_policy(policy: LagPolicy, alert_log: usize) -> Self {
-        Self {
-            shared: Arc::new(Shared {
-                origin: clock::instant(),
-                started: clock::wall(),
-                policy,
-                registry: Mutex::default(),
-                alerts: Mutex::new(AlertLog::new(alert_log)),
-                events: broadcast::channel(CAPACITY).0,
-                samples: AtomicU64::new(0),
-                refused: AtomicU64::new(0),
-                level_changes: AtomicU64::new(0),
-                task: Mutex::default(),
-            }),
-        }
-    }
-
     fn handle(&self, entry: Arc<FollowerEntry>) -> Follower {
         Follower::new(Arc::clone(&self.shared), entry)
+    }
+
+    pub(crate) fn sources(&self) -> Vec<PolledSource> {
+        lock(&self.shared.sources).clone()
     }
 
     /// The limits of this monitor.
@@ -241,7 +97,7 @@ impl LagMonitor {
         spec: impl Into<FollowerSpec>,
         now: Duration,
     ) -> Result<Follower, RegisterFollowerError> {
-        let FollowerSpec { name, leader } = spec.into().validated()?;
+        let FollowerSpec { name, leader } = spec.into().validated(&self.shared.redaction)?;
         let mut registry = lock(&self.shared.registry);
         if registry.followers.contains_key(&name) {
             return Err(RegisterFollowerError::Taken(name.to_string()));
@@ -255,22 +111,6 @@ impl LagMonitor {
             .followers
             .insert(Arc::clone(&entry.name), Arc::clone(&entry));
         Ok(self.handle(entry))
-    }
-
-    pub(crate) fn unregister(&self, entry: &FollowerEntry, now: Duration) {
-        let mut registry = lock(&self.shared.registry);
-        if !entry.close(&self.shared, now) {
-            return;
-        }
-        registry.followers.remove(&entry.name);
-        if let Some(name) = &entry.leader
-            && registry
-                .leaders
-                .get(name)
-                .is_some_and(|it| it.strong_count() == 0)
-        {
-            registry.leaders.remove(name);
-        }
     }
 
     /// The leader of this name, if it has a follower.
@@ -344,57 +184,49 @@ impl LagMonitor {
         LagSubscription(self.shared.events.subscribe())
     }
 
-    /// Starts a task that checks once a second for missing samples, and for alerts that have been
-    /// pending for long enough. Without the task they are noticed at the next sample, or when the
-    /// status is read. The task ends with the monitor; a second call does nothing.
-    ///
-    /// # Errors
-    ///
-    /// [`NoRuntime`] outside of a tokio runtime.
-    pub fn start(&self) -> Result<(), NoRuntime> {
-        let runtime = Handle::try_current().map_err(|_| NoRuntime)?;
-        let mut task = lock(&self.shared.task);
-        if task.as_ref().is_none_or(AbortHandle::is_finished) {
-            let ticks = tick(Arc::downgrade(&self.shared));
-            *task = Some(runtime.spawn(ticks).abort_handle());
-        }
-        Ok(())
-    }
-
     /// Checks for missing samples and due alerts at the given time, when replaying a recording.
     pub fn advance_to(&self, now: Duration) {
         for follower in self.followers() {
             follower.inspect_at(now, |_| ());
         }
     }
-
-    /// Shows the followers as the section `lag` of the node's page, the worst first: the lag, the rates,
-    /// a chart of the last 120 samples with a forecast of the next minute, and the time until the lag
-    /// is critical. A task updates it every second, until the monitor is gone. 256 followers are shown,
-    /// and the others counted.
-    ///
-    /// # Errors
-    ///
-    /// The node has such a section already, or there is no tokio runtime.
-    pub fn section(&self, health: &Health) -> Result<(), health_core::Error> {
-        section::start(self, health)
-    }
 }
 
-/// There is no tokio runtime to start a task on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no tokio runtime; call this from within one")]
-pub struct NoRuntime;
+/// The alerts of a [`LagMonitor`]. For a stream of them, see [`LagMonitor::subscribe`].
+#[derive(Clone, Debug)]
+pub struct Alerts {
+    monitor: LagMonitor,
+}
 
-async fn tick(shared: Weak<Shared>) {
-    let mut ticks = interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let Some(shared) = shared.upgrade() else {
-            return;
-        };
-        let monitor = LagMonitor { shared };
-        monitor.advance_to(monitor.now());
+impl Alerts {
+    pub(crate) fn new(monitor: LagMonitor) -> Self {
+        Self { monitor }
+    }
+
+    /// The entries of the log from number `sequence` on; 0 or 1 for all.
+    pub fn since(&self, sequence: u64) -> AlertPage {
+        self.monitor.shared.alerts().since(sequence)
+    }
+
+    /// The alerts that are pending or firing, sorted by follower.
+    pub fn active(&self) -> Vec<ActiveAlert> {
+        self.active_at(self.monitor.now())
+    }
+
+    /// Like [`active`](Self::active), at the given time.
+    pub fn active_at(&self, now: Duration) -> Vec<ActiveAlert> {
+        let followers = self.monitor.followers();
+        let active = followers.iter().flat_map(|it| it.active_alerts(now));
+        active.collect()
+    }
+
+    /// How many events of this kind there were.
+    pub fn count(&self, kind: AlertKind, event: AlertEvent) -> u64 {
+        self.monitor.shared.alerts().count(kind, event)
+    }
+
+    /// How many entries the log dropped because it was full.
+    pub fn dropped(&self) -> u64 {
+        self.monitor.shared.alerts().dropped()
     }
 }

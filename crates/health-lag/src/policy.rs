@@ -1,18 +1,15 @@
-//! The limits of a monitor, and the builder that sets and checks them.
+//! The limits of a monitor, and their validation.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
 use crate::convert::{optional_seconds, seconds};
-use crate::monitor::LagMonitor;
 
 /// The longest time that a policy accepts: 10 years.
 const MAX_DURATION: Duration = Duration::from_hours(24 * 3_653);
-const DEFAULT_ALERTS: usize = 1_024;
-const MAX_ALERTS: usize = 1_000_000;
 
-/// The limits of a monitor. [`LagMonitor::builder`] sets them.
+/// The limits of a monitor. [`LagMonitorBuilder`](crate::LagMonitorBuilder) sets them.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct LagPolicy {
@@ -71,7 +68,7 @@ impl LagPolicy {
         self.warning.as_secs_f64() / 20.0
     }
 
-    fn validate(&self) -> Result<(), PolicyError> {
+    pub(crate) fn validate(&self) -> Result<(), BuildError> {
         let prediction = self.prediction.unwrap_or(MAX_DURATION);
         for (what, given, may_be_zero) in [
             ("the warning limit", self.warning, false),
@@ -84,26 +81,26 @@ impl LagPolicy {
             ("the cooldown", self.cooldown, true),
         ] {
             if given > MAX_DURATION || (given.is_zero() && !may_be_zero) {
-                return Err(PolicyError::Time { what, given });
+                return Err(BuildError::Time { what, given });
             }
         }
         if self.warning >= self.critical {
-            return Err(PolicyError::Order {
+            return Err(BuildError::Order {
                 warning: self.warning,
                 critical: self.critical,
             });
         }
         if !(0.0..=0.9).contains(&self.hysteresis) {
-            return Err(PolicyError::Hysteresis(self.hysteresis));
+            return Err(BuildError::Hysteresis(self.hysteresis));
         }
         Ok(())
     }
 }
 
-/// Why a policy is refused.
+/// Why a monitor cannot be built.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum PolicyError {
+pub enum BuildError {
     /// A time is zero or too long.
     #[error("{what} is {given:?}; it must be more than 0 and at most 10 years")]
     Time {
@@ -126,102 +123,12 @@ pub enum PolicyError {
     /// The capacity of the log of alerts is out of range.
     #[error("the log of alerts has room for {0}; it must be from 1 to 1000000")]
     AlertLog(usize),
-}
-
-/// Builds a [`LagMonitor`]. The defaults are those of [`LagPolicy`].
-#[derive(Clone, Debug)]
-#[must_use = "a builder does nothing until `build` is called"]
-pub struct LagMonitorBuilder {
-    policy: LagPolicy,
-    alert_log: usize,
-}
-
-impl Default for LagMonitorBuilder {
-    fn default() -> Self {
-        Self {
-            policy: LagPolicy::default(),
-            alert_log: DEFAULT_ALERTS,
-        }
-    }
-}
-
-impl LagMonitorBuilder {
-    /// The lag at which the level becomes warning; see [`LagPolicy::warning`].
-    pub fn warning(mut self, lag: Duration) -> Self {
-        self.policy.warning = lag;
-        self
-    }
-
-    /// The lag at which the level becomes critical; see [`LagPolicy::critical`].
-    pub fn critical(mut self, lag: Duration) -> Self {
-        self.policy.critical = lag;
-        self
-    }
-
-    /// How far the lag must fall below a limit, as a share of it; see [`LagPolicy::hysteresis`].
-    pub fn hysteresis(mut self, share: f64) -> Self {
-        self.policy.hysteresis = share;
-        self
-    }
-
-    /// How long a follower may make no progress; see [`LagPolicy::stalled`].
-    pub fn stalled(mut self, time: Duration) -> Self {
-        self.policy.stalled = time;
-        self
-    }
-
-    /// How long a follower may have no sample; see [`LagPolicy::silence`].
-    pub fn silence(mut self, time: Duration) -> Self {
-        self.policy.silence = time;
-        self
-    }
-
-    /// How long a condition holds before its alert fires; see [`LagPolicy::pending`].
-    pub fn pending(mut self, time: Duration) -> Self {
-        self.policy.pending = time;
-        self
-    }
-
-    /// How long a condition is over before its alert resolves; see [`LagPolicy::resolve_after`].
-    pub fn resolve_after(mut self, time: Duration) -> Self {
-        self.policy.resolve_after = time;
-        self
-    }
-
-    /// How long an alert does not fire again; see [`LagPolicy::cooldown`].
-    pub fn cooldown(mut self, time: Duration) -> Self {
-        self.policy.cooldown = time;
-        self
-    }
-
-    /// How far ahead a breach is predicted, `None` for no predictions; see [`LagPolicy::prediction`].
-    pub fn prediction(mut self, ahead: impl Into<Option<Duration>>) -> Self {
-        self.policy.prediction = ahead.into();
-        self
-    }
-
-    /// The capacity of the log of alerts; 1,024 by default.
-    pub fn alert_log(mut self, capacity: usize) -> Self {
-        self.alert_log = capacity;
-        self
-    }
-
-    /// Builds the monitor.
-    ///
-    /// # Errors
-    ///
-    /// [`PolicyError`] names the first value that is out of range.
-    pub fn build(self) -> Result<LagMonitor, PolicyError> {
-        self.policy.validate()?;
-        if !(1..=MAX_ALERTS).contains(&self.alert_log) {
-            return Err(PolicyError::AlertLog(self.alert_log));
-        }
-        Ok(self.build_unchecked())
-    }
-
-    pub(crate) fn build_unchecked(self) -> LagMonitor {
-        LagMonitor::with_policy(self.policy, self.alert_log)
-    }
+    /// The node has a monitor already.
+    #[error("the node has a lag monitor already; clone that one to add sources and followers")]
+    Duplicate,
+    /// The node refused the monitor's check.
+    #[error(transparent)]
+    Check(#[from] health_core::Error),
 }
 
 #[cfg(test)]
@@ -255,6 +162,5 @@ mod tests {
             assert!(error.contains(word), "{error}");
         }
         assert_eq!(LagPolicy::default().validate(), Ok(()));
-        assert!(LagMonitorBuilder::default().alert_log(0).build().is_err());
     }
 }

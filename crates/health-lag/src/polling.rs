@@ -2,27 +2,27 @@
 
 mod followers;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use health_core::integration::catch_panic;
-use health_core::model::Cause;
-use serde::Serialize;
+use health_core::model::{Cause, Lifecycle};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
 use self::followers::PolledFollowers;
 use crate::clock;
 use crate::follower::RegisterFollowerError;
-use crate::monitor::{LagMonitor, NoRuntime};
-use crate::source::{FollowerReading, LagSource, LeaderReading, Readings, SourceError};
+use crate::logging::FailureLog;
+use crate::monitor::LagMonitor;
+use crate::shared::{PolledSource, lock};
+use crate::source::{LagSource, PollState, Readings, SourceError};
 
 /// The longest interval and timeout.
 const MAX_DURATION: Duration = Duration::from_hours(24);
-/// The shortest time between two lines in the log about one source.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
+const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 impl LagMonitor {
     /// Polls a source for the followers of a leader.
@@ -31,6 +31,7 @@ impl LagMonitor {
     /// source has not named it for an hour, or at once if the source reports a
     /// [complete](Readings::complete) list. While polls fail, the followers have no data, and their
     /// status shows the reason. In names, characters that the monitor does not allow become `_`.
+    /// A source may have 10,000 followers. Further ones, and those whose name is taken, degrade the check.
     ///
     /// ```
     /// # use async_trait::async_trait;
@@ -45,8 +46,10 @@ impl LagMonitor {
     /// use health_lag::LagMonitor;
     ///
     /// # tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(async {
-    /// let monitor = LagMonitor::new();
+    /// let health = health_core::Health::new();
+    /// let monitor = LagMonitor::new(&health)?;
     /// let polling = monitor.poll("queue", Queue).expect("worker").start()?;
+    /// health.start()?;
     /// polling.watch().next().await;
     /// assert_eq!(monitor.get("worker").and_then(|it| it.status()).unwrap().explain(), "caught up");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -56,11 +59,11 @@ impl LagMonitor {
     pub fn poll(&self, leader: impl AsRef<str>, source: impl LagSource) -> Poller {
         Poller {
             followers: PolledFollowers::new(self.clone(), leader.as_ref()),
-            expected: Vec::new(),
+            expected: BTreeSet::new(),
             source: Arc::new(source),
             interval: Duration::from_secs(1),
             timeout: Duration::from_secs(5),
-            max_backoff: Duration::from_secs(10),
+            max_backoff: None,
         }
     }
 }
@@ -70,18 +73,18 @@ impl LagMonitor {
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
     followers: PolledFollowers,
-    expected: Vec<String>,
+    expected: BTreeSet<String>,
     source: Arc<dyn LagSource>,
     interval: Duration,
     timeout: Duration,
-    max_backoff: Duration,
+    max_backoff: Option<Duration>,
 }
 
 impl Poller {
     /// Adds a required follower. It has no data while the source does not name it, and stays
     /// registered.
     pub fn expect(mut self, follower: impl Into<String>) -> Self {
-        self.expected.push(follower.into());
+        self.expected.insert(follower.into());
         self
     }
 
@@ -103,36 +106,64 @@ impl Poller {
         self
     }
 
-    /// The longest pause after a failed poll.
+    /// The longest pause after a failed poll; from the interval to a day.
     pub fn max_backoff(mut self, pause: Duration) -> Self {
-        self.max_backoff = pause;
+        self.max_backoff = Some(pause);
         self
     }
 
-    /// Starts polling, until the returned handle is dropped. Starts the
-    /// [task of the monitor](LagMonitor::start) too.
+    /// Polls while the node runs: from [`Health::start`](health_core::Health::start) on, or at once if the node
+    /// was started. The returned handle may be dropped.
     ///
     /// # Errors
     ///
-    /// The interval or the timeout is zero or longer than a day, an expected follower cannot be
-    /// registered, or there is no tokio runtime.
+    /// A time is out of range, an expected follower cannot be registered, or the node has stopped.
     pub fn start(mut self) -> Result<Polling, PollError> {
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
                 return Err(PollError::Time(what, time));
             }
         }
-        self.followers.monitor.start()?;
-        for name in std::mem::take(&mut self.expected) {
-            self.followers.expect(name, clock::instant())?;
+        if let Some(pause) = self.max_backoff
+            && !(self.interval..=MAX_DURATION).contains(&pause)
+        {
+            return Err(PollError::Backoff(pause));
+        }
+        let monitor = self.followers.monitor.clone();
+        let health = monitor.shared.health.upgrade();
+        let health = health
+            .filter(|health| health.lifecycle() != Lifecycle::Stopped)
+            .ok_or(PollError::Stopped)?;
+        for name in &self.expected {
+            let registered = self.followers.expect(name, clock::instant());
+            registered.inspect_err(|_| self.followers.unregister_all())?;
         }
         let (publish, state) = watch::channel(Arc::default());
-        let runtime = tokio::runtime::Handle::try_current().map_err(|_| NoRuntime)?;
-        let task = runtime.spawn(self.run(publish));
-        Ok(Polling { task, state })
+        let source = PolledSource {
+            leader: self.followers.leader().to_owned(),
+            state: state.clone(),
+        };
+        lock(&monitor.shared.sources).push(source);
+        let stop = watch::Sender::new(false);
+        health.spawn(self.run(publish, stop.clone()));
+        Ok(Polling { stop, state })
     }
 
-    async fn run(mut self, publish: watch::Sender<Arc<PollState>>) {
+    async fn run(mut self, publish: watch::Sender<Arc<PollState>>, stop: watch::Sender<bool>) {
+        // `Polling::stop` waits until this receiver is dropped, so it never waits for an unstarted node.
+        let mut stopped = stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+            () = self.poll_forever(&publish) => {}
+        }
+        self.followers.unregister_all();
+        let state = publish.subscribe();
+        lock(&self.followers.monitor.shared.sources).retain(|it| !it.state.same_channel(&state));
+    }
+
+    async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
+        let shared = Arc::clone(&self.followers.monitor.shared);
         let mut state = PollState::default();
         let mut log = FailureLog::default();
         let mut running = JoinSet::new();
@@ -147,19 +178,25 @@ impl Poller {
                     failures = 0;
                     state.error = None;
                     state.leader = readings.leader.or(state.leader);
-                    state.followers = self.followers.update(readings, end);
+                    state.succeeded_at = Some(shared.now());
+                    (state.followers, state.unmonitored) = self.followers.update(readings, end);
                     (begin + self.interval).max(end)
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
                     state.failed += 1;
-                    let error = error.redacted();
+                    let error = error.redacted(&shared.redaction);
                     state.followers = self.followers.fail(&error);
                     state.error = Some(error);
                     end + self.backoff(failures)
                 }
             };
-            log.write(self.followers.leader(), state.error.as_ref(), end);
+            log.write(
+                self.followers.leader(),
+                state.error.as_ref(),
+                &shared.redaction,
+                end,
+            );
             publish.send_replace(Arc::new(state.clone()));
             sleep_until(next.into()).await;
         }
@@ -168,7 +205,10 @@ impl Poller {
     /// The pause after this many failures in a row.
     fn backoff(&self, failures: u32) -> Duration {
         let doubled = 1 << failures.saturating_sub(1).min(20);
-        let longest = self.max_backoff.max(self.interval);
+        let longest = self
+            .max_backoff
+            .unwrap_or(DEFAULT_MAX_BACKOFF)
+            .max(self.interval);
         self.interval.saturating_mul(doubled).min(longest)
     }
 }
@@ -207,34 +247,6 @@ async fn poll(
     }
 }
 
-/// Writes to the log when a source fails, fails differently, or answers again.
-#[derive(Debug, Default)]
-struct FailureLog {
-    /// The failure that was written last; `None` if the source answered.
-    failure: Option<String>,
-    at: Option<Instant>,
-}
-
-impl FailureLog {
-    fn write(&mut self, leader: &str, error: Option<&SourceError>, now: Instant) {
-        let failure = error.map(SourceError::message);
-        let is_recent = self.at.is_some_and(|at| now < at + LOG_INTERVAL);
-        if failure == self.failure.as_deref() || is_recent {
-            return;
-        }
-        if let Some(error) = error {
-            let private = error.error().map(ToString::to_string);
-            let private =
-                private.map(|it| crate::source::redact(&it, health_core::integration::MAX_MESSAGE));
-            tracing::warn!(%leader, error = private, "the replication lag is not known: {error}");
-        } else {
-            tracing::info!(%leader, "the replication lag is known again");
-        }
-        self.failure = failure.map(str::to_owned);
-        self.at = Some(now);
-    }
-}
-
 /// Why polling cannot start.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -245,31 +257,18 @@ pub enum PollError {
     /// An expected follower cannot be registered.
     #[error(transparent)]
     Register(#[from] RegisterFollowerError),
-    /// There is no tokio runtime.
-    #[error(transparent)]
-    NoRuntime(#[from] NoRuntime),
+    /// The longest pause after a failure is out of range.
+    #[error("max_backoff is {0:?}; it must be at least the interval and at most a day")]
+    Backoff(Duration),
+    /// The node has stopped, or was dropped.
+    #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
+    Stopped,
 }
 
-/// The results of the polls of a source.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct PollState {
-    /// The number of polls.
-    pub polls: u64,
-    /// The number of polls that failed.
-    pub failed: u64,
-    /// Why the last poll failed.
-    pub error: Option<SourceError>,
-    /// The position of the leader when it was last read.
-    pub leader: Option<LeaderReading>,
-    /// The last reading of each follower, by the name that the source uses.
-    pub followers: BTreeMap<String, FollowerReading>,
-}
-
-/// Polls a source until it is dropped.
+/// A handle on a polled source. Polling continues when the handle is dropped.
 #[derive(Debug)]
-#[must_use = "polling ends when this is dropped"]
 pub struct Polling {
-    task: JoinHandle<()>,
+    stop: watch::Sender<bool>,
     state: watch::Receiver<Arc<PollState>>,
 }
 
@@ -284,16 +283,11 @@ impl Polling {
         PollWatch(self.state.clone())
     }
 
-    /// Ends polling: nothing is pushed after this returns.
-    pub async fn stop(mut self) {
-        self.task.abort();
-        let _ = (&mut self.task).await;
-    }
-}
-
-impl Drop for Polling {
-    fn drop(&mut self) {
-        self.task.abort();
+    /// Stops polling, and removes the source and its followers from the monitor. Nothing is pushed after this
+    /// returns. Cancel safe: once the future was polled, polling stops.
+    pub async fn stop(self) {
+        self.stop.send_replace(true);
+        self.stop.closed().await;
     }
 }
 

@@ -1,59 +1,32 @@
 //! The followers as a section of the node's page: their status, recent lags and forecasts.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{
-    CheckStatus, Error, Health,
-    extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, SectionSpec, Series},
-};
-use tokio::runtime::Handle;
-use tokio::time::{MissedTickBehavior, interval};
+use health_core::CheckStatus;
+use health_core::extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, Series};
 
-use crate::check::health_status;
+use crate::check::{failing_sources, health_status, worst_first};
 use crate::forecast::{Crossing, Forecast};
-use crate::monitor::{LagMonitor, Shared};
+use crate::monitor::LagMonitor;
 use crate::policy::LagPolicy;
 use crate::status::FollowerStatus;
 
-const TICK: Duration = Duration::from_secs(1);
 /// How far ahead the chart shows the forecast, and in how many steps.
 const HORIZON: Duration = Duration::from_mins(1);
 const STEPS: u32 = 20;
 
-pub(crate) fn start(monitor: &LagMonitor, health: &Health) -> Result<(), Error> {
-    let runtime = Handle::try_current().map_err(|_| Error::NoRuntime)?;
-    let section = health.section(SectionSpec::new("lag").title("Replication lag"))?;
-    runtime.spawn(update(section, Arc::downgrade(&monitor.shared)));
-    Ok(())
-}
-
-async fn update(section: Section, shared: Weak<Shared>) {
-    let mut recent = RecentLags::default();
-    let mut ticks = interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let Some(shared) = shared.upgrade() else {
-            return;
-        };
-        let monitor = LagMonitor { shared };
-        section.push(rows(&monitor, monitor.now(), &mut recent));
-    }
-}
-
-/// A row for each follower, the worst first.
-fn rows(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Vec<Row> {
-    let mut statuses = monitor.statuses_at(now);
-    statuses.sort_by(|a, b| {
-        let worst_first = health_status(b).cmp(&health_status(a));
-        worst_first.then_with(|| a.follower.cmp(&b.follower))
+/// A row for each failing source, and then for each follower, the worst first.
+pub(crate) fn section(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Section {
+    let sources = failing_sources(monitor, now).into_iter().map(|source| {
+        Row::new(format!("source {}", source.leader))
+            .status(CheckStatus::from(Some(source.status)))
+            .message(source.message)
     });
-    // The section counts the rows that do not fit.
-    let (shown, rest) = statuses.split_at(statuses.len().min(MAX_ROWS));
-    recent.observe(now, shown);
-    let shown = shown.iter().map(|status| {
+    let statuses = worst_first(monitor.statuses_at(now));
+    recent.observe(now, &statuses);
+    let followers = statuses.iter().map(|status| {
         let follower = monitor.get(&status.follower);
         let steps = (1..=STEPS).map(|step| HORIZON * step / STEPS);
         let forecasts: Vec<_> = steps
@@ -66,19 +39,21 @@ fn rows(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Vec<Row
             monitor.policy(),
         )
     });
-    let rest = rest.iter().map(|status| Row::new(&*status.follower));
-    shown.chain(rest).collect()
+    let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
+    let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
+    section.dropped = dropped as u64;
+    section
 }
 
 /// The lags of the last samples, by follower.
 #[derive(Debug, Default)]
-struct RecentLags(BTreeMap<Arc<str>, VecDeque<(Duration, f64)>>);
+pub(crate) struct RecentLags(BTreeMap<Arc<str>, VecDeque<(Duration, f64)>>);
 
 impl RecentLags {
-    /// Adds the lags of new samples, and forgets the followers that are not among these.
-    fn observe(&mut self, now: Duration, statuses: &[FollowerStatus]) {
+    /// Adds the lags of new samples, and forgets the followers that have no row.
+    pub(crate) fn observe(&mut self, now: Duration, statuses: &[FollowerStatus]) {
         let mut before = std::mem::take(&mut self.0);
-        for status in statuses {
+        for status in statuses.iter().take(MAX_ROWS) {
             let mut points = before.remove(&status.follower).unwrap_or_default();
             if let (Some(lag), Some(age)) = (status.lag_duration(), status.last_sample_age) {
                 let at = now.saturating_sub(age);
@@ -165,7 +140,7 @@ mod tests {
 
     /// A follower that stops after 10 s, and one that keeps up, sampled each second.
     fn rows_after(until: u64, silent_from: u64) -> Vec<Row> {
-        let monitor = LagMonitor::new();
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let stops = monitor.follower_at("b", Duration::ZERO).unwrap();
         let keeps_up = monitor.follower_at("a", Duration::ZERO).unwrap();
         let mut recent = RecentLags::default();
@@ -180,7 +155,7 @@ mod tests {
                     .push_at(now, Sample::new(100 * second, 100 * second))
                     .unwrap();
             }
-            shown = rows(&monitor, now, &mut recent);
+            shown = section(&monitor, now, &mut recent).rows;
         }
         shown
     }

@@ -1,9 +1,11 @@
 //! Sources of samples that are polled: the trait, and what a poll returns.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::integration::{MAX_MESSAGE, Redaction};
@@ -86,6 +88,26 @@ impl Readings {
     }
 }
 
+/// The results of the polls of a source.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct PollState {
+    /// The number of polls.
+    pub polls: u64,
+    /// The number of polls that failed.
+    pub failed: u64,
+    /// Why the last poll failed.
+    pub error: Option<SourceError>,
+    /// The position of the leader when it was last read.
+    pub leader: Option<LeaderReading>,
+    /// The last reading of each follower, by the name that the source uses.
+    pub followers: BTreeMap<String, FollowerReading>,
+    /// How many followers the monitor refused at the last successful poll.
+    pub unmonitored: usize,
+    /// When a poll last succeeded, since the monitor was created.
+    #[serde(skip)]
+    pub(crate) succeeded_at: Option<Duration>,
+}
+
 /// The position of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct LeaderReading {
@@ -134,10 +156,13 @@ impl FollowerReading {
     }
 
     /// Removes credentials from the texts, and truncates them.
-    pub(crate) fn redacted(self) -> Self {
+    pub(crate) fn redacted(self, redaction: &Redaction) -> Self {
         Self {
-            sample: self.sample.map_err(SourceError::redacted),
-            remark: self.remark.map(|remark| redact(&remark, MAX_MESSAGE)),
+            follower: redaction.line(&self.follower),
+            sample: self.sample.map_err(|error| error.redacted(redaction)),
+            remark: self
+                .remark
+                .map(|remark| redact(redaction, &remark, MAX_MESSAGE)),
             ..self
         }
     }
@@ -160,7 +185,7 @@ pub struct SourceError {
 }
 
 impl SourceError {
-    /// What is wrong, and the remedy. The message must not contain credentials.
+    /// What is wrong, and the remedy. The monitor applies the node's redaction to it.
     pub fn new(message: impl Into<Cow<'static, str>>) -> Self {
         Self::with_cause(message, Cause::Reported)
     }
@@ -194,22 +219,22 @@ impl SourceError {
         self.error.as_deref()
     }
 
-    pub(crate) fn redacted(self) -> Self {
+    pub(crate) fn redacted(self, redaction: &Redaction) -> Self {
         Self {
-            message: redact(&self.message, MAX_MESSAGE).into(),
+            message: redact(redaction, &self.message, MAX_MESSAGE).into(),
             ..self
         }
     }
 
     /// The message as it is kept with a follower.
-    pub(crate) fn short_message(&self) -> Arc<str> {
-        redact(&self.message, MAX_SHORT_MESSAGE).into()
+    pub(crate) fn short_message(&self, redaction: &Redaction) -> Arc<str> {
+        redact(redaction, &self.message, MAX_SHORT_MESSAGE).into()
     }
 }
 
 /// Removes credentials from `text`, and shortens it to `length` bytes.
-pub(crate) fn redact(text: &str, length: usize) -> String {
-    let mut text = Redaction::default().text(text).into_owned();
+fn redact(redaction: &Redaction, text: &str, length: usize) -> String {
+    let mut text = redaction.line(text);
     text.truncate(text.floor_char_boundary(length));
     text
 }

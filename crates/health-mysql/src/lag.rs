@@ -7,8 +7,9 @@
 //! use health_lag::LagMonitor;
 //! use health_mysql::lag::MysqlReplica;
 //!
-//! let monitor = LagMonitor::new();
-//! let polling = monitor.poll("db1", MysqlReplica::by_gtid("db2", db2).primary(db1)).start()?;
+//! # let health = health_core::Health::new();
+//! let monitor = LagMonitor::new(&health)?;
+//! monitor.poll("db1", MysqlReplica::by_gtid("db2", db2).primary(db1)).start()?;
 //! # Ok(())
 //! # }
 //! ```

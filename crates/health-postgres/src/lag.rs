@@ -7,8 +7,9 @@
 //! use health_lag::LagMonitor;
 //! use health_postgres::lag::PostgresPrimary;
 //!
-//! let monitor = LagMonitor::new();
-//! let polling = monitor.poll("primary", PostgresPrimary::new(pool.clone())).start()?;
+//! # let health = health_core::Health::new();
+//! let monitor = LagMonitor::new(&health)?;
+//! monitor.poll("primary", PostgresPrimary::new(pool.clone())).start()?;
 //! # Ok(())
 //! # }
 //! ```

@@ -6,8 +6,9 @@
 //! use health_lag::LagMonitor;
 //! use health_redis::lag::RedisPrimary;
 //!
-//! let monitor = LagMonitor::new();
-//! let polling = monitor.poll("cache", RedisPrimary::new(connection)).start()?;
+//! # let health = health_core::Health::new();
+//! let monitor = LagMonitor::new(&health)?;
+//! monitor.poll("cache", RedisPrimary::new(connection)).start()?;
 //! # Ok(())
 //! # }
 //! ```

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{Alert, AlertEvent, AlertKind};
 
-/// A part of the log of alerts; see [`Alerts::since`](super::Alerts::since).
+/// A part of the log of alerts; see [`Alerts::since`](crate::Alerts::since).
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct AlertPage {
     /// The entries, the oldest first.

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::follower::{Follower, FollowerSpec, MAX_NAME, RegisterFollowerError, is_allowed};
-use crate::monitor::{LagMonitor, lock};
+use crate::monitor::LagMonitor;
 use crate::position::PreviousSample;
 use crate::sample::Sample;
+use crate::shared::lock;
 use crate::source::{FollowerReading, LeaderReading, Readings, SourceError};
 
 /// A follower that has not been named for this time is unregistered.
 const FORGET_AFTER: Duration = Duration::from_hours(1);
 /// The maximum number of followers of one source. If there are more, those that are not named are
 /// unregistered first.
-const MAX_FOLLOWERS: usize = 1_000;
+const MAX_FOLLOWERS: usize = 10_000;
 
 /// The followers of one source, by the names that it uses.
 #[derive(Debug)]
@@ -28,8 +29,7 @@ pub(super) struct PolledFollowers {
 
 #[derive(Debug)]
 struct PolledFollower {
-    /// `None` if the monitor refused the follower.
-    follower: Option<Follower>,
+    follower: Follower,
     is_expected: bool,
     last_named: Instant,
 }
@@ -37,9 +37,9 @@ struct PolledFollower {
 impl PolledFollowers {
     pub(super) fn new(monitor: LagMonitor, leader: &str) -> Self {
         Self {
+            leader: valid_name(&monitor.shared.redaction.line(leader)),
             monitor,
             prefix: String::new(),
-            leader: valid_name(leader),
             known: BTreeMap::new(),
             previous: None,
         }
@@ -50,13 +50,10 @@ impl PolledFollowers {
     }
 
     /// Registers a follower that is never forgotten.
-    pub(super) fn expect(
-        &mut self,
-        name: String,
-        now: Instant,
-    ) -> Result<(), RegisterFollowerError> {
+    pub(super) fn expect(&mut self, name: &str, now: Instant) -> Result<(), RegisterFollowerError> {
+        let name = self.monitor.shared.redaction.line(name);
         let known = PolledFollower {
-            follower: Some(self.register(&name)?),
+            follower: self.register(&name)?,
             is_expected: true,
             last_named: now,
         };
@@ -67,12 +64,11 @@ impl PolledFollowers {
     /// Registers a follower, or reuses a registered one of the same name and leader.
     fn register(&self, name: &str) -> Result<Follower, RegisterFollowerError> {
         let name = valid_name(&format!("{}{name}", self.prefix));
-        let mut others = self.known.values().filter_map(|it| it.follower.as_ref());
-        if others.any(|it| it.name() == name) {
-            return Err(RegisterFollowerError::Taken(name));
-        }
         let registered = self.monitor.get(&name);
         match registered.filter(|it| it.leader() == Some(&self.leader)) {
+            Some(_) if self.known.values().any(|it| it.follower.name() == name) => {
+                Err(RegisterFollowerError::Taken(name))
+            }
             Some(follower) => Ok(follower),
             None => self
                 .monitor
@@ -80,13 +76,40 @@ impl PolledFollowers {
         }
     }
 
-    /// Pushes the result of a poll. Returns what is known of each follower.
+    pub(super) fn unregister_all(&self) {
+        for known in self.known.values() {
+            known.follower.unregister();
+        }
+    }
+
+    /// Forgets the followers that the service or another source unregistered. Expected ones return at once,
+    /// the others when they are named.
+    fn forget_unregistered(&mut self, now: Instant) {
+        let gone = self
+            .known
+            .extract_if(.., |_, it| it.follower.status().is_none());
+        let expected: Vec<_> = gone.filter(|(_, it)| it.is_expected).collect();
+        for (name, known) in expected {
+            if self.expect(&name, now).is_err() {
+                self.known.insert(name, known);
+            }
+        }
+    }
+
+    /// Pushes the result of a poll. Returns what is known of each follower, and how many were refused.
     pub(super) fn update(
         &mut self,
         readings: Readings,
         now: Instant,
-    ) -> BTreeMap<String, FollowerReading> {
-        let mut named = by_name(readings.followers);
+    ) -> (BTreeMap<String, FollowerReading>, usize) {
+        self.forget_unregistered(now);
+        let redaction = &self.monitor.shared.redaction;
+        let mut named = by_name(
+            readings
+                .followers
+                .into_iter()
+                .map(|it| it.redacted(redaction)),
+        );
         let is_full = self.known.len() >= MAX_FOLLOWERS;
         self.known.retain(|name, known| {
             if named.contains_key(name) {
@@ -95,9 +118,7 @@ impl PolledFollowers {
             }
             let is_old = now.saturating_duration_since(known.last_named) >= FORGET_AFTER;
             if !known.is_expected && (readings.complete || is_full || is_old) {
-                if let Some(follower) = &known.follower {
-                    follower.unregister();
-                }
+                known.follower.unregister();
                 return false;
             }
             let missing = SourceError::new(
@@ -109,31 +130,32 @@ impl PolledFollowers {
             );
             true
         });
+        let count = named.len();
         named.retain(|name, reading| self.push(name, reading, now));
         if let Some(leader) = readings.leader {
             self.push_leader(leader);
         }
-        named
+        let refused = count - named.len();
+        (named, refused)
     }
 
-    /// Pushes a reading. Returns false if there is no room for the follower.
+    /// Pushes a reading. Returns false if the follower cannot be registered.
     fn push(&mut self, name: &str, reading: &FollowerReading, now: Instant) -> bool {
         if !self.known.contains_key(name) {
             if self.known.len() >= MAX_FOLLOWERS {
                 return false;
             }
-            let follower = self.register(name);
-            if let Err(error) = &follower {
-                tracing::warn!(leader = %self.leader, "a follower is not monitored: {error}");
-            }
+            let Ok(follower) = self.register(name) else {
+                return false;
+            };
             let known = PolledFollower {
-                follower: follower.ok(),
+                follower,
                 is_expected: false,
                 last_named: now,
             };
             self.known.insert(name.to_owned(), known);
         }
-        if let Some(follower) = self.known.get(name).and_then(|it| it.follower.as_ref()) {
+        if let Some(PolledFollower { follower, .. }) = self.known.get(name) {
             match &reading.sample {
                 // The follower counts the samples that it refuses.
                 Ok(sample) => drop(follower.push(*sample)),
@@ -154,9 +176,7 @@ impl PolledFollowers {
     /// Reports a failed poll to all followers.
     pub(super) fn fail(&self, error: &SourceError) -> BTreeMap<String, FollowerReading> {
         let known = self.known.iter().map(|(name, known)| {
-            if let Some(follower) = &known.follower {
-                follower.failed(error);
-            }
+            known.follower.failed(error);
             (
                 name.clone(),
                 FollowerReading::new(name.clone(), Err(error.clone())),
@@ -167,11 +187,11 @@ impl PolledFollowers {
 }
 
 /// The readings by name. A name that several followers have is an error.
-fn by_name(readings: Vec<FollowerReading>) -> BTreeMap<String, FollowerReading> {
+fn by_name(readings: impl Iterator<Item = FollowerReading>) -> BTreeMap<String, FollowerReading> {
     let mut by_name = BTreeMap::new();
     for reading in readings {
         let name = reading.follower.clone();
-        if by_name.insert(name.clone(), reading.redacted()).is_some() {
+        if by_name.insert(name.clone(), reading).is_some() {
             let error = SourceError::new("several followers have this name; give each its own");
             by_name.insert(name.clone(), FollowerReading::new(name, Err(error)));
         }
@@ -211,10 +231,10 @@ mod tests {
     /// The followers that are registered after polls a minute apart.
     #[test]
     fn followers_are_registered_when_they_are_named_and_later_forgotten() {
-        let monitor = LagMonitor::new();
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let origin = crate::clock::instant();
-        followers.expect("must".to_owned(), origin).unwrap();
+        followers.expect("must", origin).unwrap();
         let names = || -> Vec<String> {
             let followers = monitor.followers();
             followers.iter().map(|it| it.name().to_owned()).collect()
@@ -237,18 +257,23 @@ mod tests {
         followers.update(readings(&["x y", "x_y", "z"]), origin);
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);
-        let twice = followers.update(readings(&["e", "e"]), origin);
+        let (twice, _) = followers.update(readings(&["e", "e"]), origin);
         assert!(twice["e"].sample.is_err());
         assert_eq!(status("e").samples, 0);
         // Another source of the same leader goes on with its followers.
         let mut next = PolledFollowers::new(monitor.clone(), "db1");
         next.update(readings(&["c"]), origin);
         assert_eq!(status("c").samples, 2);
+        // Stopping the first source does not remove what the second one needs.
+        next.expect("must", origin).unwrap();
+        followers.unregister_all();
+        next.update(readings(&["c"]), origin);
+        assert_eq!(names(), ["c", "must", "z"]);
     }
 
     #[test]
     fn followers_are_bounded() {
-        let monitor = LagMonitor::new();
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let now = crate::clock::instant();
         let many = |from: usize| {
@@ -257,9 +282,9 @@ mod tests {
                 .collect();
             readings(&names.iter().map(String::as_str).collect::<Vec<_>>())
         };
-        for from in [0, 5_000] {
-            let known = followers.update(many(from), now);
-            assert_eq!(known.len(), MAX_FOLLOWERS);
+        for from in [0, 50_000] {
+            let (known, refused) = followers.update(many(from), now);
+            assert_eq!((known.len(), refused), (MAX_FOLLOWERS, 5));
             assert_eq!(monitor.followers().len(), MAX_FOLLOWERS);
         }
     }
@@ -268,7 +293,7 @@ mod tests {
     /// are not interpolated.
     #[tokio::test(start_paused = true)]
     async fn the_position_of_the_leader_counts_without_followers() {
-        let monitor = LagMonitor::new();
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let reading = |leader, applied| FollowerReading::new("a", Ok(Sample::new(leader, applied)));
         let now = crate::clock::instant();

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{Alert, LagEvent, LagMonitor, Level};
 
-use crate::secs;
+use crate::{secs, unstarted};
 
 /// Makes this many followers critical.
 fn alarm(monitor: &LagMonitor, followers: u64) {
@@ -17,7 +18,10 @@ fn alarm(monitor: &LagMonitor, followers: u64) {
 
 #[test]
 fn a_full_log_keeps_the_newest_alerts() {
-    let monitor = LagMonitor::builder().alert_log(10).build().unwrap();
+    let monitor = LagMonitor::builder(&Health::new())
+        .alert_log(10)
+        .build()
+        .unwrap();
     alarm(&monitor, 25);
     let page = monitor.alerts().since(1);
     let numbers: Vec<_> = page.alerts.iter().map(|it| it.sequence).collect();
@@ -30,7 +34,7 @@ fn a_full_log_keeps_the_newest_alerts() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_subscriber_loses_the_oldest_events_and_learns_how_many() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let mut events = monitor.subscribe();
     // Each follower causes a transition and an alert.
     alarm(&monitor, 150);
@@ -52,7 +56,7 @@ async fn a_slow_subscriber_loses_the_oldest_events_and_learns_how_many() {
 
 #[test]
 fn the_keys_in_json_name_the_units() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     alarm(&monitor, 1);
     let alert: &Alert = &monitor.alerts().since(1).alerts[0];
     let json = serde_json::to_value(alert).unwrap();
@@ -75,7 +79,7 @@ fn the_keys_in_json_name_the_units() {
 
 #[test]
 fn the_json_of_an_alert_event_has_no_duplicate_key() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     alarm(&monitor, 1);
     let alert = monitor.alerts().since(1).alerts.remove(0);
     let json = serde_json::to_string(&LagEvent::Alert(alert)).unwrap();

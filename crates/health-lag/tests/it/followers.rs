@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use health_lag::{FollowerSpec, LagMonitor, RegisterFollowerError, Sample};
 
-use crate::{conditions, push, secs, status};
+use crate::{conditions, push, secs, status, unstarted};
 
 fn two_followers() -> (LagMonitor, [health_lag::Follower; 2]) {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let followers = ["a", "b"].map(|name| {
         let spec = FollowerSpec::new(name).of("primary");
         monitor.follower_at(spec, Duration::ZERO).unwrap()

@@ -3,9 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
-use health_lag::{FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError};
+use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use health_testkit::harness::{alone, descriptors, eventually, leak_runs, resident_bytes};
+
+use crate::started;
 
 const WARM: u64 = 100;
 const SLACK_BYTES: u64 = 1 << 20;
@@ -63,7 +65,7 @@ fn polling_leaks_nothing() {
             .build()
             .unwrap();
         runtime.block_on(async {
-            let monitor = LagMonitor::new();
+            let (_health, monitor) = started();
             let polling = monitor
                 .poll("leader", FlakySource::default())
                 .start()

@@ -11,11 +11,11 @@
 )]
 
 mod alerts;
+mod attached;
 mod check;
 mod followers;
 mod leaks;
 mod memory;
-#[cfg(feature = "prometheus")]
 mod metrics;
 #[cfg(feature = "openraft")]
 mod monitored;
@@ -30,15 +30,29 @@ mod time;
 
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{Condition, Follower, FollowerStatus, LagMonitor, Sample};
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
+/// A running node, and its monitor.
+fn started() -> (Health, LagMonitor) {
+    let health = Health::new();
+    health.start().unwrap();
+    let monitor = LagMonitor::new(&health).unwrap();
+    (health, monitor)
+}
+
+/// A monitor without a background task.
+fn unstarted() -> LagMonitor {
+    LagMonitor::new(&Health::new()).unwrap()
+}
+
 /// A monitor of one follower.
 fn one_follower() -> (LagMonitor, Follower) {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
     (monitor, follower)
 }

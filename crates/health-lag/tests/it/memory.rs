@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use health_lag::{Follower, FollowerSpec, LagMonitor, Sample, SourceError};
 
+use crate::unstarted;
+
 const FOLLOWER: i64 = 2 * 1024;
 const LEADER: i64 = 16 * 1024 + 512;
 const MANY: u32 = 65;
@@ -39,7 +41,7 @@ fn push(followers: &[Follower], every: Duration, steps: std::ops::Range<u32>) {
 #[test]
 fn memory_is_bounded_at_any_rate_of_samples() {
     for every in [Duration::from_secs(1), Duration::from_micros(100)] {
-        let shared = LagMonitor::new();
+        let shared = unstarted();
         let mut followers = Vec::with_capacity(300);
         let all = grown_by(|| {
             register(&shared, &mut followers, |_| "leader".to_owned());
@@ -51,7 +53,7 @@ fn memory_is_bounded_at_any_rate_of_samples() {
             "{follower} bytes each, every {every:?}"
         );
 
-        let apart = LagMonitor::new();
+        let apart = unstarted();
         let mut followers = Vec::with_capacity(300);
         let all = grown_by(|| {
             register(&apart, &mut followers, |number| format!("{number:060}"));
@@ -66,7 +68,7 @@ fn memory_is_bounded_at_any_rate_of_samples() {
 
 #[test]
 fn followers_that_are_unregistered_leave_nothing_behind() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let come_and_go = || {
         let mut followers = Vec::new();
         register(&monitor, &mut followers, |number| {

@@ -2,27 +2,47 @@
 
 use std::time::Duration;
 
-use health_lag::{LagCollector, LagMonitor, Sample};
-use prometheus::{Registry, TextEncoder};
+use health_core::Health;
+use health_lag::{LagMonitor, Sample};
 
-fn scrape(registry: &Registry) -> String {
-    let families = registry.gather();
-    TextEncoder::new().encode_to_string(&families).unwrap()
+use crate::started;
+
+/// A line for each series, with its labels sorted.
+pub(crate) fn scrape(health: &Health) -> String {
+    let mut lines = Vec::new();
+    for metric in health.extension_metrics() {
+        for mut sample in metric.samples {
+            sample.labels.sort();
+            let labels: Vec<_> = sample
+                .labels
+                .iter()
+                .map(|(name, value)| format!("{name}={value:?}"))
+                .collect();
+            lines.push(format!(
+                "{}{{{}}} {}",
+                metric.name,
+                labels.join(","),
+                sample.value
+            ));
+        }
+    }
+    lines.join("\n").replace("{}", "")
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_follower_has_its_metrics() {
-    let monitor = LagMonitor::new();
-    let registry = Registry::new();
-    let collector = LagCollector::new(&monitor).unwrap().followers(2);
-    registry.register(Box::new(collector)).unwrap();
+    let health = Health::new();
+    let monitor = LagMonitor::builder(&health)
+        .followers_in_metrics(3)
+        .build()
+        .unwrap();
     for (name, lag) in [("a", 1.5), ("b", 40.0), ("c", 2.0)] {
         let follower = monitor.follower(name).unwrap();
         follower.push_lag(lag, 7).unwrap();
     }
     monitor.follower("aa").unwrap();
     let _ = monitor.get("a").unwrap().push_lag(f64::NAN, 1);
-    let text = scrape(&registry);
+    let text = scrape(&health);
     for line in [
         "health_lag_seconds{follower=\"a\"} 1.5",
         "health_lag_behind{follower=\"a\"} 7",
@@ -33,12 +53,12 @@ async fn each_follower_has_its_metrics() {
         "health_lag_followers{level=\"normal\"} 2",
         "health_lag_followers{level=\"critical\"} 1",
         "health_lag_followers{level=\"unknown\"} 1",
-        "health_lag_followers_not_shown 2",
+        "health_lag_followers_not_shown 1",
         "health_lag_max_seconds 40",
         "health_lag_samples_total 3",
         "health_lag_samples_refused_total 1",
         "health_lag_alerts_total{event=\"firing\",kind=\"lag\"} 1",
-        "# TYPE health_lag_alerts_dropped_total counter",
+        "health_lag_alerts_dropped_total 0",
     ] {
         assert!(text.lines().any(|found| found == line), "{line}: {text}");
     }
@@ -49,14 +69,16 @@ async fn each_follower_has_its_metrics() {
     );
 
     assert!(
-        !text.contains("health_lag_breach_in_seconds{"),
+        !text.contains("health_lag_breach_in_seconds{follower=\"a\"}"),
         "no breach is in sight"
     );
+
+    assert_eq!(health.extension_state().lag, Some(Duration::from_secs(40)));
 
     monitor.get("b").unwrap().unregister();
     tokio::time::advance(Duration::from_secs(40)).await;
     monitor.get("a").unwrap().push(Sample::new(1, 1)).unwrap();
-    let text = scrape(&registry);
+    let text = scrape(&health);
     assert!(!text.contains("follower=\"b\""), "{text}");
     assert!(text.contains("health_lag_seconds{follower=\"a\"} 0"));
     assert!(text.contains("health_lag_samples_total 4"));
@@ -64,10 +86,7 @@ async fn each_follower_has_its_metrics() {
 
 #[tokio::test(start_paused = true)]
 async fn the_forecast_is_exported() {
-    let monitor = LagMonitor::new();
-    let registry = Registry::new();
-    let collector = LagCollector::new(&monitor).unwrap();
-    registry.register(Box::new(collector)).unwrap();
+    let (health, monitor) = started();
     let follower = monitor.follower("a").unwrap();
     let figure = |text: &str, name: &str| -> Option<f64> {
         let mut lines = text.lines();
@@ -81,7 +100,7 @@ async fn the_forecast_is_exported() {
             let lag = lag.map_or(0.0, |it| it.as_secs_f64()) + 0.5;
             follower.push_lag(lag, 1).unwrap();
         }
-        scrape(&registry)
+        scrape(&health)
     };
     let text = grow(30).await;
     let left = figure(&text, "health_lag_breach_in_seconds{follower=\"a\"}").unwrap();
@@ -97,7 +116,7 @@ async fn the_forecast_is_exported() {
     assert!(text.contains("health_lag_breach_in_seconds{follower=\"a\"} 0"));
 
     tokio::time::advance(Duration::from_mins(1)).await;
-    let text = scrape(&registry);
+    let text = scrape(&health);
     assert!(text.contains("condition=\"no_data\",follower=\"a\"} 1"));
     for family in ["breach_in_seconds", "forecast_seconds", "seconds"] {
         let name = format!("health_lag_{family}{{");

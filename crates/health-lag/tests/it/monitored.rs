@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{Condition, FollowerStatus, LagMonitor, LagSource, Level, Polling};
 
 use health_testkit::harness::eventually;
@@ -13,11 +14,14 @@ pub(crate) const SHORT: Duration = Duration::from_millis(700);
 pub(crate) struct MonitoredFollower {
     pub(crate) monitor: LagMonitor,
     follower: String,
+    _health: Health,
 }
 
 impl MonitoredFollower {
     pub(crate) fn new(follower: impl Into<String>) -> Self {
-        let monitor = LagMonitor::builder()
+        let health = Health::new();
+        health.start().unwrap();
+        let monitor = LagMonitor::builder(&health)
             .stalled(SHORT)
             .silence(SHORT)
             .warning(SHORT)
@@ -27,7 +31,11 @@ impl MonitoredFollower {
             .build()
             .unwrap();
         let follower = follower.into();
-        Self { monitor, follower }
+        Self {
+            monitor,
+            follower,
+            _health: health,
+        }
     }
 
     /// Polls `source` into the monitor.

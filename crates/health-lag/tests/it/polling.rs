@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use health_core::model::Cause;
 use health_lag::{
-    Condition, FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Readings, Sample,
-    SourceError,
+    Condition, FollowerReading, LagMonitor, LagSource, PollError, PollState, PollWatch, Readings,
+    Sample, SourceError,
 };
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
-use crate::secs;
+use crate::{secs, started, unstarted};
 
 /// What a poll does.
 #[derive(Clone, Debug)]
@@ -113,7 +114,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
         PollBehaviour::PanicsAtOnce,
         PollBehaviour::Names(&["a"]),
     ]);
-    let monitor = LagMonitor::new();
+    let (_health, monitor) = started();
     let polling = monitor.poll("db", script.clone()).start().unwrap();
     let mut watch = polling.watch();
     for (expected, samples) in [
@@ -161,8 +162,8 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
             PollBehaviour::Names(&["a"]),
             silent.clone(),
         ]);
-        let monitor = LagMonitor::new();
-        let _polling = monitor.poll("db", script).expect("never").start().unwrap();
+        let (_health, monitor) = started();
+        monitor.poll("db", script).expect("never").start().unwrap();
         sleep(Duration::from_millis(1_500)).await;
         let has_data = |name| {
             let status = monitor.get(name).unwrap().status().unwrap();
@@ -184,7 +185,7 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
         PollBehaviour::Blocks(Arc::new(Mutex::new(blocked))),
         PollBehaviour::Names(&["a"]),
     ]);
-    let monitor = LagMonitor::new();
+    let (_health, monitor) = started();
     let polling = monitor
         .poll("db", script.clone())
         .interval(Duration::from_millis(5))
@@ -219,7 +220,7 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
         PollBehaviour::Names(&["a"]),
         PollBehaviour::Names(&["a"]),
     ]);
-    let monitor = LagMonitor::new();
+    let (_health, monitor) = started();
     let polling = monitor
         .poll("db", script.clone())
         .interval(Duration::from_millis(500))
@@ -237,29 +238,48 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_handle_ends_a_running_poll() {
-    let script = ScriptedSource::new(&[PollBehaviour::Hangs]);
-    let polling = LagMonitor::new()
-        .poll("db", script.clone())
-        .start()
-        .unwrap();
-    while script.running.load(Ordering::SeqCst) == 0 {
-        sleep(Duration::from_millis(1)).await;
+async fn polling_outlives_its_handles_and_ends_with_the_node() {
+    for is_stopped in [true, false] {
+        let script = ScriptedSource::new(&[PollBehaviour::Hangs]);
+        let (health, monitor) = started();
+        let late = monitor.poll("late", script.clone());
+        monitor.poll("db", script.clone()).start().unwrap();
+        drop(monitor);
+        sleep(secs(1)).await;
+        assert_eq!(script.running.load(Ordering::SeqCst), 1);
+        if is_stopped {
+            health.stop().await;
+        } else {
+            drop(health);
+        }
+        sleep(secs(1)).await;
+        assert_eq!(Handle::current().metrics().num_alive_tasks(), 0);
+        assert_eq!(late.start().unwrap_err(), PollError::Stopped);
     }
-    drop(polling);
-    while script.running.load(Ordering::SeqCst) > 0 {
-        sleep(Duration::from_millis(1)).await;
-    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_is_stopped_before_the_start_is_never_polled() {
+    let script = ScriptedSource::new(&[PollBehaviour::Fails]);
+    let health = health_core::Health::new();
+    let poller = LagMonitor::new(&health).unwrap().poll("db", script.clone());
+    poller.expect("a").start().unwrap().stop().await;
+    health.start().unwrap();
+    assert_eq!(health.run_now("lag").await.unwrap().message, "no followers");
+    assert!(script.begun.lock().unwrap().is_empty());
 }
 
 #[test]
 fn an_invalid_poller_is_refused() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let poller = || monitor.poll("db", ScriptedSource::new(&[PollBehaviour::Fails]));
     for (poller, words) in [
         (poller().interval(Duration::ZERO), "the interval is 0ns"),
         (poller().timeout(Duration::MAX), "the timeout is"),
-        (poller(), "no tokio runtime"),
+        (
+            poller().max_backoff(secs(1)).interval(secs(2)),
+            "max_backoff is 1s",
+        ),
     ] {
         let error = poller.start().unwrap_err();
         assert!(error.to_string().contains(words), "{error}");

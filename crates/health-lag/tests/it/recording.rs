@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use health_lag::{AlertEvent, AlertKind, Condition, LagMonitor, Sample};
+use health_lag::{AlertEvent, AlertKind, Condition, Sample};
+
+use crate::unstarted;
 
 const TRACE: &str = include_str!("../data/pg_replication_lag.csv");
 /// The last sample that shows progress before replay was resumed.
@@ -31,7 +33,7 @@ fn rows() -> Vec<TraceRow> {
 
 #[test]
 fn the_lag_equals_the_one_that_was_computed_afterwards() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
     let mut worst: f64 = 0.0;
     for row in rows() {
@@ -47,7 +49,7 @@ fn the_lag_equals_the_one_that_was_computed_afterwards() {
 
 #[test]
 fn the_pause_is_a_stall_and_there_is_no_other() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
     let mut stalled = Vec::new();
     for row in rows() {
@@ -79,7 +81,7 @@ fn the_pause_is_a_stall_and_there_is_no_other() {
 
 #[test]
 fn the_breach_is_predicted_25_s_ahead() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
     let rows = rows();
     let crossed = rows.iter().find(|row| row.lag >= 30.0).unwrap().time;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use health_lag::{Crossing, Lag, LagMonitor, Level, Sample};
+use health_lag::{Crossing, Lag, Level, Sample};
 
-use crate::{alert_log, conditions, one_follower, push, secs, status};
+use crate::{alert_log, conditions, one_follower, push, secs, status, unstarted};
 
 #[test]
 fn a_follower_stalls_when_it_stops_and_not_with_a_steady_backlog() {
@@ -106,7 +106,7 @@ fn a_follower_that_changes_its_level_at_each_sample_causes_few_alerts() {
 
 #[test]
 fn statistics_count_and_rank_all_followers() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     for number in 0..1_000_u32 {
         let name = format!("node-{number:04}");
         let follower = monitor.follower_at(name.as_str(), Duration::ZERO).unwrap();
@@ -126,5 +126,5 @@ fn statistics_count_and_rank_all_followers() {
     );
     assert_eq!(statistics.max, Some(secs(39)));
     assert_eq!(statistics.mean, Some(Duration::from_millis(19_500)));
-    assert_eq!(LagMonitor::new().statistics_at(secs(1)).mean, None);
+    assert_eq!(unstarted().statistics_at(secs(1)).mean, None);
 }

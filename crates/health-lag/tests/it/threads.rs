@@ -3,9 +3,10 @@
 use std::thread;
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{AlertEvent, AlertKind, FollowerSpec, LagMonitor};
 
-use crate::secs;
+use crate::{secs, unstarted};
 
 const THREADS: u64 = 8;
 const SAMPLES: u64 = 5_000;
@@ -13,7 +14,7 @@ const SAMPLES: u64 = 5_000;
 /// Each thread changes the level of a follower of its own at each sample. All have one leader.
 #[test]
 fn samples_and_alerts_of_many_threads_are_counted_exactly() {
-    let monitor = LagMonitor::builder()
+    let monitor = LagMonitor::builder(&Health::new())
         .pending(Duration::ZERO)
         .resolve_after(Duration::ZERO)
         .cooldown(Duration::ZERO)
@@ -58,7 +59,7 @@ fn samples_and_alerts_of_many_threads_are_counted_exactly() {
 
 #[test]
 fn followers_can_be_registered_and_unregistered_while_others_push() {
-    let monitor = LagMonitor::new();
+    let monitor = unstarted();
     thread::scope(|scope| {
         for number in 0..THREADS {
             let monitor = &monitor;

@@ -36,7 +36,8 @@ const SQL: &str = concat!(
 /// use health_postgres::lag::PostgresSlots;
 ///
 /// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres")?.logical_only();
-/// let monitor = LagMonitor::new();
+/// # let health = health_core::Health::new();
+/// let monitor = LagMonitor::new(&health)?;
 /// let polling = monitor.poll("db1", slots).start()?;
 /// for slot in polling.state().followers.values() {
 ///     println!("{:?}", slot.details.get("retained_bytes"));

@@ -4,13 +4,15 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::{CheckStatus, Health};
 use health_lag::{
-    FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Polling, Sample, SourceError,
+    FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Sample, SourceError,
 };
 use health_postgres::lag::{NamedBy, PostgresPrimary, PostgresSlots, PostgresStandby};
-use health_testkit::harness::{WAIT_LIMIT, until};
+use health_testkit::harness::{WAIT_LIMIT, eventually, until};
+use health_testkit::log::Log;
 use health_testkit::postgres::{admin, admin_address, end, open, start, start_standby};
-use health_testkit::server::{PASSWORD, Server};
+use health_testkit::server::{PASSWORD, Server, free_port};
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Client;
 
@@ -22,13 +24,16 @@ const SHORT: Duration = Duration::from_secs(2);
 
 /// A source that a monitor polls in the background.
 pub(super) struct WatchedSource {
-    _polling: Polling,
+    _health: Health,
     watch: PollWatch,
 }
 
 impl WatchedSource {
     pub(super) fn start(source: impl LagSource) -> Self {
-        let polling = LagMonitor::new()
+        let health = Health::new();
+        health.start().unwrap();
+        let polling = LagMonitor::new(&health)
+            .unwrap()
             .poll("test", source)
             .interval(Duration::from_millis(20))
             .max_backoff(Duration::from_millis(20))
@@ -37,7 +42,7 @@ impl WatchedSource {
             .unwrap();
         Self {
             watch: polling.watch(),
-            _polling: polling,
+            _health: health,
         }
     }
 
@@ -185,6 +190,64 @@ async fn primary_and_standby_report_the_same_lag() {
         polled.caught_up(STANDBY).await;
     }
     drop(both);
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let on_standby = admin(standby.port).await;
+    run(&on_standby, "SELECT pg_wal_replay_pause()").await;
+    let is_paused = "SELECT pg_get_wal_replay_pause_state() = 'paused'";
+    wait_until_true(&on_standby, is_paused).await;
+    write(&admin(primary.port).await, 100).await;
+
+    for (port, words, series) in [
+        (
+            primary.port,
+            "stalled",
+            ("health_lag_condition", "stalled", 1.0),
+        ),
+        (
+            free_port(),
+            "accepts no connection",
+            ("health_lag_source_up", "db1", 0.0),
+        ),
+    ] {
+        let log = Log::default();
+        let _capture = log.capture();
+        let health = Health::new();
+        let lag = LagMonitor::builder(&health).stalled(SHORT).build().unwrap();
+        let source = PostgresPrimary::connect(&admin_address(port)).unwrap();
+        lag.poll("db1", source).start().unwrap();
+        drop(lag);
+        health.start().unwrap();
+
+        eventually(words, || {
+            let check = health.check("lag").unwrap();
+            let is_logged = log.lines_with("health_lag").concat().contains(words);
+            (!is_logged || !check.message.contains(words)).then_some(check)
+        })
+        .await;
+        let check = health.check("lag").unwrap();
+        assert_eq!(check.status, CheckStatus::Unhealthy);
+        assert!(check.details.as_ref().unwrap().get("lag").is_some());
+        let row = &health.extension_sections()["lag"].rows[0];
+        assert!(row.message.contains(words), "{row:?}");
+        let metrics = health.extension_metrics();
+        let has_series = metrics.iter().any(|metric| {
+            let mut samples = metric.samples.iter();
+            samples.any(|it| {
+                it.labels
+                    .iter()
+                    .any(|(_, label)| (metric.name, &**label, it.value) == series)
+            })
+        });
+        assert!(has_series, "{metrics:?}");
+        health.stop().await;
+    }
     end(standby);
     end(primary);
 }

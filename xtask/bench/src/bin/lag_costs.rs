@@ -9,6 +9,7 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use health_bench::{nanoseconds_per_unit, own_cpu_time, resident_memory};
+use health_core::Health;
 use health_lag::{Follower, FollowerSpec, LagMonitor, Sample};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -70,7 +71,7 @@ struct Cluster {
 impl Cluster {
     /// Registers followers, and pushes [`WARM_UP`] samples of each.
     fn new(count: u32, lag: Lag) -> Result<Self> {
-        let monitor = LagMonitor::new();
+        let monitor = LagMonitor::new(&Health::new())?;
         let followers = (0..count).map(|number| {
             let spec = FollowerSpec::new(format!("node-{number:05}")).of("leader");
             monitor.follower_at(spec, Duration::ZERO)

@@ -1,0 +1,165 @@
+//! Builds a monitor, and attaches it to its node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::{Health, Registration};
+
+use crate::check;
+use crate::extension::LagExtension;
+use crate::monitor::LagMonitor;
+use crate::policy::{BuildError, LagPolicy};
+use crate::shared::Shared;
+
+/// The name of the extension, and the default name of the check.
+const NAME: &str = "lag";
+const MAX_ALERTS: usize = 1_000_000;
+
+impl LagMonitor {
+    /// Attaches a monitor with the default limits to `health`.
+    ///
+    /// # Errors
+    ///
+    /// The node has a monitor, or a check named `lag`, already.
+    pub fn new(health: &Health) -> Result<Self, BuildError> {
+        Self::builder(health).build()
+    }
+
+    /// A builder for a monitor with other options.
+    pub fn builder(health: &Health) -> LagMonitorBuilder {
+        LagMonitorBuilder {
+            health: health.clone(),
+            policy: LagPolicy::default(),
+            alert_log: 1_024,
+            followers_in_metrics: 1_000,
+            configure_check: Box::new(|check| check),
+        }
+    }
+}
+
+/// Builds a [`LagMonitor`]. The default limits are those of [`LagPolicy`].
+#[must_use = "a builder does nothing until `build` is called"]
+pub struct LagMonitorBuilder {
+    health: Health,
+    policy: LagPolicy,
+    alert_log: usize,
+    followers_in_metrics: usize,
+    configure_check: Box<dyn FnOnce(Registration) -> Registration + Send>,
+}
+
+impl LagMonitorBuilder {
+    /// Sets options of the monitor's [check](crate#the-check), such as `critical`, `tag` or `within`. To opt out,
+    /// use `informational` or `disabled`. Several calls add up.
+    ///
+    /// ```
+    /// use health_core::Health;
+    /// use health_lag::LagMonitor;
+    ///
+    /// // The node is not ready while the check is unhealthy.
+    /// let health = Health::new();
+    /// let lag = LagMonitor::builder(&health).check(|check| check.critical()).build()?;
+    /// assert!(health.check("lag").is_some());
+    /// # Ok::<(), health_lag::BuildError>(())
+    /// ```
+    pub fn check(
+        mut self,
+        configure: impl FnOnce(Registration) -> Registration + Send + 'static,
+    ) -> Self {
+        let earlier = self.configure_check;
+        self.configure_check = Box::new(|check| configure(earlier(check)));
+        self
+    }
+
+    /// The lag at which the level becomes warning; see [`LagPolicy::warning`].
+    pub fn warning(mut self, lag: Duration) -> Self {
+        self.policy.warning = lag;
+        self
+    }
+
+    /// The lag at which the level becomes critical; see [`LagPolicy::critical`]. To make the node unready
+    /// at that level, see [`check`](Self::check).
+    pub fn critical(mut self, lag: Duration) -> Self {
+        self.policy.critical = lag;
+        self
+    }
+
+    /// How far the lag must fall below a limit, as a share of it; see [`LagPolicy::hysteresis`].
+    pub fn hysteresis(mut self, share: f64) -> Self {
+        self.policy.hysteresis = share;
+        self
+    }
+
+    /// How long a follower may make no progress; see [`LagPolicy::stalled`].
+    pub fn stalled(mut self, time: Duration) -> Self {
+        self.policy.stalled = time;
+        self
+    }
+
+    /// How long a follower may have no sample; see [`LagPolicy::silence`].
+    pub fn silence(mut self, time: Duration) -> Self {
+        self.policy.silence = time;
+        self
+    }
+
+    /// How long a condition holds before its alert fires; see [`LagPolicy::pending`].
+    pub fn pending(mut self, time: Duration) -> Self {
+        self.policy.pending = time;
+        self
+    }
+
+    /// How long a condition is over before its alert resolves; see [`LagPolicy::resolve_after`].
+    pub fn resolve_after(mut self, time: Duration) -> Self {
+        self.policy.resolve_after = time;
+        self
+    }
+
+    /// How long an alert does not fire again; see [`LagPolicy::cooldown`].
+    pub fn cooldown(mut self, time: Duration) -> Self {
+        self.policy.cooldown = time;
+        self
+    }
+
+    /// How far ahead a breach is predicted, `None` for no predictions; see [`LagPolicy::prediction`].
+    pub fn prediction(mut self, ahead: impl Into<Option<Duration>>) -> Self {
+        self.policy.prediction = ahead.into();
+        self
+    }
+
+    /// The capacity of the log of alerts; 1,024 by default.
+    pub fn alert_log(mut self, capacity: usize) -> Self {
+        self.alert_log = capacity;
+        self
+    }
+
+    /// How many followers have series in the metrics, the least healthy first; 1,000 by default.
+    pub fn followers_in_metrics(mut self, max: usize) -> Self {
+        self.followers_in_metrics = max;
+        self
+    }
+
+    /// Builds the monitor and attaches it to the node, before or after [`Health::start`].
+    ///
+    /// # Errors
+    ///
+    /// A value is out of range, the node has a monitor already, or the node refuses the check. The node is
+    /// then unchanged.
+    pub fn build(self) -> Result<LagMonitor, BuildError> {
+        self.policy.validate()?;
+        if !(1..=MAX_ALERTS).contains(&self.alert_log) {
+            return Err(BuildError::AlertLog(self.alert_log));
+        }
+        let health = self.health;
+        let shared = Arc::new(Shared::new(&health, self.policy, self.alert_log));
+        let monitor = LagMonitor { shared };
+        let check = (self.configure_check)(check::registration(NAME, monitor.clone()));
+        let extension = LagExtension::new(monitor.clone(), self.followers_in_metrics);
+        health
+            .attach(NAME, extension.clone())
+            .map_err(|_| BuildError::Duplicate)?;
+        health
+            .register(check)
+            .inspect_err(|_| health.detach(NAME))?;
+        health.spawn(extension.run());
+        Ok(monitor)
+    }
+}

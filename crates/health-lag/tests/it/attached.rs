@@ -1,0 +1,104 @@
+//! What a monitor adds to its node without further calls.
+
+use async_trait::async_trait;
+use health_core::{CheckStatus, Health};
+use health_lag::{
+    BuildError, FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError,
+};
+use health_testkit::log::Log;
+use tokio::time::sleep;
+
+use crate::metrics::scrape;
+use crate::{secs, started};
+
+/// Returns the same result after a second.
+struct FixedSource(Result<Readings, SourceError>);
+
+#[async_trait]
+impl LagSource for FixedSource {
+    async fn poll(&self) -> Result<Readings, SourceError> {
+        sleep(secs(1)).await;
+        self.0.clone()
+    }
+}
+
+fn one(name: &str, sample: Result<Sample, SourceError>) -> FixedSource {
+    FixedSource(Ok(
+        Readings::new().follower(FollowerReading::new(name, sample))
+    ))
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_texts_pass_the_redaction_of_the_node() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let health = Health::builder().secret_key("ssn").build();
+    let monitor = LagMonitor::new(&health).unwrap();
+    let error = SourceError::new("refused ssn=hunter2").with_error("for ssn=hunter2");
+    let sources = [
+        FixedSource(Err(error.clone())),
+        one("ssn=hunter2", Err(error)),
+    ];
+    let pollings = sources.map(|it| monitor.poll("pg://app:hunter2@db", it).start().unwrap());
+    health.start().unwrap();
+    sleep(secs(60)).await;
+    for text in [
+        log.text(),
+        scrape(&health),
+        format!("{:?}", health.check("lag")),
+        format!("{:?}", health.extension_sections()),
+        format!("{:?}", monitor.alerts().since(1)),
+        format!("{:?}", pollings.map(|it| it.state())),
+        monitor.follower("ssn=hunter2").unwrap_err().to_string(),
+    ] {
+        assert!(text.contains("ssn") && !text.contains("hunter2"), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_output_is_bounded_with_10_000_failing_followers() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (health, monitor) = started();
+    for number in 0..10_000 {
+        let follower = monitor.follower(number.to_string().as_str()).unwrap();
+        follower.push_lag(40.0, 1).unwrap();
+    }
+    sleep(secs(11)).await;
+    assert_eq!(health.report().checks.len(), 1);
+    assert_eq!(log.lines_with("lag is critical").len(), 20);
+    assert_eq!(log.lines_with("9980 more replication alerts").len(), 1);
+    assert_eq!(scrape(&health).matches("health_lag_level{").count(), 1_000);
+    assert_eq!(health.extension_sections()["lag"].dropped, 10_000 - 256);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_free() {
+    let (health, monitor) = started();
+    let poll = |leader| {
+        monitor
+            .poll(leader, one("my standby", Ok(Sample::new(7, 7))))
+            .start()
+            .unwrap()
+    };
+    let status = async || health.run_now("lag").await.unwrap().status;
+    let first = poll("db1");
+    assert_eq!(status().await, CheckStatus::Healthy, "waits for the poll");
+    poll("db2");
+    assert_eq!(status().await, CheckStatus::Degraded);
+    first.stop().await;
+    sleep(secs(3)).await;
+    assert_eq!(status().await, CheckStatus::Healthy);
+    assert_eq!(monitor.get("my_standby").unwrap().leader(), Some("db2"));
+}
+
+#[test]
+fn a_refused_monitor_leaves_the_node_unchanged() {
+    let health = Health::new();
+    let builder = || LagMonitor::builder(&health);
+    assert!(builder().alert_log(0).build().is_err());
+    assert!(builder().check(|check| check.tag("")).build().is_err());
+    builder().build().unwrap();
+    assert_eq!(builder().build().unwrap_err(), BuildError::Duplicate);
+    assert!(!health.extension_metrics().is_empty());
+}
