@@ -79,7 +79,11 @@ fn describe(body: &[u8]) -> Option<String> {
     if failing.is_empty() {
         return Some(report.message.unwrap_or(report.status));
     }
-    Some(format!("{}: {}", report.status, failing.join(", ")))
+    let checks = format!("{}: {}", report.status, failing.join(", "));
+    Some(match report.maintenance {
+        Some(maintenance) => format!("{maintenance}; {checks}"),
+        None => checks,
+    })
 }
 
 /// Removes line breaks and unprintable characters from `text`, and truncates it to `max_chars`.

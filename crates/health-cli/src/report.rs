@@ -7,6 +7,8 @@ use serde_json::Value;
 pub(crate) struct RemoteReport {
     pub(crate) status: String,
     pub(crate) message: Option<String>,
+    /// The message of the maintenance that the node is in.
+    pub(crate) maintenance: Option<String>,
     pub(crate) checks: Vec<RemoteCheck>,
 }
 
@@ -26,6 +28,10 @@ impl RemoteReport {
         Some(Self {
             status: report.get("status")?.as_str()?.to_owned(),
             message: message(&report),
+            maintenance: report
+                .get("readiness_override")
+                .filter(|it| it.get("kind").is_some_and(|kind| kind == "maintenance"))
+                .and_then(message),
             checks: checks(&report),
         })
     }

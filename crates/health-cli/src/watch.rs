@@ -115,9 +115,9 @@ async fn fetch_rows(node: &WatchedNode) -> Vec<WatchRow> {
         let response = http_client::get(url, socket.as_deref()).await?;
         let mut rows = rows(&node.label, &response);
         if rows.first().is_some_and(|row| row.status == "stopping") {
-            // Only the status page has the shutdown phase. If the page is disabled, the row is left out.
-            let page = http_client::get(&page_url(url)?, socket.as_deref()).await;
-            rows.extend(page.ok().and_then(|page| phase(&node.label, &page.body)));
+            // The row is left out if the node serves no report of its shutdown.
+            let report = http_client::get(&shutdown_url(url)?, socket.as_deref()).await;
+            rows.extend(report.ok().and_then(|it| phase(&node.label, &it.body)));
         }
         Ok::<_, BoxError>(rows)
     };
@@ -141,31 +141,25 @@ fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
         .checks
         .iter()
         .map(|check| WatchRow::for_check(node, check));
-    std::iter::once(own).chain(checks).collect()
+    let maintenance = WatchRow::for_maintenance(node, report.maintenance.as_deref());
+    [own, maintenance].into_iter().chain(checks).collect()
 }
 
-/// The URL at which `health-http` serves the data of its status page.
-fn page_url(url: &Uri) -> Result<Uri, BoxError> {
+/// The URL at which `health-http` serves the report of a shutdown.
+fn shutdown_url(url: &Uri) -> Result<Uri, BoxError> {
     let mut parts = url.clone().into_parts();
-    let path = format!("{}/ui/state", url.path().trim_end_matches('/'));
+    let path = format!("{}/extensions/shutdown", url.path().trim_end_matches('/'));
     parts.path_and_query = Some(path.parse()?);
     Ok(Uri::from_parts(parts)?)
 }
 
-/// Reads the shutdown phase from the section that `health-shutdown` adds to the status page.
-fn phase(node: &str, page: &[u8]) -> Option<WatchRow> {
-    let page: Value = serde_json::from_slice(page).ok()?;
-    let sections = page.get("sections")?.as_array()?;
-    let section = sections
-        .iter()
-        .find(|it| it.get("name").is_some_and(|name| name == "shutdown"))?;
-    let rows = section.get("rows")?.as_array()?;
-    let message = rows.first()?.get("message")?.as_str()?;
-    let phase = rows.iter().find_map(|row| {
-        let name = row.get("name")?.as_str()?.strip_prefix("phase ")?;
-        (row.get("status")? == "stopping").then_some(name)
-    })?;
-    Some(WatchRow::for_phase(node, phase, message))
+/// Reads the phase and the reason from the report of `health-shutdown`.
+fn phase(node: &str, report: &[u8]) -> Option<WatchRow> {
+    let report: Value = serde_json::from_slice(report).ok()?;
+    let text = |pointer| report.pointer(pointer)?.as_str();
+    let phase = text("/phase")?.replace('_', " ");
+    let reason = format!("{}: {}", text("/reason/kind")?, text("/reason/detail")?);
+    Some(WatchRow::for_phase(node, &phase, &reason))
 }
 
 #[cfg(test)]

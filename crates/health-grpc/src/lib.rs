@@ -9,7 +9,7 @@
 //! health.register(check_fn("config", |_| async { true }).critical())?;
 //! health.start()?;
 //! Server::builder()
-//!     .add_service(health_grpc::service(&health))
+//!     .add_service(health_grpc::HealthService::new(&health))
 //!     // .add_service(your own)
 //!     .serve("[::]:50051".parse()?)
 //!     .await?;
@@ -18,10 +18,10 @@
 //!
 //! | service | `SERVING` means |
 //! |---|---|
-//! | `""`, `readiness` | traffic may be sent here; never while the node starts or stops |
+//! | `""`, `readiness` | traffic may be sent here; never while the node starts, stops or is in maintenance |
 //! | `liveness` | the process need not be restarted; also while the node starts or stops |
 //! | `startup` | the node has started once |
-//! | the name of a [group](health_core::Group) | the group is healthy or degraded; never while the node starts or stops |
+//! | the name of a [group](health_core::Group) | the group is healthy or degraded; never while the node starts, stops or is in maintenance |
 //!
 //! To give a gRPC service a status of its own, name a group after it, such as `shop.v1.Orders`. A group takes
 //! precedence over a probe of the same name.
@@ -32,10 +32,11 @@
 //!
 //! # Shutdown
 //!
-//! Pass `shutdown.requested()` of the crate `health-shutdown` to `serve_with_shutdown`. Clients that watch get
+//! With `health-shutdown`, call `shutdown.serve(|stop| server.serve_with_shutdown(address, stop))`.
+//! Clients that watch get
 //! `NOT_SERVING` when the shutdown begins. After the drain delay their streams end, because the server would wait
-//! for them. Without `health-shutdown`, call [`begin_shutdown`](Health::begin_shutdown) first, and
-//! [`close_streams`](Health::close_streams) when the server is to stop.
+//! for them. Without `health-shutdown`, call [`begin_shutdown`](health_core::Health::begin_shutdown) first, and
+//! [`close_streams`](health_core::Health::close_streams) when the server is to stop.
 //!
 //! # Kubernetes
 //!
@@ -48,11 +49,11 @@
 //! async fn serve(health: &Health, identity: Identity, stop: impl Future<Output = ()>) -> Result<(), Error> {
 //!     let service = Server::builder()
 //!         .tls_config(ServerTlsConfig::new().identity(identity))?
-//!         .add_service(health_grpc::service(health))
+//!         .add_service(health_grpc::HealthService::new(health))
 //!         // .add_service(your own)
 //!         .serve_with_shutdown(([0, 0, 0, 0], 50051).into(), stop);
 //!     let probes = Server::builder()
-//!         .add_service(health_grpc::service(health))
+//!         .add_service(health_grpc::HealthService::new(health))
 //!         .serve(([0, 0, 0, 0], 50052).into());
 //!     // Probes are answered until the service has ended.
 //!     tokio::select! { ended = service => ended, ended = probes => ended }
@@ -68,19 +69,4 @@ mod messages;
 mod methods;
 mod service;
 
-use health_core::Health;
-
 pub use service::HealthService;
-
-/// The health service, for `add_service` of a tonic server.
-///
-/// ```
-/// # use health_core::Health;
-/// # let health = Health::new();
-/// tonic::transport::Server::builder().add_service(health_grpc::service(&health));
-/// ```
-pub fn service(health: &Health) -> HealthService {
-    HealthService {
-        health: health.clone(),
-    }
-}

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures_util::stream::{self, Stream};
 use futures_util::{FutureExt, StreamExt};
-use health_core::{Health, Probe};
+use health_core::integration::warn_if_unstarted;
+use health_core::{Health, NodeStatus, Probe};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -23,13 +24,22 @@ const PROBES: [(&str, Probe); 4] = [
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 fn status(health: &Health, service: &str) -> ServingStatus {
-    let verdict = health.group_verdict(service).or_else(|| {
-        let (_, probe) = PROBES.iter().find(|(name, _)| *name == service)?;
-        Some(health.verdict(*probe))
-    });
+    let readiness = health.verdict(Probe::Ready);
+    if !readiness.passing {
+        warn_if_unstarted(health);
+    }
+    let probe = PROBES
+        .iter()
+        .find_map(|(name, probe)| (*name == service).then_some(*probe));
+    let verdict = health
+        .group_verdict(service)
+        .or_else(|| Some(health.verdict(probe?)));
+    // Clients route calls by the status of their service, so a group stands for readiness too.
+    let in_maintenance =
+        readiness.status == NodeStatus::Maintenance && matches!(probe, None | Some(Probe::Ready));
     match verdict {
         None => ServingStatus::ServiceUnknown,
-        Some(verdict) if verdict.passing => ServingStatus::Serving,
+        Some(verdict) if verdict.passing && !in_maintenance => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
     }
 }
@@ -99,10 +109,36 @@ mod tests {
     use std::pin::pin;
     use std::time::Duration;
 
-    use health_core::ReporterSpec;
+    use health_core::{Group, ReporterSpec};
+    use health_testkit::log::Log;
     use tokio::runtime::Runtime;
 
     use super::*;
+
+    #[test]
+    fn probing_a_node_that_was_not_started_warns_once() {
+        let log = Log::default();
+        let _capture = log.capture();
+        list(&Health::new());
+        assert_eq!(log.lines_with("Health::start").len(), 1);
+    }
+
+    #[tokio::test]
+    async fn maintenance_fails_the_services_that_route_traffic() {
+        let health = Health::new();
+        let db = health.reporter(ReporterSpec::new("db")).unwrap();
+        db.set_healthy();
+        health
+            .group(Group::listed("shop.v1.Orders", ["db"]))
+            .unwrap();
+        health.start().unwrap();
+        let services = ["", "readiness", "shop.v1.Orders", "liveness", "startup"];
+        let serving = || services.map(|it| status(&health, it) == ServingStatus::Serving);
+        health.begin_maintenance("reindexing");
+        assert_eq!(serving(), [false, false, false, true, true]);
+        health.end_maintenance();
+        assert_eq!(serving(), [true; 5]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_reader_gets_the_latest_change() {

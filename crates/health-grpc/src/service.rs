@@ -19,10 +19,19 @@ use crate::methods::{check, list, watch};
 /// The maximum size of a request in bytes. It bounds the service name that each `Watch` keeps.
 const MAX_REQUEST: usize = 4096;
 
-/// `grpc.health.v1.Health`, made by [`service`](crate::service).
+/// `grpc.health.v1.Health`, for `add_service` of a tonic server.
 #[derive(Clone, Debug)]
 pub struct HealthService {
-    pub(crate) health: Health,
+    health: Health,
+}
+
+impl HealthService {
+    /// Serves `health`.
+    pub fn new(health: &Health) -> Self {
+        Self {
+            health: health.clone(),
+        }
+    }
 }
 
 impl NamedService for HealthService {

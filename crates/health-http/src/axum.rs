@@ -30,14 +30,14 @@ use ::axum::extract::MatchedPath;
 use ::axum::routing::get_service;
 use health_core::{Health, model::Lifecycle};
 use hyper::header::{CONNECTION, HeaderValue};
-use hyper::{Request, Response, Version};
+use hyper::{Method, Request, Response, StatusCode, Version};
 use tower_layer::Layer;
 use tower_service::Service;
 
 use crate::service::HealthService;
 
 /// All paths of a [`HealthService`].
-const PATHS: [&str; 27] = [
+const PATHS: [&str; 28] = [
     "/health",
     "/health/ready",
     "/health/readiness",
@@ -58,6 +58,7 @@ const PATHS: [&str; 27] = [
     "/health/history/{name}",
     "/health/summary",
     "/health/cluster",
+    "/health/extensions/{name}",
     "/health/events",
     "/health/ui",
     "/health/ui/state",
@@ -125,7 +126,8 @@ pub(crate) fn is_routed_exactly<B>(request: &Request<B>) -> bool {
 ///
 /// Clients that keep connections alive then open new ones, which the load balancer sends elsewhere.
 /// Without it a client may send a request on a connection that the server is closing, and lose it.
-/// Responses on HTTP/2 stay as they are: that protocol uses `GOAWAY` instead.
+/// Responses on HTTP/2 stay as they are: that protocol uses `GOAWAY` instead. So do upgrades, such as
+/// that of a WebSocket, and `CONNECT` tunnels.
 ///
 /// ```
 /// # use axum::{Router, routing::get};
@@ -184,16 +186,30 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let is_http1 = request.version() < Version::HTTP_2;
+        let is_connect = request.method() == Method::CONNECT;
         let health = self.health.clone();
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;
             // Checked after the response, because the node may have begun to stop meanwhile.
-            if is_http1 && health.lifecycle() >= Lifecycle::Stopping {
+            if is_http1
+                && health.lifecycle() >= Lifecycle::Stopping
+                && !is_upgrade(is_connect, &response)
+            {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);
             }
             Ok(response)
         })
     }
+}
+
+/// Whether the response hands the connection to another protocol, or offers to.
+fn is_upgrade<R>(is_connect: bool, response: &Response<R>) -> bool {
+    let status = response.status();
+    let values = response.headers().get_all(CONNECTION).iter();
+    let mut options = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    status == StatusCode::SWITCHING_PROTOCOLS
+        || (is_connect && status.is_success())
+        || options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"upgrade"))
 }

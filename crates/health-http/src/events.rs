@@ -131,7 +131,9 @@ impl EventEncoder {
 
 fn beat(health: &Health) -> Bytes {
     let status = health.verdict(Probe::Health).status;
-    let data = json!({ "timestamp": timestamp(clock::wall()), "status": status });
+    let readiness = health.verdict(Probe::Ready).status;
+    let at = timestamp(clock::wall());
+    let data = json!({ "timestamp": at, "status": status, "readiness": readiness });
     format!("event: beat\ndata: {data}\n\n").into()
 }
 

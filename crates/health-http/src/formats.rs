@@ -101,7 +101,6 @@ impl Format {
 /// What a body describes: the node, a group, or a probe.
 pub(crate) struct Subject<'a> {
     pub(crate) scope: Scope<'a>,
-    /// Unhealthy while the application is stalled, whatever the report says.
     pub(crate) status: NodeStatus,
     /// Whether the status code is 200.
     pub(crate) passing: bool,
@@ -112,8 +111,6 @@ pub(crate) struct Subject<'a> {
     pub(crate) report: Option<&'a Report>,
     /// The uptime of the node; 0 for probes other than liveness, which do not show it.
     pub(crate) uptime: Duration,
-    /// Whether the runtime of the application is stalled, so that the subject fails.
-    pub(crate) stalled: bool,
     /// Whether the Kubernetes format lists the checks even if the subject passes.
     pub(crate) verbose: bool,
     /// The checks that `?exclude=` names. They count as healthy.
@@ -133,6 +130,12 @@ pub(crate) enum Scope<'a> {
 impl Subject<'_> {
     fn checks(&self) -> &[Arc<CheckState>] {
         self.report.map_or(&[], |report| &report.checks)
+    }
+
+    /// The message of a readiness probe that fails for maintenance.
+    fn maintenance_message(&self) -> Option<&str> {
+        self.message
+            .filter(|_| self.status == NodeStatus::Maintenance)
     }
 
     /// The message, unless the subject is healthy.

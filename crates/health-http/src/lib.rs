@@ -9,7 +9,7 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let health = Health::builder().node_id("node-1").build();
-//! let server = HealthServer::bind("127.0.0.1:0", &health)?.serve()?;
+//! let server = HealthServer::builder(&health).bind("127.0.0.1:0")?.serve()?;
 //! health.register(check_fn("config", |_| async { true }).critical())?;
 //! health.start()?;
 //! println!("listening on http://{}", server.local_addr());
@@ -27,6 +27,7 @@
 //! | `/health/checks/{name}` | one of them | 200 healthy, degraded; 503; 404 |
 //! | `/health/groups/{name}` | the report on a group | 200 healthy, degraded; 503; 404 |
 //! | `/health/summary` | the node in a few figures | 200 |
+//! | `/health/extensions/{name}` | the JSON of an [extension](health_core::extension), such as `shutdown` | 200 / 404 |
 //! | `/health/cluster` | the members of the cluster, if `health-cluster` has joined one | 200 / 404 |
 //! | `/health/history/{name}` | the past runs of a check | 200; 404 |
 //! | `/actuator/health`, `/actuator/health/…` | the paths of Spring Boot Actuator | 200 / 503 / 404 |
@@ -39,6 +40,7 @@
 //!
 //! GET and HEAD have the same headers. Other methods get 405, other paths 404, and a query of more than
 //! 4096 bytes 414. A [`HealthServer`] answers 400 to an HTTP/1.1 request without exactly one `Host`.
+//! In [maintenance](health_core::Health::begin_maintenance) only readiness is 503.
 //! Liveness stays 200 while the node drains, and is 503 when a shutdown has exceeded its deadline. A 200
 //! of a degraded node has the header `x-envoy-degraded`, by which Envoy prefers other hosts.
 //! `/health/events` ends at [`Health::close_streams`](health_core::Health::close_streams); on a
@@ -66,7 +68,7 @@
 //!
 //! By default every client sees everything, except the errors behind failures, which are never served.
 //! [`status_only`](HealthServiceBuilder::status_only) shows the status only,
-//! [`tokens`](HealthServiceBuilder::tokens) requires a bearer token for the rest, and
+//! [`token`](HealthServiceBuilder::token) requires a bearer token for the rest, and
 //! [`bind_with_admin`](HealthServerBuilder::bind_with_admin) serves the probes on one address and
 //! everything on another. [`Limits`](server::Limits) protect a [`HealthServer`] from hostile clients;
 //! `docs/limits.md` names the test of each.
@@ -74,16 +76,16 @@
 //! # The page
 //!
 //! `/health/ui` shows the state of the node and since when it has it, the checks with their past runs
-//! and latencies, the worst first, the [sections](health_core::Health::section) that the application
-//! adds, and the latest changes. It is one document of about 40 kB that connects to this node only. It
+//! and latencies, the worst first, the [sections](health_core::extension::Section) of the
+//! extensions, and the latest changes. It is one document of about 40 kB that connects to this node only. It
 //! updates itself. If the node does not respond for 12 s, the page says that it shows old data. Where a
 //! token is required, the page asks for it and keeps it for the tab.
 //! [`without_page`](HealthServiceBuilder::without_page) removes the page.
 //!
 //! # Metrics
 //!
-//! `/metrics` is Prometheus' text format, version 0.0.4: the metrics of [`HealthCollector`], those of the
-//! server, and the [registries](HealthServiceBuilder::registry) of the application.
+//! `/metrics` is Prometheus' text format, version 0.0.4: the metrics of the node and its extensions (see
+//! [`HealthCollector`]), those of the server, and the [registries](HealthServiceBuilder::registry) of the application.
 //!
 //! # Features
 //!

@@ -1,29 +1,36 @@
 //! Metrics for Prometheus: a report becomes metric families, which `/metrics` serves as text.
 
-use std::collections::HashMap;
-use std::sync::OnceLock;
+mod validation;
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Mutex, OnceLock};
 use std::time::SystemTime;
 
-use health_core::{Health, NodeStatus, Probe};
+use health_core::extension::{Metric, MetricKind, MetricSample};
+use health_core::model::ReadinessOverride;
+use health_core::{Health, NodeStatus, Probe, Report, Status};
 use hyper::Response;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use prometheus::core::{Collector, Desc};
-use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType};
+use prometheus::proto::{self, Counter, Gauge, LabelPair, MetricFamily, MetricType};
 use prometheus::{Error, IntCounterVec, Opts, Registry, TEXT_FORMAT, TextEncoder};
 
 use crate::body::Body;
 use crate::server::CountsReader;
+use validation::validate;
 
-/// Collects the metrics of one [`Health`], for an application that has its own registry. `/metrics`
-/// of this crate serves them without it.
+/// Collects the metrics of one [`Health`] and of all its [extensions](health_core::extension), for an
+/// application that has its own registry. `/metrics` of this crate serves them without it.
 ///
 /// | metric | type | value |
 /// |---|---|---|
 /// | `health_node_info{node_id,version}` | gauge | 1 |
 /// | `health_node_status{status}` | gauge | 1 for the current status of the node, 0 for the others |
 /// | `health_node_score` | gauge | the weighted mean of the scores of the checks, 0 to 1 |
+/// | `health_node_score_status{status}` | gauge | 1 for the [rating](Report::score_status) of the score, 0 for the others |
+/// | `health_readiness_override{kind}` | gauge | 1 while `stopping`, `maintenance`, `stalled` or `kept_ready` decides readiness, else 0 |
 /// | `health_node_start_time_seconds` | gauge | when the node started, in seconds since 1970 |
-/// | `health_probe_passing{probe}` | gauge | 1 if the probe passes by the checks and the lifecycle, else 0 |
+/// | `health_probe_passing{probe}` | gauge | 1 if the probe passes, else 0 |
 /// | `health_check_status{check,impact,status}` | gauge | 1; only the current status of the check has a series |
 /// | `health_check_consecutive_failures{check}` | gauge | unhealthy results in a row, up to the latest |
 /// | `health_check_duration_seconds{check}` | gauge | how long the latest run took; absent before the first |
@@ -31,6 +38,9 @@ use crate::server::CountsReader;
 ///
 /// The status of a check that is switched off is `disabled`. A check that is unregistered has no
 /// series in the next scrape, and the counters of a check that is replaced start at 0.
+///
+/// Extensions are read at each scrape, so they may be attached later. An invalid or duplicate series of an
+/// extension is left out, with one warning.
 ///
 /// ```
 /// use health_core::Health;
@@ -44,27 +54,40 @@ use crate::server::CountsReader;
 pub struct HealthCollector {
     health: Health,
     descriptions: Vec<Desc>,
+    /// The invalid metrics that were logged.
+    warned: Mutex<HashSet<&'static str>>,
 }
 
 impl HealthCollector {
-    /// Reads from `health`. Fails only if the `prometheus` crate refuses the name of a metric.
+    /// Reads from `health`.
+    ///
+    /// # Errors
+    ///
+    /// The `prometheus` crate refuses the name of a built-in metric.
     pub fn new(health: &Health) -> Result<Self, Error> {
-        let definitions = [
-            NODE_INFO,
-            NODE_STATUS,
-            NODE_SCORE,
-            NODE_START_TIME,
-            PROBE_PASSING,
-            CHECK_STATUS,
-            CHECK_FAILURES,
-            CHECK_DURATION,
-            CHECK_RUNS,
-        ];
-        let descriptions = definitions.iter().map(Definition::describe);
+        // A registry uses descriptions only to detect conflicts of names, so they need no labels.
+        let describe =
+            |it: Metric| Desc::new(it.name.into(), it.help.into(), Vec::new(), HashMap::new());
         Ok(Self {
             health: health.clone(),
-            descriptions: descriptions.collect::<Result<_, _>>()?,
+            descriptions: built_in_metrics(health)
+                .map(describe)
+                .collect::<Result<_, _>>()?,
+            warned: Mutex::default(),
         })
+    }
+
+    fn extension_metrics(&self) -> Vec<Metric> {
+        let (valid, rejected) = validate(self.health.extension_metrics(), |name| {
+            name.starts_with("health_http_")
+                || self.descriptions.iter().any(|it| it.fq_name == name)
+        });
+        for metric in rejected {
+            if self.warned.lock().is_ok_and(|mut it| it.insert(metric)) {
+                tracing::warn!(metric, "an invalid or duplicate series is left out");
+            }
+        }
+        valid
     }
 }
 
@@ -74,165 +97,147 @@ impl Collector for HealthCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let health = &self.health;
-        let report = health.report();
-        let start_time = report.start_time.duration_since(SystemTime::UNIX_EPOCH);
-        let statuses = NodeStatus::ALL.iter();
-        let probes = Probe::ALL.iter();
-        let checks = || report.checks.iter().map(|check| (check.name(), check));
-        vec![
-            NODE_INFO.family([([&*report.node_id, &*report.version], 1.0)]),
-            NODE_STATUS.family(statuses.map(|it| ([it.as_str()], f64::from(*it == report.status)))),
-            NODE_SCORE.family([([], report.score)]),
-            NODE_START_TIME.family([([], start_time.unwrap_or_default().as_secs_f64())]),
-            PROBE_PASSING
-                .family(probes.map(|it| ([it.as_str()], f64::from(health.verdict(*it).passing)))),
-            CHECK_STATUS.family(checks().map(|(name, check)| {
-                let status = if check.enabled {
-                    check.status.as_str()
-                } else {
-                    "disabled"
-                };
-                ([name, check.spec.impact.as_str(), status], 1.0)
-            })),
-            CHECK_FAILURES.family(
-                checks().map(|(name, check)| ([name], as_float(check.consecutive_failures))),
-            ),
-            CHECK_DURATION.family(
-                checks().filter_map(|(name, check)| Some(([name], check.latency?.as_secs_f64()))),
-            ),
-            CHECK_RUNS.family(checks().flat_map(|(name, check)| {
-                let totals = &check.totals;
-                [
-                    ([name, "healthy"], as_float(totals.healthy)),
-                    ([name, "degraded"], as_float(totals.degraded)),
-                    ([name, "unhealthy"], as_float(totals.unhealthy)),
-                    ([name, "timeout"], as_float(totals.timeouts)),
-                    ([name, "panic"], as_float(totals.panics)),
-                ]
-            })),
-        ]
+        built_in_metrics(&self.health)
+            .chain(self.extension_metrics())
+            .filter(|metric| !metric.samples.is_empty())
+            .map(family)
+            .collect()
     }
 }
 
-/// A metric: its name, its help, and the names of its labels.
-struct Definition(&'static str, &'static str, &'static [&'static str]);
+fn built_in_metrics(health: &Health) -> impl Iterator<Item = Metric> {
+    let report = health.report();
+    let node = node_metrics(health, &report);
+    node.into_iter().chain(check_metrics(&report))
+}
 
-const NODE_INFO: Definition = Definition(
-    "health_node_info",
-    "The name and version of the node.",
-    &["node_id", "version"],
-);
-const NODE_STATUS: Definition = Definition(
-    "health_node_status",
-    "1 for the current status of the node.",
-    &["status"],
-);
-const NODE_SCORE: Definition = Definition(
-    "health_node_score",
-    "The weighted mean of the scores of the checks, 0 to 1.",
-    &[],
-);
-const NODE_START_TIME: Definition = Definition(
-    "health_node_start_time_seconds",
-    "When the node started, in seconds since 1970.",
-    &[],
-);
-const PROBE_PASSING: Definition = Definition(
-    "health_probe_passing",
-    "Whether the probe passes.",
-    &["probe"],
-);
-const CHECK_STATUS: Definition = Definition(
-    "health_check_status",
-    "1 for the current status of the check.",
-    &["check", "impact", "status"],
-);
-const CHECK_FAILURES: Definition = Definition(
-    "health_check_consecutive_failures",
-    "Unhealthy results in a row, up to the latest.",
-    &["check"],
-);
-const CHECK_DURATION: Definition = Definition(
-    "health_check_duration_seconds",
-    "How long the latest run of the check took.",
-    &["check"],
-);
-const CHECK_RUNS: Definition = Definition(
-    "health_check_runs_total",
-    "Results of the check.",
-    &["check", "outcome"],
-);
+fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
+    let start_time = report.start_time.duration_since(SystemTime::UNIX_EPOCH);
+    let statuses = NodeStatus::ALL.iter()
+        // Only readiness has this status.
+        .filter(|it| **it != NodeStatus::Maintenance)
+        .map(|it| ([it.as_str()], f64::from(*it == report.status)));
+    let ratings = Status::ALL
+        .iter()
+        .map(|it| ([it.as_str()], f64::from(*it == report.score_status())));
+    let probes = Probe::ALL
+        .iter()
+        .map(|it| ([it.as_str()], f64::from(health.verdict(*it).passing)));
+    let overriding = report
+        .readiness_override
+        .as_ref()
+        .map(ReadinessOverride::as_str);
+    let overrides = ["stopping", "maintenance", "stalled", "kept_ready"]
+        .map(|kind| ([kind], f64::from(overriding == Some(kind))));
+    vec![
+        Metric::gauge("health_node_info", "The name and version of the node.").series(
+            ["node_id", "version"],
+            [([&*report.node_id, &*report.version], 1.0)],
+        ),
+        Metric::gauge(
+            "health_node_status",
+            "1 for the current status of the node.",
+        )
+        .series(["status"], statuses),
+        Metric::gauge(
+            "health_node_score",
+            "The weighted mean of the scores of the checks, 0 to 1.",
+        )
+        .value(report.score),
+        Metric::gauge("health_node_score_status", "1 for the rating of the score.")
+            .series(["status"], ratings),
+        Metric::gauge(
+            "health_node_start_time_seconds",
+            "When the node started, in seconds since 1970.",
+        )
+        .value(start_time.unwrap_or_default().as_secs_f64()),
+        Metric::gauge("health_probe_passing", "Whether the probe passes.")
+            .series(["probe"], probes),
+        Metric::gauge(
+            "health_readiness_override",
+            "1 for what decides readiness instead of the checks.",
+        )
+        .series(["kind"], overrides),
+    ]
+}
 
-const CONNECTIONS: Definition = Definition("health_http_connections", "Open connections.", &[]);
-const ACCEPTED: Definition = Definition(
-    "health_http_connections_accepted_total",
-    "Connections accepted.",
-    &[],
-);
-const EVICTED: Definition = Definition(
-    "health_http_connections_evicted_total",
-    "Connections closed to make room for newer ones.",
-    &[],
-);
-const TIMED_OUT: Definition = Definition(
-    "health_http_connections_timed_out_total",
-    "Connections closed at a time limit.",
-    &["bound"],
-);
-const ACCEPT_FAILURES: Definition = Definition(
-    "health_http_accept_failures_total",
-    "Failures to accept a connection.",
-    &[],
-);
-
-impl Definition {
-    fn describe(&self) -> Result<Desc, Error> {
-        let Self(name, help, labels) = *self;
-        let labels = labels.iter().map(|&label| label.to_owned()).collect();
-        Desc::new(name.to_owned(), help.to_owned(), labels, HashMap::new())
-    }
-
-    /// The metric with its series, each of which has values for the labels and a value of its own.
-    ///
-    /// Built without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
-    fn family<'a, const N: usize>(
-        &self,
-        series: impl IntoIterator<Item = ([&'a str; N], f64)>,
-    ) -> MetricFamily {
-        let Self(name, help, labels) = *self;
-        let is_counter = name.ends_with("_total");
-        let metric = |(values, value): ([&str; N], f64)| {
-            let mut metric = Metric::default();
-            let pairs = labels.iter().zip(values).map(|(label, value)| {
-                let mut pair = LabelPair::default();
-                pair.set_name((*label).to_owned());
-                pair.set_value(value.to_owned());
-                pair
-            });
-            metric.set_label(pairs.collect());
-            if is_counter {
-                let mut counter = Counter::default();
-                counter.set_value(value);
-                metric.set_counter(counter);
-            } else {
-                let mut gauge = Gauge::default();
-                gauge.set_value(value);
-                metric.set_gauge(gauge);
-            }
-            metric
-        };
-        let mut family = MetricFamily::default();
-        family.set_name(name.to_owned());
-        family.set_help(help.to_owned());
-        family.set_field_type(if is_counter {
-            MetricType::COUNTER
+fn check_metrics(report: &Report) -> Vec<Metric> {
+    let checks = || report.checks.iter().map(|check| (check.name(), check));
+    let statuses = checks().map(|(name, check)| {
+        let status = if check.enabled {
+            check.status.as_str()
         } else {
-            MetricType::GAUGE
+            "disabled"
+        };
+        ([name, check.spec.impact.as_str(), status], 1.0)
+    });
+    let failures = checks().map(|(name, check)| ([name], as_float(check.consecutive_failures)));
+    let durations = checks().filter_map(|(name, it)| Some(([name], it.latency?.as_secs_f64())));
+    let runs = checks().flat_map(|(name, check)| {
+        let totals = &check.totals;
+        [
+            ([name, "healthy"], as_float(totals.healthy)),
+            ([name, "degraded"], as_float(totals.degraded)),
+            ([name, "unhealthy"], as_float(totals.unhealthy)),
+            ([name, "timeout"], as_float(totals.timeouts)),
+            ([name, "panic"], as_float(totals.panics)),
+        ]
+    });
+    vec![
+        Metric::gauge(
+            "health_check_status",
+            "1 for the current status of the check.",
+        )
+        .series(["check", "impact", "status"], statuses),
+        Metric::gauge(
+            "health_check_consecutive_failures",
+            "Unhealthy results in a row, up to the latest.",
+        )
+        .series(["check"], failures),
+        Metric::gauge(
+            "health_check_duration_seconds",
+            "How long the latest run of the check took.",
+        )
+        .series(["check"], durations),
+        Metric::counter("health_check_runs_total", "Results of the check.")
+            .series(["check", "outcome"], runs),
+    ]
+}
+
+/// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
+fn family(metric: Metric) -> MetricFamily {
+    let series = |sample: MetricSample| {
+        let mut series = proto::Metric::default();
+        let pairs = sample.labels.into_iter().map(|(name, value)| {
+            let mut pair = LabelPair::default();
+            pair.set_name(name.to_owned());
+            pair.set_value(value);
+            pair
         });
-        family.set_metric(series.into_iter().map(metric).collect());
-        family
-    }
+        series.set_label(pairs.collect());
+        match metric.kind {
+            MetricKind::Counter => {
+                let mut counter = Counter::default();
+                counter.set_value(sample.value);
+                series.set_counter(counter);
+            }
+            MetricKind::Gauge => {
+                let mut gauge = Gauge::default();
+                gauge.set_value(sample.value);
+                series.set_gauge(gauge);
+            }
+        }
+        series
+    };
+    let mut family = MetricFamily::default();
+    family.set_name(metric.name.to_owned());
+    family.set_help(metric.help.to_owned());
+    family.set_field_type(match metric.kind {
+        MetricKind::Counter => MetricType::COUNTER,
+        MetricKind::Gauge => MetricType::GAUGE,
+    });
+    family.set_metric(metric.samples.into_iter().map(series).collect());
+    family
 }
 
 #[allow(
@@ -295,7 +300,7 @@ impl Metrics {
         let server = self.server.get().into_iter().flat_map(server_metrics);
         let registries = self.registries.iter().flat_map(Registry::gather);
         let mut families: Vec<MetricFamily> = Vec::new();
-        for family in server.chain(registries) {
+        for family in server.map(family).chain(registries) {
             // Prometheus rejects a scrape that has a family twice. The first one is kept.
             if families.iter().all(|kept| kept.name() != family.name()) {
                 families.push(family);
@@ -316,19 +321,38 @@ impl Metrics {
 }
 
 /// The metrics of the connections of a server.
-fn server_metrics(server: &CountsReader) -> Vec<MetricFamily> {
+fn server_metrics(server: &CountsReader) -> Vec<Metric> {
     let counts = server.counts();
     let open = u32::try_from(server.connections()).unwrap_or(u32::MAX);
     vec![
-        CONNECTIONS.family([([], open.into())]),
-        ACCEPTED.family([([], as_float(counts.accepted))]),
-        EVICTED.family([([], as_float(counts.evicted))]),
-        TIMED_OUT.family([
-            (["header"], as_float(counts.timed_out_header)),
-            (["idle"], as_float(counts.timed_out_idle)),
-            (["write"], as_float(counts.timed_out_write)),
-            (["age"], as_float(counts.timed_out_age)),
-        ]),
-        ACCEPT_FAILURES.family([([], as_float(counts.accept_failures))]),
+        Metric::gauge("health_http_connections", "Open connections.").value(open),
+        Metric::counter(
+            "health_http_connections_accepted_total",
+            "Connections accepted.",
+        )
+        .value(as_float(counts.accepted)),
+        Metric::counter(
+            "health_http_connections_evicted_total",
+            "Connections closed to make room for newer ones.",
+        )
+        .value(as_float(counts.evicted)),
+        Metric::counter(
+            "health_http_connections_timed_out_total",
+            "Connections closed at a time limit.",
+        )
+        .series(
+            ["bound"],
+            [
+                (["header"], as_float(counts.timed_out_header)),
+                (["idle"], as_float(counts.timed_out_idle)),
+                (["write"], as_float(counts.timed_out_write)),
+                (["age"], as_float(counts.timed_out_age)),
+            ],
+        ),
+        Metric::counter(
+            "health_http_accept_failures_total",
+            "Failures to accept a connection.",
+        )
+        .value(as_float(counts.accept_failures)),
     ]
 }

@@ -16,7 +16,6 @@ use hyper::{Response, StatusCode};
 use crate::body::Body;
 use crate::clock;
 use crate::response;
-use crate::server::Stall;
 
 pub(crate) use timeline::Timeline;
 
@@ -27,8 +26,8 @@ const SCRIPT: &str = include_str!("page/page.js");
 /// Allows only the document's own style and script, by their SHA-256. After a change of either, a test
 /// prints the new hashes.
 const POLICY: &str = "default-src 'none'; \
-    style-src 'sha256-1mPajMssOV2pyDLvEvUm5tY1hRmWWrqhJ4b078LQTy8='; \
-    script-src 'sha256-ntnBrzRQUUF7ifETfyJ8a7/n7UXl7FzDPbSPj80a30U='; \
+    style-src 'sha256-RSWKwKyphSLDw2vvv95wNknIOUzJw/hlpbQg98riS1c='; \
+    script-src 'sha256-EMybAhUvdAKZvCpk7CcnThhRi0OcaArey+9NkVWK998='; \
     connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
@@ -55,12 +54,7 @@ pub(crate) fn document() -> Response<Body> {
 }
 
 /// `/health/ui/state`: all data of the page, or what has changed `?after=` a time.
-pub(crate) fn state(
-    health: &Health,
-    timeline: &Timeline,
-    stall: Stall,
-    query: &str,
-) -> Response<Body> {
+pub(crate) fn state(health: &Health, timeline: &Timeline, query: &str) -> Response<Body> {
     let after = query.strip_prefix("after=").map(str::parse);
     let Ok(after) = after.transpose() else {
         return response::error(
@@ -71,12 +65,10 @@ pub(crate) fn state(
     let (transitions, since) = timeline.read();
     let view = data::View {
         report: &health.report(),
-        stall,
-        uptime: health.uptime(),
         now: clock::wall(),
         since,
         transitions: &transitions,
-        sections: &health.sections(),
+        sections: &health.extension_sections(),
     };
     response::json(data::render(&view, after, |name| health.history(name)))
 }

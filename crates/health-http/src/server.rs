@@ -8,7 +8,6 @@ pub(crate) mod health_server;
 mod limits;
 mod listener;
 mod stall;
-mod stall_log;
 mod tcp_socket;
 #[cfg(unix)]
 mod unix_socket;
@@ -34,7 +33,6 @@ pub use handle::{CountsReader, ServerCounts, ServerHandle};
 pub use limits::Limits;
 pub use listener::{BindError, Listener};
 pub use stall::StallLimits;
-pub(crate) use stall::{Stall, StallDetector};
 
 /// Why a bound server could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -92,7 +90,7 @@ where
         if runtime::Handle::try_current().is_err() {
             return Err(ServeError::NoRuntime);
         }
-        let (server, handle) = self.start()?;
+        let (server, handle) = self.start(pending())?;
         drop(tokio::spawn(server));
         Ok(handle)
     }
@@ -113,7 +111,7 @@ where
             let runtime = runtime.enable_io().enable_time().build();
             let started = runtime.map_err(ServeError::Runtime).and_then(|runtime| {
                 let context = runtime.enter();
-                let (server, handle) = self.start()?;
+                let (server, handle) = self.start(task)?;
                 drop(context);
                 Ok((runtime, server, handle))
             });
@@ -121,7 +119,6 @@ where
                 Err(error) => drop(sender.send(Err(error))),
                 Ok((runtime, server, handle)) => {
                     drop(sender.send(Ok(handle)));
-                    drop(runtime.spawn(task));
                     runtime.block_on(server);
                 }
             }
@@ -133,7 +130,11 @@ where
     }
 
     /// Hands the listener to the current runtime. The server runs while the future is polled.
-    fn start(self) -> Result<(impl Future<Output = ()> + Send + use<S>, ServerHandle), ServeError> {
+    /// `task` runs with it, and is dropped before [`ServerHandle::close`] returns.
+    fn start<T: Future<Output = ()> + Send>(
+        self,
+        task: T,
+    ) -> Result<(impl Future<Output = ()> + Send + use<S, T>, ServerHandle), ServeError> {
         let local = self.listener.local_addr().clone();
         let acceptor = self.listener.activate().map_err(ServeError::Listener)?;
         let shared = Shared::new(self.limits);
@@ -141,7 +142,14 @@ where
         let (ending, ended) = oneshot::channel();
         let accept_loop = AcceptLoop::new(self.service, shared.clone());
         let server = async move {
-            accept_loop.run(acceptor, closed).await;
+            let task = async {
+                task.await;
+                pending::<()>().await;
+            };
+            tokio::select! {
+                () = accept_loop.run(acceptor, closed) => {}
+                () = task => {}
+            }
             // The handle may be gone.
             let _ = ending.send(());
         };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use health_core::integration::{group_passes_without, passes_without};
+use health_core::integration::{group_passes_without, passes_without, warn_if_unstarted};
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use hyper::{Method, Request, Response, StatusCode};
 
@@ -28,7 +28,6 @@ use crate::request::{
 use crate::response;
 #[cfg(feature = "prometheus")]
 use crate::server::CountsReader;
-use crate::server::{Stall, StallDetector};
 use access::{Access, AccessPolicy};
 use render_cache::{CacheKey, RenderCache};
 
@@ -61,7 +60,6 @@ struct Inner {
     access: AccessPolicy,
     default_format: Format,
     live_fails_while_stopping: bool,
-    stall: Option<Arc<StallDetector>>,
     /// Whether a [`HealthServer`](crate::HealthServer) serves the requests.
     has_own_server: bool,
     cache: RenderCache,
@@ -137,9 +135,19 @@ impl HealthService {
         }
     }
 
-    #[cfg(feature = "ui")]
-    pub(crate) fn timeline(&self) -> Option<Timeline> {
-        self.inner.timeline.clone()
+    /// Records the timeline of the page from now on, if there is a page.
+    #[cfg_attr(not(feature = "ui"), expect(clippy::unused_self, reason = "no page"))]
+    pub(crate) fn record_timeline(&self) -> impl Future<Output = ()> + Send + use<> {
+        #[cfg(feature = "ui")]
+        let timeline = self.inner.timeline.clone();
+        #[cfg(feature = "ui")]
+        let recording = timeline.map(|it| it.record(self.inner.health.subscribe()));
+        async move {
+            #[cfg(feature = "ui")]
+            if let Some(recording) = recording {
+                recording.await;
+            }
+        }
     }
 
     /// Whether any client gets more than a 404 at `path`.
@@ -232,24 +240,19 @@ impl Inner {
             Route::Check(name) => self.check(name, format),
             Route::Checks => {
                 let report = self.health.report();
-                let revision = (report.revision, self.stall());
-                let body = self
-                    .cache
-                    .get(revision, CacheKey::Checks, || native::checks(&report));
+                let body = self.cache.get(report.revision, CacheKey::Checks, || {
+                    native::checks(&report)
+                });
                 Some(response::json(body))
             }
             Route::Summary => {
                 let report = self.health.report();
-                let stall = self.stall();
-                let (status, _) = stall.apply(report.status, &report.message);
-                let render = || native::summary(&report, status);
-                let body = self
-                    .cache
-                    .get((report.revision, stall), CacheKey::Summary, render);
+                let render = || native::summary(&report);
+                let body = self.cache.get(report.revision, CacheKey::Summary, render);
                 Some(response::json(body))
             }
             Route::History(name) => self.history(name),
-            Route::Section(name) => self.section(name),
+            Route::Extension(name) => self.extension(name),
             Route::Events => Some(events::response(
                 &self.health,
                 request.method(),
@@ -260,7 +263,7 @@ impl Inner {
             #[cfg(feature = "ui")]
             Route::PageState => self.timeline.as_ref().map(|timeline| {
                 let query = request.uri().query().unwrap_or_default();
-                page::state(&self.health, timeline, self.stall(), query)
+                page::state(&self.health, timeline, query)
             }),
             #[cfg(feature = "prometheus")]
             Route::Metrics => self.metrics.as_ref().map(Metrics::response),
@@ -286,6 +289,12 @@ impl Inner {
         };
         match path {
             ActuatorPath::Node => Some(Route::Report),
+            // A group that replaces the probe must not hide a maintenance.
+            ActuatorPath::Component("readiness")
+                if health.verdict(Probe::Ready).status == NodeStatus::Maintenance =>
+            {
+                Some(Route::Probe(Probe::Ready))
+            }
             ActuatorPath::Component(name) if is_group(name) => Some(Route::Group(name)),
             ActuatorPath::Component(name) => match probe(name) {
                 Some(probe) => Some(Route::Probe(probe)),
@@ -319,18 +328,19 @@ impl Inner {
             None => self.health.report(),
             Some(name) => self.health.group_report(name)?,
         };
-        let stall = self.stall();
-        let (status, message) = stall.apply(report.status, &report.message);
+        let status = report.status;
+        if status == NodeStatus::Starting {
+            warn_if_unstarted(&self.health);
+        }
         let passing = if excluded.is_empty() {
             matches!(status, NodeStatus::Healthy | NodeStatus::Degraded)
         } else {
             let health = &self.health;
             let is_excluded = |name: &str| excluded.contains(name);
-            let passes = match group {
+            match group {
                 None => passes_without(health, Probe::Health, &report, is_excluded),
                 Some(name) => group_passes_without(health, name, &report, is_excluded)?,
-            };
-            passes && !stall.fails_node()
+            }
         };
         let render = || {
             let groups = self.health.group_names();
@@ -338,10 +348,9 @@ impl Inner {
                 scope: group.map_or(Scope::Node { groups: &groups }, Scope::Group),
                 status,
                 passing,
-                message: (!status_only).then_some(&message),
+                message: (!status_only).then_some(&report.message),
                 report: (!status_only).then_some(&report),
                 uptime: report.uptime,
-                stalled: stall.fails_node(),
                 verbose,
                 excluded,
             })
@@ -353,7 +362,7 @@ impl Inner {
                 verbose,
                 status_only,
             };
-            self.cache.get((report.revision, stall), key, render)
+            self.cache.get(report.revision, key, render)
         } else {
             render().into()
         };
@@ -375,12 +384,10 @@ impl Inner {
         } = *representation;
         let health = &self.health;
         let verdict = health.verdict(probe);
-        let stall = self.stall();
-        let stalled = match probe {
-            Probe::Ready => stall.readiness,
-            Probe::Live => stall.liveness,
-            Probe::Health | Probe::Startup => false,
-        };
+        let status = verdict.status;
+        if status != NodeStatus::Healthy {
+            warn_if_unstarted(health);
+        }
         let passes = if excluded.is_empty() {
             verdict.passing
         } else {
@@ -389,37 +396,28 @@ impl Inner {
             })
         };
         let fails_while_stopping = probe == Probe::Live && self.live_fails_while_stopping;
-        let passing =
-            passes && !stalled && !(fails_while_stopping && verdict.status == NodeStatus::Stopping);
-        let (status, message) = if verdict.passing && stalled {
-            (NodeStatus::Unhealthy, stall.message().into())
-        } else {
-            (verdict.status, verdict.message)
-        };
+        let passing = passes && !(fails_while_stopping && status == NodeStatus::Stopping);
         let lists_checks = format == Format::Kubernetes && !status_only && (verbose || !passing);
         let report = lists_checks.then(|| health.report());
         let body = format.render(&Subject {
             scope: Scope::Probe(probe),
             status,
             passing,
-            message: (!status_only).then_some(&message),
+            message: (!status_only).then_some(&verdict.message),
             report: report.as_deref(),
             uptime: if probe == Probe::Live {
                 health.uptime()
             } else {
                 Duration::ZERO
             },
-            stalled,
             verbose,
             excluded,
         });
         response::from_status(passing, status, format, body.into())
     }
 
-    fn section(&self, name: &str) -> Option<Response<Body>> {
-        let sections = self.health.sections();
-        let section = sections.iter().find(|section| section.spec.name == name)?;
-        let json = section.json()?;
+    fn extension(&self, name: &str) -> Option<Response<Body>> {
+        let json = self.health.extension_json(name)?;
         Some(response::json(json.to_string().into_bytes()))
     }
 
@@ -439,12 +437,6 @@ impl Inner {
         let check = self.health.check(name)?;
         let history = self.health.history(name)?;
         Some(response::json(native::history(&check, &history)))
-    }
-
-    fn stall(&self) -> Stall {
-        self.stall
-            .as_ref()
-            .map_or_else(Stall::default, |detector| detector.stall())
     }
 }
 

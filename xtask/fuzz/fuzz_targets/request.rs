@@ -41,7 +41,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| {
         open: service().build(),
         closed: [
             service().status_only().build(),
-            service().tokens([token]).build(),
+            service().token(token).build(),
         ],
         _part: part,
     }

@@ -13,7 +13,7 @@ const HIGHLIGHT_TIME: Duration = Duration::from_secs(10);
 /// Longer texts do not fit on any screen.
 const MAX_CHARS: usize = 500;
 
-/// A node, one of its checks, or the phase of its shutdown.
+/// A node, one of its checks, its maintenance, or the phase of its shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WatchRow {
     node: String,
@@ -55,6 +55,15 @@ impl WatchRow {
         Self {
             name: "shutdown".to_owned(),
             ..Self::for_node(node, phase, message)
+        }
+    }
+
+    pub(super) fn for_maintenance(node: &str, message: Option<&str>) -> Self {
+        let status = message.map_or("ended", |_| "active");
+        Self {
+            name: "maintenance mode".to_owned(),
+            is_shown: message.is_some(),
+            ..Self::for_node(node, status, message.unwrap_or_default())
         }
     }
 

@@ -44,9 +44,9 @@ async fn the_reason_names_the_checks_of_a_node_that_fail() {
     }
     let folder = tempfile::tempdir().unwrap();
     let socket = format!("unix:{}/health.sock", folder.path().display());
-    let tcp = HealthServer::bind("127.0.0.1:0", &health).unwrap();
+    let tcp = HealthServer::builder(&health).bind("127.0.0.1:0").unwrap();
     let tcp = tcp.serve().unwrap();
-    let unix = HealthServer::bind(&socket, &health).unwrap();
+    let unix = HealthServer::builder(&health).bind(&socket).unwrap();
     let _unix = unix.serve().unwrap();
 
     let url = format!("http://{}", tcp.local_addr());
@@ -71,7 +71,7 @@ async fn a_grpc_service_is_probed_by_name() {
     health.start().unwrap();
     let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = incoming.local_addr().unwrap().port();
-    let server = Server::builder().add_service(health_grpc::service(&health));
+    let server = Server::builder().add_service(health_grpc::HealthService::new(&health));
     tokio::spawn(server.serve_with_incoming(incoming));
     let target = format!("grpc:localhost:{port}");
     for (service, code, reason) in [

@@ -42,11 +42,11 @@ async fn changes_are_printed_from_startup_to_shutdown() {
         .register(check.interval(Duration::from_millis(100)))
         .unwrap();
     health.start().unwrap();
-    let shutdown = Shutdown::of(&health).signals(None).watchdog(false);
+    let shutdown = Shutdown::builder(&health).signals(None).watchdog(false);
     let shutdown = shutdown
         .drain_delay(Duration::from_mins(5))
         .deadline(Duration::from_mins(10));
-    let shutdown = shutdown.section().install().unwrap();
+    let shutdown = shutdown.install().unwrap();
 
     let address = format!("127.0.0.1:{}", free_port());
     let output = tempfile::NamedTempFile::new().unwrap();
@@ -59,20 +59,23 @@ async fn changes_are_printed_from_startup_to_shutdown() {
         });
     };
     wait_for(": unreachable: ");
-    let server = HealthServer::bind(address.as_str(), &health).unwrap();
+    let server = HealthServer::builder(&health)
+        .bind(address.as_str())
+        .unwrap();
     let _server = server.serve().unwrap();
     wait_for(": healthy: ");
     passes.store(false, Ordering::Relaxed);
     wait_for(" database: unhealthy: ");
     passes.store(true, Ordering::Relaxed);
     wait_for(" database: healthy: ");
+    health.begin_maintenance("reindexing");
+    wait_for(" maintenance mode: active: in maintenance: reindexing");
+    health.end_maintenance();
+    wait_for(" maintenance mode: ended");
     shutdown.request("a test");
     wait_for(": stopping: ");
-    let running = tokio::spawn(async move {
-        let plan = shutdown.plan().build().unwrap();
-        shutdown.run(plan).await
-    });
-    wait_for(" shutdown: drain delay: after requested: a test");
+    let running = tokio::spawn(async move { shutdown.run().await });
+    wait_for(" shutdown: drain delay: requested: a test");
     running.abort();
     interrupt(child);
 }

@@ -38,7 +38,7 @@ fn serve(
     let address = incoming.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel();
     let server = Server::builder()
-        .add_service(health_grpc::service(health))
+        .add_service(health_grpc::HealthService::new(health))
         .add_service(orders.clone())
         .serve_with_incoming_shutdown(incoming, async { stopped.await.unwrap_or_default() });
     (address, stop, tokio::spawn(server))

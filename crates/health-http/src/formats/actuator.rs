@@ -69,7 +69,9 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
     json(&Composite {
         status: match (subject.passing, subject.status) {
             (true, _) => "UP",
-            (false, NodeStatus::Starting | NodeStatus::Stopping) => "OUT_OF_SERVICE",
+            (false, NodeStatus::Starting | NodeStatus::Stopping | NodeStatus::Maintenance) => {
+                "OUT_OF_SERVICE"
+            }
             (false, _) => "DOWN",
         },
         description: subject.message_unless_healthy(),

@@ -2,7 +2,7 @@
 //!
 //! `{"status":"ready","components":{NAME:{"status":…,"details":…}}}`, where a status is one of
 //! `not_ready`, `ready`, `affected`, `shutting_down`, `shut_down`, `panicked`. A component that is
-//! not ready has a `message`.
+//! not ready has a `message`, and so has a node in maintenance.
 
 use std::borrow::Cow;
 
@@ -24,8 +24,10 @@ pub(super) const FORMAT: Definition = Definition {
 };
 
 #[derive(Serialize)]
-struct App<C> {
+struct App<'a, C> {
     status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<&'a str>,
     components: C,
 }
 
@@ -69,10 +71,11 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
             NodeStatus::Degraded => "affected",
             // A node that is starting passes liveness.
             NodeStatus::Starting if subject.passing => "ready",
-            NodeStatus::Unhealthy | NodeStatus::Starting => "not_ready",
+            NodeStatus::Unhealthy | NodeStatus::Starting | NodeStatus::Maintenance => "not_ready",
             NodeStatus::Stopping if stopped => "shut_down",
             NodeStatus::Stopping => "shutting_down",
         },
+        message: subject.maintenance_message(),
         components: check_map(subject.checks(), |check| {
             (check.name(), Component::new(check))
         }),

@@ -7,6 +7,7 @@
 
 use std::fmt::Write as _;
 
+use health_core::model::ReadinessOverride;
 use health_core::{CheckState, CheckStatus, NodeStatus, Probe};
 
 use super::{Definition, Scope, Subject};
@@ -78,7 +79,13 @@ fn reason(subject: &Subject<'_>) -> Option<&'static str> {
         _ if subject.passing => None,
         NodeStatus::Starting => Some("startup"),
         NodeStatus::Stopping => Some("shutdown"),
-        _ => subject.stalled.then_some("runtime"),
+        NodeStatus::Maintenance => Some("maintenance"),
+        _ => match subject.report?.readiness_override {
+            Some(ReadinessOverride::Stalled(stall)) => (stall.fails_liveness
+                || subject.scope != Scope::Probe(Probe::Live))
+            .then_some("runtime"),
+            _ => None,
+        },
     }
 }
 

@@ -93,12 +93,22 @@ fn up(is_up: bool) -> &'static str {
 }
 
 fn render(subject: &Subject<'_>) -> Vec<u8> {
+    // Only a check can carry a message in this format.
+    let maintenance = subject.maintenance_message().map(|message| Procedure {
+        name: "maintenance",
+        status: up(false),
+        data: Data {
+            details: None,
+            problem: Some((message.into(), Cause::Reported)),
+        },
+    });
     json(&Payload {
         status: up(subject.passing),
         checks: subject
             .checks()
             .iter()
             .map(|it| Procedure::new(it))
+            .chain(maintenance)
             .collect(),
     })
 }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
-    model::{Cause, Confirmation, History, HistoryEntry, Kind},
+    model::{Cause, Confirmation, History, HistoryEntry, Kind, ReadinessOverride},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -33,6 +33,8 @@ struct ReportJson<'a, C> {
     group: Option<&'a str>,
     status: NodeStatus,
     message: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    readiness_override: Option<OverrideJson>,
     timestamp: Timestamp,
     uptime: i64,
     start_time: Timestamp,
@@ -40,6 +42,21 @@ struct ReportJson<'a, C> {
     version: &'a str,
     node_id: &'a str,
     checks: C,
+}
+
+#[derive(Serialize)]
+pub(crate) struct OverrideJson {
+    kind: &'static str,
+    message: String,
+}
+
+impl From<&ReadinessOverride> for OverrideJson {
+    fn from(reason: &ReadinessOverride) -> Self {
+        Self {
+            kind: reason.as_str(),
+            message: reason.to_string(),
+        }
+    }
 }
 
 fn render(subject: &Subject<'_>) -> Vec<u8> {
@@ -56,6 +73,7 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
         group,
         status,
         message: subject.message.unwrap_or_default(),
+        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
         timestamp: Timestamp(report.at),
         uptime: nanos(report.uptime),
         start_time: Timestamp(report.start_time),
@@ -262,7 +280,10 @@ pub(crate) fn checks(report: &Report) -> Vec<u8> {
 #[derive(Serialize)]
 struct SummaryJson<C> {
     status: NodeStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    readiness_override: Option<OverrideJson>,
     overall_score: f64,
+    score_status: Status,
     /// The end of the last round in which every check gave a result; `null` before the first.
     last_check: Option<Timestamp>,
     total_checks: usize,
@@ -283,7 +304,7 @@ struct KeyMetricsJson {
 }
 
 /// `/health/summary`: the node in a few figures.
-pub(crate) fn summary(report: &Report, status: NodeStatus) -> Vec<u8> {
+pub(crate) fn summary(report: &Report) -> Vec<u8> {
     let enabled = || report.checks.iter().filter(|check| check.enabled);
     let count = |status| {
         let counted = enabled().filter(|check| check.counted && check.effective == status);
@@ -292,8 +313,10 @@ pub(crate) fn summary(report: &Report, status: NodeStatus) -> Vec<u8> {
     let (unhealthy, unknown) = (count(Some(Status::Unhealthy)), count(None));
     let slowest = enabled().filter_map(|check| check.latency).max();
     json(&SummaryJson {
-        status,
+        status: report.status,
+        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
         overall_score: report.score,
+        score_status: report.score_status(),
         last_check: enabled()
             .map(|check| check.at)
             .min()
@@ -427,7 +450,7 @@ mod tests {
         health.register(off).unwrap();
         let summary = || -> Value {
             let report = health.report();
-            serde_json::from_slice(&summary(&report, report.status)).unwrap()
+            serde_json::from_slice(&summary(&report)).unwrap()
         };
         let before = summary();
         assert_eq!(before["failed_checks"], 0);
@@ -442,6 +465,7 @@ mod tests {
             (&4.into(), &1.into())
         );
         assert_eq!(after["overall_score"], 0.5);
+        assert_eq!(after["score_status"], "unhealthy");
         assert_eq!(after["component_scores"]["b"], 0.5);
         assert!(after["last_check"].is_string());
         let expected = serde_json::json!({

@@ -1,13 +1,14 @@
 //! The data of the page, as JSON. It may change with the page; programs read `/health`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Report, Status,
-    extension::{Row, SectionState},
+    extension::{Row, Section},
     model::{Cause, History},
 };
 use serde::Serialize;
@@ -15,8 +16,8 @@ use serde_json::{Map, Value};
 
 use super::timeline::Transition;
 use crate::formats::json;
+use crate::formats::native::OverrideJson;
 use crate::formats::time::unix_millis;
-use crate::server::Stall;
 
 /// How many past runs of a check are shown.
 const RUNS: usize = 30;
@@ -26,12 +27,10 @@ const OVERLAP: u64 = 2_000;
 /// The sources of the data.
 pub(super) struct View<'a> {
     pub(super) report: &'a Report,
-    pub(super) stall: Stall,
-    pub(super) uptime: Duration,
     pub(super) now: SystemTime,
     pub(super) since: Option<SystemTime>,
     pub(super) transitions: &'a [Arc<Transition>],
-    pub(super) sections: &'a [Arc<SectionState>],
+    pub(super) sections: &'a BTreeMap<String, Section>,
 }
 
 /// Times are milliseconds since 1970, unless the name says otherwise.
@@ -42,6 +41,7 @@ struct StateJson<'a> {
     version: &'a str,
     status: NodeStatus,
     message: &'a str,
+    readiness_override: Option<OverrideJson>,
     since: Option<u64>,
     start_time: u64,
     score: Option<f64>,
@@ -83,8 +83,6 @@ struct Runs {
 struct SectionJson<'a> {
     name: &'a str,
     title: &'a str,
-    stale: bool,
-    age_seconds: Option<f64>,
     dropped: u64,
     rows: &'a [Row],
 }
@@ -99,7 +97,6 @@ pub(super) fn render(
     let now = unix_millis(view.now);
     // If the clock was set back, nothing would seem new.
     let after = after.filter(|after| *after <= now);
-    let (status, message) = view.stall.apply(report.status, &report.message);
     let checks = report
         .checks
         .iter()
@@ -110,8 +107,9 @@ pub(super) fn render(
         now,
         node_id: &report.node_id,
         version: &report.version,
-        status,
-        message: &message,
+        status: report.status,
+        message: &report.message,
+        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
         since: view.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: score(&report.checks),
@@ -121,7 +119,12 @@ pub(super) fn render(
         sections: view
             .sections
             .iter()
-            .map(|section| SectionJson::new(section, view))
+            .map(|(name, section)| SectionJson {
+                name,
+                title: &section.title,
+                dropped: section.dropped,
+                rows: &section.rows,
+            })
             .collect(),
     })
 }
@@ -233,19 +236,6 @@ impl Runs {
                 })
                 .collect(),
             latency_ms: entries().map(|entry| millis(entry.latency)).collect(),
-        }
-    }
-}
-
-impl<'a> SectionJson<'a> {
-    fn new(section: &'a SectionState, view: &View<'_>) -> Self {
-        Self {
-            name: &section.spec.name,
-            title: &section.spec.title,
-            stale: section.is_stale(view.uptime),
-            age_seconds: section.age(view.uptime).map(|age| age.as_secs_f64()),
-            dropped: section.dropped,
-            rows: &section.rows,
         }
     }
 }

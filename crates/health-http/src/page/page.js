@@ -21,7 +21,7 @@ const STATUS_KINDS = [
 const ICONS = Object.fromEntries(STATUS_KINDS.map((kind) => [kind.id, kind.icon]));
 const KIND_OF_STATUS = {
   healthy: "healthy", degraded: "degraded", unhealthy: "unhealthy", panicked: "unhealthy",
-  stopped: "unhealthy", stopping: "degraded", starting: "pending", unknown: "unknown",
+  stopped: "unhealthy", stopping: "degraded", maintenance: "degraded", starting: "pending", unknown: "unknown",
 };
 const kindOf = (check) => (check.enabled === false ? "off" : KIND_OF_STATUS[check.status] ?? "unknown");
 
@@ -201,6 +201,7 @@ function askForToken(error) {
   $("login").hidden = false;
   $("content").hidden = true;
   $("lost").hidden = true;
+  $("override").hidden = true;
   $("facts").replaceChildren();
   setText($("login-error"), error.message);
   setText($("connection"), "a token is needed");
@@ -230,9 +231,16 @@ function renderBadge(badge, status) {
   setText(badge, `${ICONS[kind]} ${status}`);
 }
 
+// A shutdown and a stall need no banner, because the status of the node shows them.
+const BANNERS = { maintenance: "Not ready", kept_ready: "A critical check fails" };
+
 let announcedStatus = "";
 function render() {
-  renderBadge($("node-status"), node.status);
+  const { kind, message } = node.readiness_override ?? {};
+  const status = kind === "maintenance" && node.status === "healthy" ? kind : node.status;
+  renderBadge($("node-status"), status);
+  $("override").hidden = !BANNERS[kind];
+  setText($("override"), BANNERS[kind] ? `${BANNERS[kind]} – ${message}` : "");
   // Screen readers announce a change of the status, but not the ages.
   if (announcedStatus !== node.status) {
     announcedStatus = node.status;
@@ -240,7 +248,7 @@ function render() {
   }
   setText($("node-name"), node.node_id || "Health");
   setText($("node-message"), node.message);
-  document.title = `${ICONS[KIND_OF_STATUS[node.status]] ?? "?"} ${node.node_id || "Health"}: ${node.status}`;
+  document.title = `${ICONS[KIND_OF_STATUS[status]] ?? "?"} ${node.node_id || "Health"}: ${status}`;
   renderSections();
   renderChecks();
   renderTimeline();
@@ -470,23 +478,21 @@ function renderSections() {
   sections.forEach((section, i) => {
     const [head, card] = box.children[i].children;
     const notes = [];
-    if (section.age_seconds == null) notes.push(el("span", { class: "note" }, "no data yet"));
-    else if (section.stale) notes.push(el("span", { class: "note stale" }, `? stale: last updated ${formatDuration(section.age_seconds)} ago`));
     if (section.dropped) notes.push(el("span", { class: "note" }, `${section.dropped} not shown`));
     head.replaceChildren(section.title, ...notes);
     const columns = [...new Set(section.rows.flatMap((row) => row.fields.map((field) => field.name)))].filter((name) => name !== "state");
     card.hidden = section.rows.length === 0;
     card.replaceChildren(el("table", {},
       el("thead", {}, el("tr", {}, ...["status", "name", ...columns, "message"].map((name) => el("th", { scope: "col" }, name.replaceAll("_", " "))))),
-      el("tbody", {}, ...section.rows.map((row) => sectionRow(row, columns, section.stale)))));
+      el("tbody", {}, ...section.rows.map((row) => sectionRow(row, columns)))));
   });
 }
 
-function sectionRow(row, columns, stale) {
-  const kind = stale ? "unknown" : KIND_OF_STATUS[row.status] ?? "off";
+function sectionRow(row, columns) {
+  const kind = KIND_OF_STATUS[row.status] ?? "off";
   // A text field named `state` is shown instead of the status, with the icon of the status.
   const word = row.fields.find((it) => it.name === "state" && it.kind === "text")?.value ?? row.status ?? "";
-  const status = stale && word ? `? was ${word}` : row.status == null ? word : `${ICONS[kind]} ${word}`;
+  const status = row.status == null ? word : `${ICONS[kind]} ${word}`;
   const cells = columns.map((name) => {
     const field = row.fields.find((it) => it.name === name);
     return el("td", { class: field?.kind === "text" ? "value text" : "value", "data-name": name.replaceAll("_", " ") }, ...(field ? [renderValue(field)].flat() : []));

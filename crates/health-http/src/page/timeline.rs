@@ -4,12 +4,11 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use health_core::{Event, EventKind, Health, NodeStatus, Probe};
+use health_core::{Event, EventKind, NodeStatus, Probe, Subscription};
 use serde::Serialize;
 
 use crate::clock;
 use crate::formats::time::unix_millis;
-use crate::server::Stall;
 
 /// How many transitions are kept.
 const MAX_TRANSITIONS: usize = 200;
@@ -38,14 +37,11 @@ struct Entries {
 }
 
 impl Entries {
-    /// Inserts by time: a stalled application delivers its events late.
     fn insert(&mut self, mut transition: Transition) {
         self.clamp_to_now(transition.at);
         self.last_seq += 1;
         transition.seq = self.last_seq;
-        let newer = |other: &Arc<Transition>| other.at > transition.at;
-        let index = self.transitions.iter().take_while(|it| newer(it)).count();
-        self.transitions.insert(index, Arc::new(transition));
+        self.transitions.push_front(Arc::new(transition));
         self.transitions.truncate(MAX_TRANSITIONS);
     }
 
@@ -67,16 +63,11 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    /// Records the transitions of `health` from now on.
-    pub(crate) fn start(health: &Health) -> Self {
-        let timeline = Self::default();
-        let (mut events, writer) = (health.subscribe(), timeline.clone());
-        health.spawn(async move {
-            while let Some(event) = events.next().await {
-                writer.add(&event);
-            }
-        });
-        timeline
+    /// Records the transitions among `events`, until the node is dropped.
+    pub(crate) async fn record(self, mut events: Subscription) {
+        while let Some(event) = events.next().await {
+            self.add(&event);
+        }
     }
 
     /// The transitions, the newest first, and when the status of the node changed last.
@@ -105,33 +96,6 @@ impl Timeline {
             _ => {}
         }
         entries.insert(transition);
-    }
-
-    /// Records that a stall of the application fails `probe`, or that it no longer does.
-    pub(crate) fn add_stall(&self, probe: Probe, to: NodeStatus, stall: Stall) {
-        let at = clock::wall();
-        let fails = match probe {
-            Probe::Live => stall.liveness,
-            _ => stall.readiness,
-        };
-        let (from, message) = match (fails, to) {
-            (true, _) => (NodeStatus::Healthy, stall.message()),
-            // A check has failed meanwhile, which is an entry of its own.
-            (false, NodeStatus::Unhealthy) => return,
-            (false, _) => (NodeStatus::Unhealthy, String::new()),
-        };
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        if probe == Probe::Ready {
-            entries.since = Some(at);
-        }
-        entries.insert(Transition {
-            seq: 0,
-            at: unix_millis(at),
-            subject: subject(probe).to_owned(),
-            from: from.as_str(),
-            to: to.as_str(),
-            message,
-        });
     }
 }
 
@@ -187,7 +151,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use health_core::{Outcome, ReporterSpec};
+    use health_core::{Health, Outcome, ReporterSpec};
 
     #[tokio::test]
     async fn the_newest_transitions_are_kept() {

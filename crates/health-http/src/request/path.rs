@@ -27,8 +27,8 @@ pub(crate) enum Route<'a> {
     /// The data that the page shows.
     PageState,
     Metrics,
-    /// The JSON of a section.
-    Section(&'static str),
+    /// The JSON of an extension.
+    Extension(&'a str),
 }
 
 /// What follows `/actuator/health`.
@@ -68,7 +68,7 @@ impl Route<'_> {
             Self::Events => "events",
             Self::Page | Self::PageState => "ui",
             Self::Metrics => "metrics",
-            Self::Section(name) => name,
+            Self::Extension(_) => "extension",
         }
     }
 }
@@ -92,7 +92,7 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
         "/ui" => Route::Page,
         "/ui/state" => Route::PageState,
         "/metrics" => Route::Metrics,
-        "/cluster" => Route::Section("cluster"),
+        "/cluster" => Route::Extension("cluster"),
         "/actuator/health" => Route::Actuator(ActuatorPath::Node),
         _ => return named(path),
     })
@@ -104,6 +104,7 @@ fn named(path: &str) -> Option<Route<'_>> {
     match parent {
         "/checks" => Some(Route::Check(name)),
         "/groups" => Some(Route::Group(name)),
+        "/extensions" => Some(Route::Extension(name)),
         "/history" => Some(Route::History(name)),
         "/actuator/health" => Some(Route::Actuator(ActuatorPath::Component(name))),
         _ => {
@@ -149,7 +150,8 @@ mod tests {
             ("/health/summary", Some(Route::Summary)),
             ("/health/history/db", Some(Route::History("db"))),
             ("/health/events", Some(Route::Events)),
-            ("/health/cluster", Some(Route::Section("cluster"))),
+            ("/health/cluster", Some(Route::Extension("cluster"))),
+            ("/health/extensions/lag", Some(Route::Extension("lag"))),
             ("/health/ui", Some(Route::Page)),
             ("/health/ui/state", Some(Route::PageState)),
             ("/health/ui/other", None),

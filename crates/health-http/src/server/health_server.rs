@@ -1,14 +1,11 @@
 //! The server that an application starts: a bound address with the health service on it.
 
-use std::sync::Arc;
-
-use health_core::{Health, model::Lifecycle};
+use health_core::Health;
 use tokio::runtime;
 
-use super::stall_log::StallLog;
+use super::stall::StallDetector;
 use super::{
-    Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle,
-    StallDetector, StallLimits,
+    Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle, StallLimits,
 };
 use crate::service::{HealthService, HealthServiceBuilder};
 
@@ -32,7 +29,7 @@ pub struct HealthServerBuilder {
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let health = Health::new();
-/// let server = HealthServer::bind("127.0.0.1:0", &health)?.serve()?;
+/// let server = HealthServer::builder(&health).bind("127.0.0.1:0")?.serve()?;
 /// println!("listening on http://{}", server.local_addr());
 /// health.start()?;
 /// // … until the application ends, then:
@@ -45,30 +42,16 @@ pub struct HealthServer {
     server: Server<HealthService>,
     admin: Option<Server<HealthService>>,
     health: Health,
-    detector: Option<Arc<StallDetector>>,
+    stall: Option<StallLimits>,
     /// The service that shows the details: that of the admin address, if there is one.
     details: HealthService,
 }
 
 impl HealthServer {
-    /// Binds `address` (`HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`) with the default limits.
-    ///
-    /// `localhost:PORT` listens on `127.0.0.1` and `[::1]`, and `[::]:PORT` on all addresses of IPv6 and
-    /// IPv4: see [`Listener::bind`].
-    pub fn bind<A>(address: A, health: &Health) -> Result<Self, BindError>
-    where
-        A: TryInto<Address>,
-        BindError: From<A::Error>,
-    {
-        Self::builder(health).bind(address)
-    }
-
-    /// Returns a builder for a server with other options.
+    /// Returns a builder for a server of `health`.
     pub fn builder(health: &Health) -> HealthServerBuilder {
-        let mut service = HealthService::builder(health);
-        service.has_own_server = true;
         HealthServerBuilder {
-            service,
+            service: HealthService::builder(health),
             health: health.clone(),
             limits: Limits::default(),
             stall: None,
@@ -89,23 +72,18 @@ impl HealthServer {
     ///
     /// The server of the admin address is [`ServerHandle::admin`], and closes with the other.
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
-        let has_own_thread = self.detector.is_some();
-        let handle = match self.detector {
+        let has_own_thread = self.stall.is_some();
+        let handle = match self.stall {
             None => self.server.serve()?,
-            Some(detector) => {
+            Some(limits) => {
                 let application =
                     runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
-                let health = self.health;
-                let mut log = StallLog::new(&health);
-                let is_running = move || health.lifecycle() == Lifecycle::Running;
-                #[cfg(feature = "ui")]
-                log.timeline.clone_from(&self.details.timeline());
-                let report = move |stall| log.report(stall);
-                self.server.serve_on_own_thread_with(detector.run(
-                    application,
-                    is_running,
-                    report,
-                ))?
+                let detector =
+                    StallDetector::new(self.health, limits).map_err(ServeError::Thread)?;
+                let timeline = self.details.record_timeline();
+                self.server.serve_on_own_thread_with(async move {
+                    tokio::join!(detector.run(application), timeline);
+                })?
             }
         };
         #[cfg(feature = "prometheus")]
@@ -137,13 +115,6 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Fails liveness while the node is stopping. Off by default, because an orchestrator that
-    /// restarts on failed liveness would cut the drain short.
-    pub fn live_fails_while_stopping(mut self) -> Self {
-        self.service = self.service.live_fails_while_stopping();
-        self
-    }
-
     /// Sets the options of the [`HealthService`].
     ///
     /// ```
@@ -160,7 +131,14 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Binds the address.
+    /// Binds `address`: `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
+    ///
+    /// `localhost:PORT` listens on `127.0.0.1` and `[::1]`, and `[::]:PORT` on all addresses of IPv6 and
+    /// IPv4: see [`Listener::bind`].
+    ///
+    /// # Errors
+    ///
+    /// The address is malformed, in use, or not allowed.
     pub fn bind<A>(self, address: A) -> Result<HealthServer, BindError>
     where
         A: TryInto<Address>,
@@ -173,7 +151,8 @@ impl HealthServerBuilder {
     /// Binds two addresses: a public one for the probes only, and an internal one for everything.
     ///
     /// The first answers 404 for everything but the probes, so that no token is needed there.
-    /// [`status_only`](HealthServiceBuilder::status_only) applies to the first only. With
+    /// [`status_only`](HealthServiceBuilder::status_only) and
+    /// [`probes_only`](HealthServiceBuilder::probes_only) apply to the first only. With
     /// [`own_thread`](Self::own_thread), each has a thread of its own.
     ///
     /// ```
@@ -200,18 +179,14 @@ impl HealthServerBuilder {
     }
 
     /// Serves on a socket that is bound already.
-    pub fn on(mut self, listener: Listener) -> HealthServer {
-        let detector = self
-            .stall
-            .map(|limits| Arc::new(StallDetector::new(limits)));
-        self.service.stall.clone_from(&detector);
-        let service = self.service.build();
+    pub fn on(self, listener: Listener) -> HealthServer {
+        let service = self.build_service(self.service.clone());
         HealthServer {
             details: service.clone(),
             server: Server::new(listener, service, self.limits),
             admin: None,
             health: self.health,
-            detector,
+            stall: self.stall,
         }
     }
 
@@ -224,12 +199,23 @@ impl HealthServerBuilder {
         }
         let mut admin_service = self.service.clone();
         admin_service.access.status_only = false;
-        self.service = self.service.probes_only();
-        let limits = self.limits.clone();
-        let mut server = self.on(probes);
-        admin_service.stall.clone_from(&server.detector);
-        server.details = admin_service.build();
-        server.admin = Some(Server::new(admin, server.details.clone(), limits));
-        server
+        admin_service.access.probes_only = false;
+        let details = self.build_service(admin_service);
+        #[cfg(feature = "prometheus")]
+        self.service.registries.clear();
+        HealthServer {
+            admin: Some(Server::new(admin, details.clone(), self.limits.clone())),
+            details,
+            ..self.service(HealthServiceBuilder::probes_only).on(probes)
+        }
+    }
+
+    fn build_service(&self, mut service: HealthServiceBuilder) -> HealthService {
+        service.has_own_server = true;
+        match self.stall {
+            // The server's thread records the timeline, so that a stall shows while it lasts.
+            Some(_) => service.build_without_recording(),
+            None => service.build(),
+        }
     }
 }

@@ -14,6 +14,7 @@ const MIN_HEADER_SIZE: usize = 8 * 1024;
 /// let limits = Limits::default().connections(64).header_timeout(Duration::from_secs(2));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use]
 pub struct Limits {
     pub(crate) header_timeout: Duration,
     pub(crate) header_size: usize,

@@ -1,15 +1,22 @@
 //! Detects from the thread of the server that the runtime of the application is stalled.
 
-use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
+use std::{io, thread};
 
-use health_core::NodeStatus;
+use health_core::Health;
+use health_core::integration::{PendingLogs, set_stall};
+use health_core::model::{Lifecycle, Stall};
 use tokio::runtime::Handle;
+
+/// How many changes may wait for a blocked log. Later ones are not logged.
+const MAX_PENDING_LOGS: usize = 64;
 
 /// How long the runtime of the application may be stalled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
 pub struct StallLimits {
     readiness: Duration,
     liveness: Duration,
@@ -31,7 +38,7 @@ impl StallLimits {
         self
     }
 
-    /// After this time liveness fails: 10 s.
+    /// After this time liveness fails, and readiness with it: 10 s.
     pub fn liveness(mut self, limit: Duration) -> Self {
         self.liveness = limit;
         self
@@ -42,83 +49,48 @@ impl StallLimits {
         (self.readiness.min(self.liveness) / 3)
             .clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
-}
 
-/// The probes that fail because the application is stalled.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stall {
-    pub(crate) readiness: bool,
-    pub(crate) liveness: bool,
-    /// How long the application has been stalled; 0 if no probe fails.
-    seconds: u64,
-}
-
-impl Stall {
-    fn new(duration: Duration, limits: &StallLimits) -> Self {
-        let readiness = duration >= limits.readiness;
-        let liveness = duration >= limits.liveness;
-        Self {
-            readiness,
-            liveness,
-            seconds: if readiness || liveness {
-                duration.as_secs()
-            } else {
-                0
-            },
-        }
-    }
-
-    pub(crate) fn fails_node(self) -> bool {
-        self.readiness || self.liveness
-    }
-
-    pub(crate) fn message(self) -> String {
-        format!("the application has not responded for {} s", self.seconds)
-    }
-
-    /// The status and the message of the node, or those of the stall if that is worse.
-    pub(crate) fn apply(self, status: NodeStatus, message: &str) -> (NodeStatus, Cow<'_, str>) {
-        let is_serving = matches!(status, NodeStatus::Healthy | NodeStatus::Degraded);
-        if is_serving && self.fails_node() {
-            (NodeStatus::Unhealthy, Cow::Owned(self.message()))
-        } else {
-            (status, Cow::Borrowed(message))
-        }
+    /// The stall of a runtime that has not responded for `duration`; `None` within the limits.
+    fn stall(&self, duration: Duration) -> Option<Stall> {
+        let fails_liveness = duration >= self.liveness;
+        let is_stalled = !duration.is_zero() && (fails_liveness || duration >= self.readiness);
+        is_stalled.then_some(Stall {
+            duration,
+            fails_liveness,
+        })
     }
 }
 
-/// Written by the thread of the server, read by the service.
+/// Reports stalls to the node. Dropping the detector clears the stall.
 #[derive(Debug)]
 pub(crate) struct StallDetector {
+    health: Health,
     limits: StallLimits,
-    stalled_millis: AtomicU64,
+    reported: Option<Stall>,
+    logs: SyncSender<PendingLogs>,
 }
 
 impl StallDetector {
-    pub(crate) fn new(limits: StallLimits) -> Self {
-        Self {
+    /// Starts a dedicated thread for the log, which may block for the same reason as the application.
+    pub(crate) fn new(health: Health, limits: StallLimits) -> io::Result<Self> {
+        let (logs, pending) = sync_channel(MAX_PENDING_LOGS);
+        thread::Builder::new()
+            .name("health-http-log".to_owned())
+            .spawn(move || pending.into_iter().for_each(PendingLogs::write))?;
+        Ok(Self {
+            health,
             limits,
-            stalled_millis: AtomicU64::new(0),
-        }
-    }
-
-    pub(crate) fn stall(&self) -> Stall {
-        let millis = self.stalled_millis.load(Ordering::Relaxed);
-        Stall::new(Duration::from_millis(millis), &self.limits)
+            reported: None,
+            logs,
+        })
     }
 
     /// Spawns a task on the runtime of the application again and again, and counts the ticks until it
-    /// has run. `observe` gets the result of each tick. While `is_running` is false, the application may
-    /// block.
+    /// has run. The application may block while the node starts or stops.
     ///
     /// It counts ticks instead of time, so that a suspension of the process is not mistaken for a stall:
     /// a suspended process has no ticks.
-    pub(crate) async fn run(
-        self: Arc<Self>,
-        application: Handle,
-        is_running: impl Fn() -> bool,
-        mut observe: impl FnMut(Stall),
-    ) {
+    pub(crate) async fn run(mut self, application: Handle) {
         let interval = self.limits.interval();
         let has_responded = Arc::new(AtomicBool::new(true));
         let mut ticks = 0_u32;
@@ -129,22 +101,36 @@ impl StallDetector {
                 drop(
                     application.spawn(async move { has_responded.store(true, Ordering::Relaxed) }),
                 );
-            } else if is_running() {
+            } else if self.health.lifecycle() == Lifecycle::Running {
                 ticks = ticks.saturating_add(1);
             } else {
                 ticks = 0;
             }
-            let stalled = interval.saturating_mul(ticks);
-            let millis = u64::try_from(stalled.as_millis()).unwrap_or(u64::MAX);
-            self.stalled_millis.store(millis, Ordering::Relaxed);
-            observe(self.stall());
+            self.report(self.limits.stall(interval.saturating_mul(ticks)));
             tokio::time::sleep(interval).await;
         }
+    }
+
+    fn report(&mut self, stall: Option<Stall>) {
+        if std::mem::replace(&mut self.reported, stall) != stall {
+            let logs = set_stall(&self.health, stall);
+            if !logs.is_empty() {
+                let _ = self.logs.try_send(logs);
+            }
+        }
+    }
+}
+
+impl Drop for StallDetector {
+    fn drop(&mut self) {
+        self.report(None);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use health_core::Probe;
+
     use super::*;
 
     #[test]
@@ -157,9 +143,9 @@ mod tests {
             (9, true, false),
             (10, true, true),
         ] {
-            let stall = Stall::new(Duration::from_secs(seconds), &limits);
-            assert_eq!((stall.readiness, stall.liveness), (readiness, liveness));
-            assert_eq!(stall.seconds, if readiness { seconds } else { 0 });
+            let stall = limits.stall(Duration::from_secs(seconds));
+            assert_eq!(stall.is_some(), readiness);
+            assert_eq!(stall.is_some_and(|it| it.fails_liveness), liveness);
         }
     }
 
@@ -168,24 +154,20 @@ mod tests {
         let application = tokio::runtime::Builder::new_current_thread()
             .build()
             .unwrap();
-        let detector = Arc::new(StallDetector::new(StallLimits::default()));
-        let is_running = Arc::new(AtomicBool::new(false));
-        let running = is_running.clone();
-        let detect = detector.clone().run(
-            application.handle().clone(),
-            move || running.load(Ordering::Relaxed),
-            |_| {},
-        );
+        let health = Health::new();
+        let detector = StallDetector::new(health.clone(), StallLimits::default()).unwrap();
+        let detect = detector.run(application.handle().clone());
+        let failing = || [Probe::Ready, Probe::Live].map(|it| !health.verdict(it).passing);
         let steps = async {
             let after = async |seconds: u64| {
                 tokio::time::sleep(Duration::from_millis(seconds * 1000 + 500)).await;
-                let stall = detector.stall();
-                (stall.readiness, stall.liveness)
+                failing()
             };
-            assert_eq!(after(20).await, (false, false), "the node is starting");
-            is_running.store(true, Ordering::Relaxed);
-            assert_eq!(after(3).await, (true, false));
-            assert_eq!(after(8).await, (true, true));
+            assert_eq!(after(20).await, [true, false], "the node is starting");
+            health.start().unwrap();
+            assert_eq!(after(1).await, [false, false]);
+            assert_eq!(after(2).await, [true, false]);
+            assert_eq!(after(8).await, [true, true]);
         };
         tokio::select! {
             () = detect => {}

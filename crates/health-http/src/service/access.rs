@@ -96,6 +96,7 @@ mod tests {
             Route::Summary,
             Route::History("db"),
             Route::Metrics,
+            Route::Extension("lag"),
             Route::Events,
             Route::PageState,
         ];

@@ -15,23 +15,24 @@ use crate::formats::Format;
 use crate::metrics::{Metrics, request_counter};
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
-use crate::server::StallDetector;
 
 /// The options of a health service; made by [`HealthService::builder`].
 #[derive(Clone, Debug)]
 #[must_use = "call `build`"]
+#[allow(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct HealthServiceBuilder {
     health: Health,
     live_fails_while_stopping: bool,
     default_format: Format,
     pub(crate) access: AccessPolicy,
-    pub(crate) stall: Option<Arc<StallDetector>>,
     pub(crate) has_own_server: bool,
     #[cfg(feature = "ui")]
     has_page: bool,
-    /// The registries of the application; `None` if `/metrics` is turned off.
+    /// The registries of the application.
     #[cfg(feature = "prometheus")]
-    registries: Option<Vec<Registry>>,
+    pub(crate) registries: Vec<Registry>,
+    #[cfg(feature = "prometheus")]
+    has_metrics: bool,
     /// The request counter, which the probe address and the admin address share.
     #[cfg(feature = "prometheus")]
     pub(crate) requests: Option<IntCounterVec>,
@@ -44,12 +45,13 @@ impl HealthServiceBuilder {
             live_fails_while_stopping: false,
             default_format: Format::Native,
             access: AccessPolicy::default(),
-            stall: None,
             has_own_server: false,
             #[cfg(feature = "ui")]
             has_page: true,
             #[cfg(feature = "prometheus")]
-            registries: Some(Vec::new()),
+            registries: Vec::new(),
+            #[cfg(feature = "prometheus")]
+            has_metrics: true,
             #[cfg(feature = "prometheus")]
             requests: None,
         }
@@ -93,7 +95,7 @@ impl HealthServiceBuilder {
     /// Shows the status only: the codes, and bodies without names, messages and figures.
     ///
     /// The paths of checks, histories, summary, metrics, events and page do not exist then (404),
-    /// unless the client has one of the [`tokens`](Self::tokens). `exclude` is ignored.
+    /// unless the client has a [`token`](Self::token). `exclude` is ignored.
     pub fn status_only(mut self) -> Self {
         self.access.status_only = true;
         self
@@ -103,7 +105,7 @@ impl HealthServiceBuilder {
     /// [`HealthCollector`](crate::HealthCollector).
     #[cfg(feature = "prometheus")]
     pub fn without_metrics(mut self) -> Self {
-        self.registries = None;
+        self.has_metrics = false;
         self
     }
 
@@ -112,18 +114,17 @@ impl HealthServiceBuilder {
     ///
     /// The probes show clients without a token the status only, and do not let them exclude checks.
     /// Together with [`status_only`](Self::status_only) the status of the node and of groups stays
-    /// public as well. Each of the tokens is valid, so that clients can change to a new one at any
-    /// time. Without tokens none is required.
+    /// public as well. Each call adds a valid token, so that clients can change to a new one at any time.
     ///
     /// ```
     /// # use health_core::Health;
     /// # use health_http::{HealthService, Token};
     /// let token = Token::new("Zm9vYmFy0123456789")?;
-    /// let service = HealthService::builder(&Health::new()).tokens([token]).build();
+    /// let service = HealthService::builder(&Health::new()).token(token).build();
     /// # Ok::<(), health_http::TokenError>(())
     /// ```
-    pub fn tokens(mut self, tokens: impl IntoIterator<Item = Token>) -> Self {
-        self.access.tokens.extend(tokens);
+    pub fn token(mut self, token: Token) -> Self {
+        self.access.tokens.push(token);
         self
     }
 
@@ -135,8 +136,7 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Serves `registry` at `/metrics` too: the metrics of the application, and the collectors of
-    /// shutdown and lag. A metric whose name is taken is left out.
+    /// Serves the application's `registry` at `/metrics` too. A metric whose name is taken is left out.
     ///
     /// ```
     /// # use health_core::Health;
@@ -147,18 +147,35 @@ impl HealthServiceBuilder {
     /// ```
     #[cfg(feature = "prometheus")]
     pub fn registry(mut self, registry: Registry) -> Self {
-        if let Some(registries) = &mut self.registries {
-            registries.push(registry);
-        }
+        self.registries.push(registry);
         self
     }
 
-    /// Builds the service.
+    /// Builds the service. Logs a warning if the options hide a registry from all clients.
     pub fn build(self) -> HealthService {
+        let service = self.build_without_recording();
+        #[cfg(feature = "ui")]
+        if service.inner.timeline.is_some() {
+            service.inner.health.spawn(service.record_timeline());
+        }
+        service
+    }
+
+    /// The caller runs [`HealthService::record_timeline`].
+    pub(crate) fn build_without_recording(self) -> HealthService {
         #[cfg(any(feature = "prometheus", feature = "ui"))]
         let has_details = self.access.has_details();
         #[cfg(feature = "prometheus")]
-        let registries = self.registries.filter(|_| has_details);
+        let registries = if self.has_metrics && has_details {
+            Some(self.registries)
+        } else {
+            if !self.registries.is_empty() {
+                tracing::warn!(
+                    "`registry` has no effect: `without_metrics`, `probes_only`, or `status_only` without a token turns /metrics off"
+                );
+            }
+            None
+        };
         // The names of the metrics are constants, which tests register.
         #[cfg(feature = "prometheus")]
         let requests = self
@@ -174,7 +191,7 @@ impl HealthServiceBuilder {
             });
         let inner = Inner {
             #[cfg(feature = "ui")]
-            timeline: (self.has_page && has_details).then(|| Timeline::start(&self.health)),
+            timeline: (self.has_page && has_details).then(Timeline::default),
             #[cfg(feature = "prometheus")]
             metrics,
             #[cfg(feature = "prometheus")]
@@ -183,7 +200,6 @@ impl HealthServiceBuilder {
             access: self.access,
             default_format: self.default_format,
             live_fails_while_stopping: self.live_fails_while_stopping,
-            stall: self.stall,
             has_own_server: self.has_own_server,
             cache: RenderCache::default(),
         };

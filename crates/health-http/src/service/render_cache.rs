@@ -6,13 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use bytes::Bytes;
 
 use crate::formats::Format;
-use crate::server::Stall;
 
 /// The maximum number of cached bodies.
 const MAX_BODIES: usize = 64;
-
-/// What bodies depend on: the revision of the report, and whether the application is stalled.
-pub(crate) type Revision = (u64, Stall);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CacheKey {
@@ -30,13 +26,13 @@ pub(crate) enum CacheKey {
 /// The bodies of the current revision.
 #[derive(Debug, Default)]
 pub(crate) struct RenderCache {
-    current: Mutex<(Revision, HashMap<CacheKey, Bytes>)>,
+    current: Mutex<(u64, HashMap<CacheKey, Bytes>)>,
 }
 
 impl RenderCache {
     pub(crate) fn get(
         &self,
-        revision: Revision,
+        revision: u64,
         key: CacheKey,
         render: impl FnOnce() -> Vec<u8>,
     ) -> Bytes {
@@ -67,7 +63,7 @@ mod tests {
         let cache = RenderCache::default();
         let mut rendered = 0;
         let mut get = |revision, key| {
-            cache.get((revision, Stall::default()), key, || {
+            cache.get(revision, key, || {
                 rendered += 1;
                 revision.to_string().into()
             })

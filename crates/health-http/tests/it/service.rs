@@ -9,16 +9,20 @@
 
 use std::time::Duration;
 
+use health_core::extension::{Extension, Field, Metric, Row, Section};
 use health_core::{BlockingPool, Health, Registration, ReporterSpec, check_fn};
 use health_http::HealthService;
+use health_testkit::log::Log;
 use http_body_util::BodyExt;
 use hyper::Request;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tracing::Level;
 
 mod disclosure;
 mod events;
 mod format_golden;
 mod formats;
+mod maintenance;
 mod mapping;
 #[cfg(feature = "prometheus")]
 mod metrics;
@@ -58,6 +62,29 @@ async fn get(service: &HealthService, path: &str) -> Reply {
         Request::get(path).header("host", "node").body(()).unwrap(),
     )
     .await
+}
+
+struct Standby;
+
+impl Extension for Standby {
+    fn json(&self) -> Option<Value> {
+        Some(json!({ "lag": 12.3 }))
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        let names = [
+            "standby_lag",
+            "standby_lag",
+            "not valid",
+            "health_node_score",
+        ];
+        names.map(|name| Metric::gauge(name, "").value(12.3)).into()
+    }
+
+    fn section(&self) -> Option<Section> {
+        let row = Row::new("standby-1").field("lag", Field::Seconds(12.3));
+        Some(Section::new("Replication lag", [row]))
+    }
 }
 
 fn node() -> (Health, HealthService) {
@@ -137,6 +164,29 @@ async fn it_is_a_tower_service_and_a_hyper_service() {
     hyper(&service);
     let pooled: Registration = BlockingPool::default().check("fs", |_| true);
     health.register(pooled).unwrap();
+}
+
+#[tokio::test]
+async fn the_json_of_an_extension_is_a_detail() {
+    let (health, service) = node();
+    let path = "/health/extensions/standby";
+    assert_eq!(get(&service, path).await.status, 404);
+    health.attach("standby", Standby).unwrap();
+    assert_eq!(get(&service, path).await.json()["lag"], 12.3);
+    let public = HealthService::builder(&health).status_only().build();
+    assert_eq!(get(&public, path).await.status, 404);
+}
+
+#[tokio::test]
+async fn probing_a_node_that_was_not_started_warns_once() {
+    for path in ["/health", "/ready", "/live"] {
+        let log = Log::up_to(Level::WARN);
+        let _capture = log.capture();
+        let (_health, service) = node();
+        get(&service, path).await;
+        get(&service, path).await;
+        assert_eq!(log.lines_with("Health::start").len(), 1, "{path}");
+    }
 }
 
 fn format_names() -> impl Iterator<Item = &'static str> {

@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ::axum::Router;
 use ::axum::body::Body;
-use ::axum::http::{Request, Version};
+use ::axum::http::{Request, StatusCode, Version};
 use ::axum::routing::get;
 use health_core::{Health, ReporterSpec};
 use health_http::axum::ConnectionCloseLayer;
 use health_http::{HealthServer, HealthService};
 use health_testkit::harness::WAIT_LIMIT;
+use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -98,7 +99,7 @@ async fn an_open_event_stream_does_not_hold_up_a_graceful_shutdown() {
 #[tokio::test]
 async fn event_streams_of_a_health_server_go_on_through_the_shutdown() {
     let health = Health::new();
-    let server = HealthServer::bind("127.0.0.1:0", &health).unwrap();
+    let server = HealthServer::builder(&health).bind("127.0.0.1:0").unwrap();
     let server = server.serve().unwrap();
     let address = server.local_addr().tcp().unwrap();
     let mut early = Client::open(address).await;
@@ -169,4 +170,39 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
     }
     shut_down.send(()).unwrap();
     timeout(WAIT_LIMIT, server).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
+    let health = Health::new();
+    health.begin_shutdown();
+    let upgrade = "GET / HTTP/1.1\r\nconnection: upgrade\r\nupgrade: echo";
+    for (request, status, connection) in [
+        (upgrade, StatusCode::SWITCHING_PROTOCOLS, "upgrade"),
+        (upgrade, StatusCode::UPGRADE_REQUIRED, "keep-alive, Upgrade"),
+        ("CONNECT node:80 HTTP/1.1", StatusCode::OK, "keep-alive"),
+    ] {
+        let echo = move |request: Request<Body>| async move {
+            tokio::spawn(async move {
+                let upgraded = hyper::upgrade::on(request).await.ok()?;
+                let (mut reader, mut writer) = tokio::io::split(TokioIo::new(upgraded));
+                tokio::io::copy(&mut reader, &mut writer).await.ok()
+            });
+            (status, [("connection", connection), ("upgrade", "echo")])
+        };
+        let app = Router::new().fallback(echo);
+        let (address, _stop, _) = serve(app.layer(ConnectionCloseLayer::new(&health))).await;
+        let mut client = Client::open(address).await;
+        let request = format!("{request}\r\nhost: node\r\n\r\n");
+        client.socket.write_all(request.as_bytes()).await.unwrap();
+        let head = client.read_to("\r\n\r\n").await;
+        assert!(
+            head.contains(&format!("connection: {connection}\r\n")),
+            "{head}"
+        );
+        if status != StatusCode::UPGRADE_REQUIRED {
+            client.socket.write_all(b"ping").await.unwrap();
+            client.read_to("ping").await;
+        }
+    }
 }

@@ -88,8 +88,8 @@ async fn status_only_shows_only_the_status_in_every_format() {
 
 #[tokio::test]
 async fn details_require_a_token_and_probes_do_not() {
-    let tokens = ["old", "new"].map(|token| Token::new(token).unwrap());
-    let service = service(|service| service.tokens(tokens));
+    let [old, new] = ["old", "new"].map(|token| Token::new(token).unwrap());
+    let service = service(|service| service.token(old).token(new));
     for authorization in [
         &[][..],
         &["Bearer wrong"],
@@ -150,7 +150,7 @@ async fn details_require_a_token_and_probes_do_not() {
 #[tokio::test]
 async fn status_only_with_tokens_keeps_the_status_public() {
     let token = Token::new("secret").unwrap();
-    let service = service(|service| service.status_only().tokens([token]));
+    let service = service(|service| service.status_only().token(token));
     let reply = request(&service, "/health", &[]).await;
     assert_eq!(reply.status, 503);
     assert_shows_no_names(&reply, "/health");
@@ -177,7 +177,10 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
             if status_only {
                 service = service.status_only();
             }
-            service.tokens(with_token.then(|| Token::new("secret").unwrap()))
+            if with_token {
+                service = service.token(Token::new("secret").unwrap());
+            }
+            service
         });
         for (authorization, good) in [
             (&[][..], false),
@@ -219,7 +222,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
 #[tokio::test]
 async fn no_token_is_shown_by_debug() {
     let token = Token::new("hunter2-hunter2").unwrap();
-    let builder = HealthServer::builder(&Health::new()).service(|service| service.tokens([token]));
-    let service = service(|service| service.tokens([Token::new("hunter2-hunter2").unwrap()]));
+    let builder = HealthServer::builder(&Health::new()).service(|service| service.token(token));
+    let service = service(|service| service.token(Token::new("hunter2-hunter2").unwrap()));
     assert!(!format!("{builder:?} {service:?}").contains("hunter2"));
 }

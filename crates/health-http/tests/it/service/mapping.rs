@@ -188,8 +188,8 @@ async fn assert_becomes(service: &HealthService, path: &str, native: &str, cells
 #[tokio::test(start_paused = true)]
 async fn nodes_are_as_documented() {
     let rows = rows("The node, a group, a probe:");
-    assert_eq!(rows.len(), 6);
-    // The last one is of probes.
+    assert_eq!(rows.len(), 7);
+    // The last two are of probes.
     for row in &rows[..5] {
         let (native, cells) = row.split_first().unwrap();
         let cells: Vec<_> = cells.iter().map(String::as_str).collect();
@@ -200,6 +200,16 @@ async fn nodes_are_as_documented() {
             assert_becomes(&service, path, native, &cells).await;
         }
     }
+    let (health, _part) = node_that_is("healthy");
+    health.begin_maintenance("reindexing");
+    let cells: Vec<_> = rows[5][1..].iter().map(String::as_str).collect();
+    assert_becomes(
+        &HealthService::new(&health),
+        "/ready",
+        "maintenance",
+        &cells,
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use health_core::{Health, Outcome, ReporterSpec, check_fn};
 use health_http::{HealthCollector, HealthService};
-use prometheus::{IntCounter, Registry};
+use prometheus::{IntCounter, Registry, TextEncoder};
 
-use super::{get, node};
+use super::{Level, Log, Standby, get, node};
 
 /// The samples of a scrape in order, without those of HTTP requests and the start time.
 async fn samples(service: &HealthService) -> String {
@@ -44,6 +44,9 @@ health_check_status{check="off",impact="non_critical",status="disabled"} 1
 health_check_status{check="queue",impact="non_critical",status="degraded"} 1
 health_node_info{node_id="node-1",version="1.4.2"} 1
 health_node_score 0.16666666666666666
+health_node_score_status{status="degraded"} 0
+health_node_score_status{status="healthy"} 0
+health_node_score_status{status="unhealthy"} 1
 health_node_status{status="degraded"} 0
 health_node_status{status="healthy"} 0
 health_node_status{status="starting"} 0
@@ -52,7 +55,11 @@ health_node_status{status="unhealthy"} 1
 health_probe_passing{probe="health"} 0
 health_probe_passing{probe="live"} 1
 health_probe_passing{probe="ready"} 0
-health_probe_passing{probe="startup"} 1"#;
+health_probe_passing{probe="startup"} 1
+health_readiness_override{kind="kept_ready"} 0
+health_readiness_override{kind="maintenance"} 0
+health_readiness_override{kind="stalled"} 0
+health_readiness_override{kind="stopping"} 0"#;
 
 #[tokio::test(start_paused = true)]
 async fn a_scrape_has_the_node_and_eight_series_for_each_check() {
@@ -105,4 +112,37 @@ async fn registries_are_served_too_without_a_metric_twice() {
     assert!(text.contains(info), "{text}");
     assert!(text.contains("orders_total 1"));
     assert_eq!(text.matches("# TYPE health_node_info ").count(), 1);
+}
+
+#[tokio::test]
+async fn an_extension_that_is_attached_later_adds_its_valid_series() {
+    let (health, service) = node();
+    let registry = Registry::new();
+    let collector = HealthCollector::new(&health).unwrap();
+    registry.register(Box::new(collector)).unwrap();
+    health.attach("standby", Standby).unwrap();
+    let collected = TextEncoder::new().encode_to_string(&registry.gather());
+    for text in [collected.unwrap(), samples(&service).await] {
+        let added: Vec<_> = text.lines().filter(|it| it.ends_with(" 12.3")).collect();
+        assert_eq!(added, ["standby_lag 12.3"]);
+    }
+}
+
+#[test]
+fn a_registry_that_is_not_served_is_a_warning() {
+    let log = Log::up_to(Level::WARN);
+    let _capture = log.capture();
+    let builder = || HealthService::builder(&Health::new());
+    builder().registry(Registry::new()).build();
+    assert_eq!(log.text(), "");
+    builder()
+        .registry(Registry::new())
+        .without_metrics()
+        .build();
+    builder()
+        .without_metrics()
+        .registry(Registry::new())
+        .build();
+    builder().status_only().registry(Registry::new()).build();
+    assert_eq!(log.lines_with("`registry` has no effect").len(), 3);
 }

@@ -1,11 +1,8 @@
 //! The page and what it shows, without a browser.
 
-use health_core::{
-    Health, ReporterSpec,
-    extension::{Field, Row, SectionSpec},
-};
+use health_core::{Health, ReporterSpec};
 
-use super::{get, node};
+use super::{Standby, get, node};
 
 #[tokio::test]
 async fn the_page_is_one_document_that_fetches_only_from_the_node() {
@@ -48,10 +45,7 @@ async fn the_state_holds_what_the_page_shows_and_only_what_changed_after_a_momen
     let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
     db.set_healthy();
     db.set_unhealthy("no connection");
-    let lag = health
-        .section(SectionSpec::new("lag").title("Replication lag"))
-        .unwrap();
-    lag.push([Row::new("standby-1").field("lag", Field::Seconds(12.3))]);
+    health.attach("lag", Standby).unwrap();
 
     let state = get(&service, "/health/ui/state").await.json();
     assert_eq!(state["node_id"], "node-1");
@@ -60,7 +54,7 @@ async fn the_state_holds_what_the_page_shows_and_only_what_changed_after_a_momen
     assert_eq!(state["checks"][0]["message"], "no connection");
     assert_eq!(state["checks"][0]["runs"]["status"], "hu");
     assert_eq!(state["sections"][0]["rows"][0]["fields"][0]["value"], 12.3);
-    assert_eq!(state["sections"][0]["stale"], false);
+    assert_eq!(state["sections"][0]["title"], "Replication lag");
 
     let now = state["now"].as_u64().unwrap();
     let later = get(

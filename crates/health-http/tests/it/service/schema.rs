@@ -98,6 +98,8 @@ async fn every_native_response_matches_the_schema() {
     }
     tokio::time::advance(Duration::from_hours(30)).await;
     check_all(&service).await;
+    health.begin_maintenance("reindexing");
+    check_all(&service).await;
     health.begin_shutdown_within(Duration::ZERO);
     check_all(&service).await;
     let live = get(&service, "/live").await;

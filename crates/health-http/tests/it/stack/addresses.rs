@@ -74,7 +74,7 @@ fn tokens_apply_to_both_addresses() {
     let _context = runtime.enter();
     let token = Token::new("secret").unwrap();
     let handle = HealthServer::builder(&health())
-        .service(|service| service.tokens([token]))
+        .service(|service| service.token(token))
         .bind_with_admin("127.0.0.1:0", "127.0.0.1:0")
         .unwrap()
         .serve()
@@ -101,7 +101,9 @@ fn an_admin_address_that_is_taken_is_an_error_at_bind() {
 fn a_health_server_refuses_a_request_without_one_valid_host() {
     let runtime = runtime(1);
     let _context = runtime.enter();
-    let server = HealthServer::bind("127.0.0.1:0", &health()).unwrap();
+    let server = HealthServer::builder(&health())
+        .bind("127.0.0.1:0")
+        .unwrap();
     let server = server.serve().unwrap();
     for (hosts, status) in [
         ("", 400),

@@ -76,7 +76,7 @@ fn search_all_output() {
 /// gets a token.
 fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
     let _context = runtime.enter();
-    let tokens = || TOKENS[..2].iter().map(|token| Token::new(token).unwrap());
+    let valid = |index: usize| Token::new(TOKENS[index]).unwrap();
     let health = Health::new();
     let _gone = health.reporter(ReporterSpec::new("db")).unwrap();
     health.start().unwrap();
@@ -87,12 +87,14 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
         let refused = Token::new(&token.repeat(20)).unwrap_err();
         write!(output, "{refused} {refused:?}").unwrap();
     }
-    let service = HealthService::builder(&health).tokens(tokens());
+    let service = HealthService::builder(&health)
+        .token(valid(0))
+        .token(valid(1));
     write!(output, "{service:?} {service:#?}").unwrap();
     write!(output, "{:?}", service.build()).unwrap();
     let mut server = HealthServer::builder(&health)
         .limits(Limits::default().connections(8))
-        .service(|service| service.tokens(tokens()));
+        .service(|service| service.token(valid(0)).token(valid(1)));
     if let Placement::OwnThread(stall) = placement {
         server = server.own_thread(stall);
     }

@@ -1,12 +1,12 @@
 //! While all workers of the application are blocked, its probes are answered, and report the stall.
 
 use std::net::SocketAddr;
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
-use health_core::{Health, ReporterSpec, check_fn};
+use health_core::{Health, Probe, ReporterSpec, check_fn};
 use health_http::server::{Limits, StallLimits};
-use health_testkit::harness::until;
+use health_testkit::harness::{alone, until};
 use tokio::runtime::Runtime;
 
 use super::node::{Placement, runtime, serve};
@@ -78,6 +78,51 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
         handle.close().await;
         health.stop().await;
     });
+}
+
+#[test]
+fn the_node_and_the_timeline_show_a_stall_until_the_server_closes() {
+    let stall = StallLimits::default().readiness(Duration::from_millis(300));
+    let application = runtime(WORKERS);
+    let health = Health::new();
+    let placement = Placement::OwnThread(stall);
+    let (handle, address) = serve(&application, &health, placement, Limits::default());
+    let _blocked = block_every_worker(&application);
+    until("the stall", || !health.verdict(Probe::Ready).passing);
+    until("the stall in the timeline", || {
+        !stalls_in_the_timeline(address, "readiness").is_empty()
+    });
+    runtime(1).block_on(handle.close());
+    assert!(health.verdict(Probe::Ready).passing);
+}
+
+#[test]
+fn a_stall_is_reported_while_the_log_blocks() {
+    static LOG: Mutex<usize> = Mutex::new(0);
+    alone(
+        "stack::stall::a_stall_is_reported_while_the_log_blocks",
+        || {
+            let writer = || {
+                *LOG.lock().unwrap() += 1;
+                std::io::sink()
+            };
+            tracing_subscriber::fmt().with_writer(writer).init();
+            let stall = StallLimits::default()
+                .readiness(Duration::from_millis(300))
+                .liveness(Duration::from_millis(600));
+            let (runtime, health) = (runtime(WORKERS), Health::new());
+            let placement = Placement::OwnThread(stall);
+            let (_handle, address) = serve(&runtime, &health, placement, Limits::default());
+            let _blocked = block_every_worker(&runtime);
+            let mut lines = LOG.lock().unwrap();
+            until("a failure of liveness", || {
+                get(address, "/live").status == 503
+            });
+            *lines = 0;
+            drop(lines);
+            until("the stall in the log", || *LOG.lock().unwrap() > 0);
+        },
+    );
 }
 
 /// The stall detector runs on, but does not renew the results of checks.
