@@ -16,7 +16,7 @@ use crate::invalid::InvalidCheck;
 pub(super) struct Expectation {
     pub(super) statuses: BTreeSet<u16>,
     headers: Vec<(HeaderName, String)>,
-    pub(super) body: Option<Vec<u8>>,
+    pub(super) body: Vec<Vec<u8>>,
 }
 
 impl Default for Expectation {
@@ -24,7 +24,7 @@ impl Default for Expectation {
         Self {
             statuses: (200..=299).collect(),
             headers: Vec::new(),
-            body: None,
+            body: Vec::new(),
         }
     }
 }
@@ -92,8 +92,9 @@ impl Expectation {
                 "without the expected header `{name}`; check the server"
             ));
         }
-        let expected = self.body.as_ref()?;
-        body_mismatch(&response.body, expected)
+        self.body
+            .iter()
+            .find_map(|text| body_mismatch(&response.body, text))
     }
 }
 
@@ -170,7 +171,7 @@ mod tests {
         use Status::{Degraded, Healthy, Unhealthy};
         let any = Expectation::default();
         let ok = Expectation {
-            body: Some(b"ok".to_vec()),
+            body: vec![b"ok".to_vec(), b"o".to_vec()],
             ..any.clone()
         };
         let mut json = any.clone();

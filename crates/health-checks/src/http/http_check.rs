@@ -118,9 +118,9 @@ impl HttpCheck {
         Ok(self)
     }
 
-    /// Expects `text` in the part of the body that is read.
+    /// Expects `text` in the part of the body that is read. Each call adds a text.
     pub fn body_contains(mut self, text: impl Into<Vec<u8>>) -> Self {
-        self.expectation.body = Some(text.into());
+        self.expectation.body.push(text.into());
         self
     }
 

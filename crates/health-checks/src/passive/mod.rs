@@ -53,8 +53,7 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// use health_checks::passive::RateCheck;
 /// use health_core::Health;
 ///
-/// let check = RateCheck::new()
-///     .window(Duration::from_mins(5))?
+/// let check = RateCheck::with_window(Duration::from_mins(5))?
 ///     .error_limits(0.02, 0.2)?
 ///     .latency_limits(0.99, Duration::from_millis(250), Duration::from_secs(2))?;
 /// let requests = check.recorder();
@@ -97,9 +96,12 @@ impl RateCheck {
         }
     }
 
-    /// Sets the length of the window, from 1 s to 24 h; 60 s by default. Call it before
-    /// [`recorder`](Self::recorder): recorders that exist already keep the previous window.
-    pub fn window(mut self, length: Duration) -> Result<Self, InvalidCheck> {
+    /// A check over a window of `length`.
+    ///
+    /// # Errors
+    ///
+    /// `length` is not between 1 s and 24 h.
+    pub fn with_window(length: Duration) -> Result<Self, InvalidCheck> {
         if !(MIN_WINDOW..=MAX_WINDOW).contains(&length) {
             return Err(InvalidCheck::new(
                 NAME,
@@ -109,9 +111,11 @@ impl RateCheck {
                 ),
             ));
         }
-        self.recorder = RateRecorder::new(length);
-        self.window = length;
-        Ok(self)
+        Ok(Self {
+            recorder: RateRecorder::new(length),
+            window: length,
+            ..Self::new()
+        })
     }
 
     /// Sets the minimum number of samples for a verdict; 20 by default.
@@ -403,8 +407,8 @@ mod tests {
         let (ms, secs) = (Duration::from_millis, Duration::from_secs);
         let check = RateCheck::new;
         for refused in [
-            check().window(ms(999)),
-            check().window(Duration::MAX),
+            RateCheck::with_window(ms(999)),
+            RateCheck::with_window(Duration::MAX),
             check().minimum(0),
             check().error_limits(0.0, 0.5),
             check().error_limits(0.5, 0.4),
@@ -420,7 +424,7 @@ mod tests {
             let refused = refused.unwrap_err().to_string();
             assert!(refused.starts_with("rate: "), "{refused}");
         }
-        assert!(check().window(secs(1)).is_ok());
+        assert!(RateCheck::with_window(secs(1)).is_ok());
         assert!(check().latency_limits(1.0, ms(1), ms(1)).is_ok());
     }
 }

@@ -33,7 +33,10 @@ macro_rules! common_options {
 
         /// The probes for which it counts, instead of health and readiness.
         pub fn probes(mut self, probes: crate::Probes) -> Self {
-            self.spec.probes = probes;
+            // `live` and `startup` may have been called first.
+            let added = [crate::Probe::Live, crate::Probe::Startup].into_iter();
+            let added = added.filter(|probe| self.spec.probes.contains(*probe));
+            self.spec.probes = added.fold(probes, crate::Probes::with);
             self
         }
 
@@ -79,7 +82,7 @@ pub(crate) use common_options;
 macro_rules! registration_options {
     ($check:ty $(, $parameter:ident: $bound:path)?) => {
         /// Options. Each turns the check into a [`Registration`](health_core::Registration),
-        /// which has them all and some more.
+        /// so they come after the options that are specific to this check.
         impl$(<$parameter: $bound>)? $check {
             $crate::registration_options! { @methods
                 /// Registers it under another name.
@@ -92,6 +95,10 @@ macro_rules! registration_options {
                 non_critical();
                 /// It is shown, but does not count.
                 informational();
+                /// Its impact on the node.
+                impact(impact: $crate::Impact);
+                /// While it fails, the node becomes unready only within the cluster's `budget`.
+                within(budget: $crate::model::Budget);
                 /// The probes for which it counts, instead of health and readiness.
                 probes(probes: $crate::Probes);
                 /// Counts for liveness too. Only for faults that a restart repairs.
@@ -162,6 +169,8 @@ mod tests {
         assert_eq!(spec(Ready.informational()).impact, Impact::Informational);
         assert_eq!(spec(Ready.probes(Probes::NONE)).probes, Probes::NONE);
         assert!(spec(Ready.live()).probes.contains(Probe::Live));
+        let only_live = spec(Ready.live().probes(Probes::NONE));
+        assert_eq!(only_live.probes, Probes::NONE.with(Probe::Live));
         assert!(spec(Ready.startup()).probes.contains(Probe::Startup));
         assert_eq!(spec(Ready.interval(second)).interval, second);
         assert_eq!(spec(Ready.timeout(second)).timeout, second);
