@@ -1,6 +1,6 @@
 //! A web service on axum: its own routes, its health and the page for people on one port, and a
 //! shutdown that loses no request.
-#![expect(clippy::print_stdout, reason = "says where it listens")]
+#![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use axum::{Router, routing::get};
 use clap::Parser;
 use health_core::{Health, Registration, check_fn_with_state};
 use health_http::{HealthService, axum::ConnectionCloseLayer};
-use health_shutdown::Shutdown;
+use health_shutdown::{Shutdown, ShutdownReport};
 use tokio::net::TcpListener;
 
 /// A web service with its health at /health, and a page for people at /health/ui.
@@ -28,14 +28,17 @@ struct Flags {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
     let flags = Flags::parse();
     let health = Health::new();
     for text in &flags.file_check {
         health.register(file_check(text)?)?;
     }
     health.start()?;
-    let shutdown = Shutdown::of(&health)
+    let shutdown = Shutdown::builder(&health)
         .drain_delay(flags.drain_delay)
         .install()?;
 
@@ -45,11 +48,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .layer(ConnectionCloseLayer::new(&health));
     let listener = TcpListener::bind(flags.listen).await?;
     println!("listening on http://{}", listener.local_addr()?);
-    axum::serve(listener, app)
-        .with_graceful_shutdown(shutdown.requested())
-        .await?;
-    // The last request is answered. Flush queues and close pools here.
-    Ok(())
+    let server = axum::serve(listener, app);
+    Ok(shutdown
+        .serve(|stop| server.with_graceful_shutdown(stop))
+        .await)
 }
 
 /// Reads `NAME=PATH[:critical]`.

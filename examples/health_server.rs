@@ -1,25 +1,21 @@
-//! A minimal server for health, with one check. `node` shows more features.
-#![expect(clippy::print_stdout, reason = "says where it listens")]
+//! Serves health on a dedicated port, without a web framework.
+#![expect(clippy::print_stdout, reason = "prints its address")]
 
 use health_checks::system::MemoryCheck;
 use health_core::Health;
 use health_http::HealthServer;
-use health_shutdown::Shutdown;
+use health_shutdown::{Shutdown, ShutdownReport};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
 
     let health = Health::builder().node_id("node-1").version("1.0.0").build();
-    health.register(MemoryCheck::new(512.0)?.critical())?;
-    let shutdown = Shutdown::of(&health).install()?;
-    let server = HealthServer::bind(address, &health)?.serve()?;
+    health.register(MemoryCheck::default().critical())?;
+    let shutdown = Shutdown::new(&health)?;
+    let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}", server.local_addr());
     health.start()?;
-
-    shutdown.requested().await;
-    server.close().await;
-    health.stop().await;
-    Ok(())
+    Ok(shutdown.run().await)
 }

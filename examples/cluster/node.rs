@@ -2,18 +2,17 @@
 
 use std::error::Error;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 use std::time::Duration;
 
 use axum::Router;
 use clap::Args;
-use health_cluster::{Cluster, ClusterBuilder, ClusterCollector, JoinError};
+use health_cluster::{Cluster, ClusterBuilder, JoinError};
 use health_core::{Health, Registration, check_fn_with_state, model::Budget};
 use health_http::{HealthService, axum::ConnectionCloseLayer};
 use health_postgres::PostgresStore;
-use health_shutdown::{CriticalPolicy, Shutdown, Step};
+use health_shutdown::{CriticalPolicy, Shutdown};
 use health_sqlite::SqliteStore;
-use prometheus::Registry;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
@@ -40,7 +39,7 @@ pub(crate) struct Flags {
     interval: Duration,
     /// How many replicas may be unready because they fail the same check with a budget
     #[arg(long, default_value = "30%", value_parser = percent)]
-    budget: u8,
+    budget: f64,
     /// A check that fails while PATH is missing; may be repeated
     #[arg(long, value_name = "NAME=PATH[:critical[:budget]]")]
     file_check: Vec<String>,
@@ -49,10 +48,11 @@ pub(crate) struct Flags {
     restart_after: Option<Duration>,
 }
 
-fn percent(text: &str) -> Result<u8, String> {
-    let number = text.strip_suffix('%').unwrap_or(text).parse();
+fn percent(text: &str) -> Result<f64, String> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse::<u8>();
     let number = number.ok().filter(|percent| *percent <= 100);
-    number.ok_or_else(|| "write a share from 0% to 100%".to_owned())
+    let share = number.map(|percent| f64::from(percent) / 100.0);
+    share.ok_or_else(|| "write a share from 0% to 100%".to_owned())
 }
 
 /// Runs until SIGTERM or Ctrl-C.
@@ -62,8 +62,11 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         .version(env!("CARGO_PKG_VERSION"))
         .build();
     health.start()?;
-    // With the section the other replicas see the phase of its shutdown.
-    let shutdown = Shutdown::of(&health).section().install()?;
+    let mut shutdown = Shutdown::builder(&health);
+    if let Some(time) = flags.restart_after {
+        shutdown = shutdown.on_critical_failure(CriticalPolicy::after(time));
+    }
+    let shutdown = shutdown.install()?;
 
     let listener = TcpListener::bind(flags.listen).await?;
     let address = listener.local_addr()?;
@@ -87,26 +90,15 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         }
     });
 
-    if let Some(time) = flags.restart_after {
-        let policy = CriticalPolicy::enforce().sustained(time).grace(time);
-        shutdown.on_critical_failure(policy.guard(cluster.restart_guard()));
-    }
-    let registry = Registry::new();
-    registry.register(Box::new(ClusterCollector::new(&cluster)?))?;
-
-    let service = HealthService::builder(&health).registry(registry).build();
     let app = Router::new()
-        .merge(service)
+        .merge(HealthService::new(&health))
         .layer(ConnectionCloseLayer::new(&health));
     println!("listening on http://{address}");
-    let server = axum::serve(listener, app).with_graceful_shutdown(shutdown.requested());
-    let leave = Step::new("cluster", |_| async move { cluster.leave().await });
-    let plan = shutdown
-        .plan()
-        .server("http", server)
-        .close(leave)
-        .build()?;
-    Ok(shutdown.run(plan).await.exit())
+    let server = axum::serve(listener, app);
+    Ok(shutdown
+        .serve(|stop| server.with_graceful_shutdown(stop))
+        .await
+        .report())
 }
 
 async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn Error>> {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{
-    Condition, Crossing, Follower, LagMonitor, PolicyError, RegisterFollowerError, Sample,
+    BuildError, Condition, Crossing, Follower, LagMonitor, RegisterFollowerError, Sample,
     SampleError,
 };
 use thiserror::Error;
@@ -34,7 +35,7 @@ pub(crate) struct Replay {
 pub(crate) enum SetupError {
     /// The limits are invalid.
     #[error("--threshold: {0}")]
-    Policy(#[from] PolicyError),
+    Policy(#[from] BuildError),
     /// The monitor rejects the follower.
     #[error(transparent)]
     Register(#[from] RegisterFollowerError),
@@ -57,7 +58,8 @@ pub(crate) enum RowError {
 impl Replay {
     /// A monitor of one follower.
     pub(crate) fn new(horizons: &[Horizon], threshold: Duration) -> Result<Self, SetupError> {
-        let monitor = LagMonitor::builder()
+        // The node is never started, so only the trace advances the time.
+        let monitor = LagMonitor::builder(&Health::new())
             .warning(WARNING.min(threshold / 2))
             .critical(threshold)
             .build()?;

@@ -1,17 +1,16 @@
-//! The checks of the node: of this process and machine, of files, and those that do nothing.
+//! The checks of the node: of this process and machine, of files and servers, and those that do nothing.
 
 use std::error::Error;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use health_checks::distributed::{KeyValueCheck, PubSubCheck};
 use health_checks::runtime::RuntimeStallCheck;
 use health_checks::system::{DescriptorCheck, DiskCheck, MemoryCheck};
-use health_checks::testing::{MemoryKeyValue, MemoryPubSub};
 use health_core::{BlockingPool, Outcome, Registration, check_fn};
 
-use crate::file_check::FileCheck;
+use crate::check_flag::CheckFlag;
 use crate::flags::Flags;
+use crate::remote;
 
 /// How many files are checked at the same time.
 const FILE_THREADS: u32 = 4;
@@ -28,6 +27,9 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
             .iter()
             .map(|check| file(&files, check).interval(flags.interval)),
     );
+    for flag in &flags.check {
+        checks.push(remote::check(flag)?.interval(flags.interval));
+    }
     checks.extend((1..=flags.checks).map(|number| {
         check_fn(format!("noop-{number}"), |_| async { true }).interval(flags.interval)
     }));
@@ -37,32 +39,20 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
 /// The checks of this process and machine.
 fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
     Ok(vec![
-        MemoryCheck::new(512.0)?.into(),
+        // Uses the memory limit of the container, if there is one.
+        MemoryCheck::default().into(),
         // In many containers the root is read-only.
         DiskCheck::new(std::env::temp_dir())?.into(),
         DescriptorCheck::new().into(),
         RuntimeStallCheck::new().into(),
-        // They are in this process, so replicas do not share them.
-        PubSubCheck::new(MemoryPubSub::default()).into(),
-        KeyValueCheck::new(MemoryKeyValue::default()).into(),
     ])
 }
 
-fn file(pool: &BlockingPool, check: &FileCheck) -> Registration {
-    let path = check.path.clone();
-    let mut registration = pool
-        .check(&check.name, move |_| outcome(&path, path.metadata()))
-        .description(format!("{} is there", shown(&check.path)));
-    if check.critical {
-        registration = registration.critical();
-    }
-    if check.live {
-        registration = registration.live();
-    }
-    if check.startup {
-        registration = registration.startup();
-    }
-    registration
+fn file(pool: &BlockingPool, flag: &CheckFlag) -> Registration {
+    let path = PathBuf::from(&flag.target);
+    let description = format!("{} is there", shown(&path));
+    let check = pool.check(&flag.name, move |_| outcome(&path, path.metadata()));
+    flag.apply(check.description(description))
 }
 
 fn outcome(path: &Path, found: io::Result<std::fs::Metadata>) -> Outcome {

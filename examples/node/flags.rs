@@ -1,6 +1,7 @@
 //! The flags of `node`.
 
 use std::error::Error;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum, value_parser};
@@ -8,7 +9,7 @@ use health_examples::shutdown_flags::ShutdownFlags;
 use health_examples::{duration, positive_duration};
 use health_http::Token;
 
-use crate::file_check::{self, FileCheck};
+use crate::check_flag::{self, CheckFlag};
 
 /// A node with health checks, for trying out every state.
 #[derive(Parser)]
@@ -22,20 +23,31 @@ pub(crate) struct Flags {
     ///
     /// With `critical` its status is the node's; without, it degrades the node at most. With `live` it
     /// fails /live too. With `startup` the node is starting until PATH has existed once.
-    #[arg(long, value_name = file_check::SYNTAX, value_parser = file_check::parse)]
-    pub(crate) file_check: Vec<FileCheck>,
+    #[arg(long, value_name = "NAME=PATH[:critical][:live][:startup]", value_parser = check_flag::parse)]
+    pub(crate) file_check: Vec<CheckFlag>,
+    /// A check of a server, with the options of --file-check; may be repeated
+    ///
+    /// The schemes are tcp, http and https. The feature `databases` adds postgres, mysql, redis and nats; the
+    /// feature `etcd` adds etcd. A PostgreSQL or Redis primary also reports the lag of its replicas. With `replica`,
+    /// a PostgreSQL, MySQL or Redis server reports its own lag.
+    #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
+    pub(crate) check: Vec<CheckFlag>,
+    /// Fail readiness while this file exists; its content is the reason
+    #[arg(long, value_name = "PATH")]
+    pub(crate) maintenance_file: Option<PathBuf>,
     /// The number of further checks, which do nothing
     #[arg(long, value_name = "N", default_value = "0", value_parser = value_parser!(u32).range(..=100_000))]
     pub(crate) checks: u32,
-    /// How long the replica of this node takes to apply an entry
+    /// How long a simulated replica takes to apply an entry
     ///
-    /// The leader writes an entry every 2 s: a slower replica falls behind.
-    #[arg(long, value_name = "TIME", default_value = "0", value_parser = duration)]
-    pub(crate) apply_time: Duration,
+    /// The leader writes an entry every 2 s: a slower replica falls behind. With --check or
+    /// --without-own-checks, the replica exists only if this flag is set.
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) apply_time: Option<Duration>,
     /// Leave out the checks of this process and machine, whose results depend on the machine
     #[arg(long)]
     pub(crate) without_own_checks: bool,
-    /// How often the checks of --file-check and --checks run: 200ms, 2s, 1m or plain seconds
+    /// How often the checks of --check, --file-check and --checks run: 200ms, 2s, 1m or plain seconds
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = positive_duration)]
     pub(crate) interval: Duration,
     /// A second address that serves everything; the first one then serves only the probes
@@ -54,9 +66,9 @@ pub(crate) struct Flags {
     /// Serve on a thread of its own, which answers while the application is stalled
     #[arg(long)]
     pub(crate) own_thread: bool,
-    /// The node's name in reports
-    #[arg(long, value_name = "ID", default_value = "node-1")]
-    pub(crate) node_id: String,
+    /// The node's name in reports [default: the host name]
+    #[arg(long, value_name = "ID")]
+    pub(crate) node_id: Option<String>,
     /// The version in reports
     #[arg(long, value_name = "TAG", default_value = env!("CARGO_PKG_VERSION"))]
     pub(crate) version_tag: String,
@@ -67,7 +79,7 @@ pub(crate) struct Flags {
     pub(crate) shutdown: ShutdownFlags,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Log {
     Json,
     Text,
@@ -81,6 +93,9 @@ const EXAMPLES: &str = "\
 Examples:
   node --listen 127.0.0.1:0
   node --listen 127.0.0.1:8081 --node-id b --own-thread
+  node --check api=http://localhost:3000/ --check mq=tcp://localhost:5672
+  node --check db=postgres://app@localhost/app:critical   # feature `databases`
+  node --maintenance-file /tmp/maintenance      # present: /ready is 503
   node --file-check db=/tmp/db:critical         # missing: /ready is 503
   node --file-check key=/tmp/key:live           # missing: /live is 503
   node --file-check warm=/tmp/warm:startup      # missing: so is /startup

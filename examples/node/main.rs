@@ -1,36 +1,37 @@
 //! A node with health checks over HTTP, for trying out every state.
 //!
-//! For your own service, start from `health_server`.
+//! For your own service, start from `axum_service` or `health_server`.
 
+mod check_flag;
 mod checks;
-mod file_check;
 mod flags;
 mod logging;
+mod remote;
 mod replica;
 mod worker;
 
 use std::error::Error;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 
 use clap::Parser;
-use health_core::{Health, ReporterSpec};
+use health_core::Health;
 use health_examples::{USAGE, fail, print};
-use health_http::server::{BindError, LocalAddr, StallLimits};
+use health_http::server::{BindError, LocalAddr, ServerHandle, StallLimits};
 use health_http::{HealthServer, HealthServiceBuilder};
-use health_lag::{LagCollector, LagMonitor};
-use health_shutdown::{InstallError, ShutdownCollector, ShutdownReport, Step};
-use tokio_util::sync::CancellationToken;
+use health_lag::LagMonitor;
+use health_shutdown::{Phase, ShutdownReport, Step};
+use sysinfo::System;
 #[cfg(feature = "grpc")]
-use tonic::transport::server::TcpIncoming;
+use tonic::transport::{Server, server::TcpIncoming};
 
-use flags::Flags;
+use flags::{Flags, Log};
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
     let flags = Flags::parse();
     logging::install(flags.log);
     match run(&flags).await {
-        Ok(report) => report.exit(),
+        Ok(report) => report.report(),
         Err(error) if is_usage(&*error) => fail(USAGE, &error),
         Err(error) => fail(1, &error),
     }
@@ -39,90 +40,94 @@ async fn main() -> ExitCode {
 /// Whether the value of a flag is wrong.
 fn is_usage(error: &(dyn Error + 'static)) -> bool {
     error.is::<health_core::Error>()
+        || error.is::<remote::InvalidRemote>()
         || matches!(error.downcast_ref(), Some(BindError::Invalid { .. }))
-        || matches!(error.downcast_ref(), Some(InstallError::NoTime { .. }))
+        || matches!(
+            error.downcast_ref(),
+            Some(health_shutdown::Error::NoTime { .. })
+        )
 }
 
 async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
-    let health = Health::builder()
-        .node_id(&flags.node_id)
-        .version(&flags.version_tag)
-        .build();
+    let id = flags.node_id.clone().or_else(|| System::host_name().ok());
+    let mut health = Health::builder()
+        .node_id(id.unwrap_or_default())
+        .version(&flags.version_tag);
+    if let Some(path) = &flags.maintenance_file {
+        health = health.maintenance_file(path);
+    }
+    let health = health.build();
     // Comes first, so that a signal during a slow start begins an orderly shutdown.
-    let shutdown = flags.shutdown.shutdown(&health).install()?;
+    let shutdown = flags
+        .shutdown
+        .shutdown(&health)
+        .print_report(flags.log == Log::Text)
+        .install()?;
     for check in checks::all(flags)? {
         health.register(check)?;
     }
-    let monitor = LagMonitor::new();
-    let follower = replica::follower(&monitor)?;
-    if !flags.without_own_checks {
-        health.register(follower.check())?;
-        monitor.section(&health)?;
+    monitor_lag(flags, &health)?;
+    worker::start(&health)?;
+
+    #[cfg(feature = "grpc")]
+    if let Some(address) = flags.grpc {
+        let incoming = TcpIncoming::bind(address)
+            .map_err(|error| format!("cannot listen on {address}: {error}"))?
+            .with_nodelay(Some(true));
+        let server = Server::builder().add_service(health_grpc::HealthService::new(&health));
+        shutdown.spawn_server("grpc", |stop| {
+            server.serve_with_incoming_shutdown(incoming, stop)
+        })?;
     }
-    let registry = prometheus::Registry::new();
-    registry.register(Box::new(ShutdownCollector::new(&shutdown)?))?;
-    registry.register(Box::new(LagCollector::new(&monitor)?))?;
-    let server = bind(flags, &health, registry)?;
-    #[cfg(feature = "grpc")]
-    let grpc = flags.grpc.map(|address| {
-        let incoming = TcpIncoming::bind(address);
-        let incoming = incoming.map(|incoming| incoming.with_nodelay(Some(true)));
-        incoming.map_err(|error| format!("cannot listen on {address}: {error}"))
-    });
-    #[cfg(feature = "grpc")]
-    let grpc = grpc.transpose()?;
-    let component = health.reporter(
-        ReporterSpec::new("worker")
-            .description("a task that reports on itself")
-            .heartbeat(worker::SILENCE),
+    let server = bind(flags, &health)?.serve()?;
+    print(addresses(&server));
+    shutdown.add_step(
+        Phase::Final,
+        Step::new("health-endpoint", |_| server.close()),
     )?;
-    let server = server.serve()?;
-    print(match server.local_addr() {
-        LocalAddr::Tcp(address) => format!("listening on http://{address}\n"),
-        other => format!("listening on {other}\n"),
-    });
-    if let Some(admin) = server.admin() {
-        tracing::info!(address = %admin.local_addr(), "details are served");
-    }
-
-    // Slow initialisation belongs here. Until it ends, probes get `starting`.
     health.start()?;
-    let stop = CancellationToken::new();
-    let worker = worker::start(component, stop.clone());
-    let replica_stop = CancellationToken::new();
-    let replica = replica::start(follower, flags.apply_time, replica_stop.clone());
-
-    shutdown.on_critical_failure(flags.shutdown.policy());
-    let plan = shutdown
-        .plan()
-        .stop_service(Step::task("worker", stop, worker))
-        .stop_service(Step::task("replica", replica_stop, replica))
-        .last(Step::new("health-endpoint", |_| server.close()));
-    #[cfg(feature = "grpc")]
-    let plan = match grpc {
-        None => plan,
-        Some(incoming) => {
-            let server = tonic::transport::Server::builder()
-                .add_service(health_grpc::service(&health))
-                .serve_with_incoming_shutdown(incoming, shutdown.requested());
-            plan.server("grpc", server)
-        }
-    };
-    let report = shutdown.run(plan.build()?).await;
-    tracing::info!(report = report.to_json(), "shut down");
-    health.stop().await;
+    let report = shutdown.run().await;
+    if flags.log == Log::Json {
+        tracing::info!(report = report.to_json(), "shut down");
+    }
     Ok(report)
 }
 
-/// Binds the addresses.
-fn bind(
-    flags: &Flags,
-    health: &Health,
-    registry: prometheus::Registry,
-) -> Result<HealthServer, BindError> {
+/// Monitors the databases of `--check` and the simulated replica, if there are any.
+fn monitor_lag(flags: &Flags, health: &Health) -> Result<(), Box<dyn Error>> {
+    let has_servers = !flags.check.is_empty();
+    let is_simulated = flags.apply_time.is_some() || !(has_servers || flags.without_own_checks);
+    if is_simulated || (has_servers && cfg!(feature = "databases")) {
+        let lag = LagMonitor::new(health)?;
+        if is_simulated {
+            replica::start(health, &lag, flags.apply_time.unwrap_or_default())?;
+        }
+        #[cfg(feature = "databases")]
+        for flag in &flags.check {
+            remote::poll_lag(&lag, flag)?;
+        }
+    }
+    Ok(())
+}
+
+/// The lines with the address of the probes and the URL of the page.
+fn addresses(server: &ServerHandle) -> String {
+    let page = match server.admin().unwrap_or(server).local_addr() {
+        LocalAddr::Tcp(address) => format!("http://{address}/health/ui"),
+        other => format!("/health/ui on {other}"),
+    };
+    match server.local_addr() {
+        LocalAddr::Tcp(address) => format!("listening on http://{address}\npage: {page}\n"),
+        other => format!("listening on {other}\npage: {page}\n"),
+    }
+}
+
+fn bind(flags: &Flags, health: &Health) -> Result<HealthServer, BindError> {
     let tokens = flags.token_file.clone();
-    let mut server =
-        HealthServer::builder(health).service(|service| service.tokens(tokens).registry(registry));
+    let mut server = HealthServer::builder(health);
+    for token in tokens {
+        server = server.service(|service| service.token(token));
+    }
     if flags.status_only {
         server = server.service(HealthServiceBuilder::status_only);
     }

@@ -2,36 +2,29 @@
 
 use std::time::Duration;
 
+use health_core::Health;
 use health_lag::{Follower, FollowerSpec, LagMonitor, RegisterFollowerError, Sample};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 /// The time between two entries of the leader.
 const PACE: Duration = Duration::from_secs(2);
 
-/// Registers the follower, which starts without lag.
-pub(crate) fn follower(monitor: &LagMonitor) -> Result<Follower, RegisterFollowerError> {
-    let follower = monitor.follower(FollowerSpec::new("replica").of("leader"))?;
-    let _ = follower.push(Sample::new(0, 0));
-    Ok(follower)
-}
-
-/// Starts both. The follower takes `apply_time` for each entry.
-#[expect(clippy::disallowed_methods, reason = "the caller ends this task")]
+/// Runs both until the node stops. The follower `takes` this long for each entry.
 pub(crate) fn start(
-    follower: Follower,
+    health: &Health,
+    lag: &LagMonitor,
     takes: Duration,
-    stop: CancellationToken,
-) -> JoinHandle<()> {
-    tokio::spawn(async move {
+) -> Result<(), RegisterFollowerError> {
+    let follower = lag.follower(FollowerSpec::new("replica").of("leader"))?;
+    push(&follower, 0, 0);
+    health.spawn(async move {
         let (log, applied) = (watch::Sender::new(0), watch::Sender::new(0));
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = lead(&log, &applied, &follower) => {}
-            () = follow(log.subscribe(), &applied, takes, &follower) => {}
-        }
-    })
+        tokio::join!(
+            lead(&log, &applied, &follower),
+            follow(log.subscribe(), &applied, takes, &follower)
+        );
+    });
+    Ok(())
 }
 
 async fn lead(log: &watch::Sender<u64>, applied: &watch::Sender<u64>, follower: &Follower) {

@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use health_core::Reporter;
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
+use health_core::{Error, Health, ReporterSpec};
 
-/// Without a heartbeat for this time, the worker is stale.
-pub(crate) const SILENCE: Duration = Duration::from_secs(30);
-const BEAT: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts the worker. When it ends, its reporter shows `stopped`.
-#[expect(clippy::disallowed_methods, reason = "the caller ends this task")]
-pub(crate) fn start(component: Reporter, stop: CancellationToken) -> JoinHandle<()> {
-    tokio::spawn(async move {
-        component.set_healthy();
-        let mut beat = tokio::time::interval(BEAT);
-        while stop.run_until_cancelled(beat.tick()).await.is_some() {
-            component.beat();
+/// Runs the worker until the node stops.
+pub(crate) fn start(health: &Health) -> Result<(), Error> {
+    let spec = ReporterSpec::new("worker").description("a task that reports on itself");
+    let reporter = health.reporter(spec.heartbeat(3 * INTERVAL))?;
+    health.spawn(async move {
+        loop {
+            reporter.beat();
+            tokio::time::sleep(INTERVAL).await;
         }
-    })
+    });
+    Ok(())
 }

@@ -1,10 +1,12 @@
-//! The shutdown flags of `node` and `graceful`.
+//! The shutdown flags of `node` and of the fixture of the system tests.
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use clap::{Parser, ValueEnum, value_parser};
 use health_core::Health;
-use health_shutdown::{CriticalPolicy, Mode, Shutdown, ShutdownBuilder};
+use health_core::extension::{CriticalFailure, Guard, Veto};
+use health_shutdown::{CriticalPolicy, Shutdown, ShutdownBuilder};
 
 use crate::{duration, positive_duration};
 
@@ -26,8 +28,8 @@ pub struct ShutdownFlags {
     #[arg(long, visible_alias = "mode", value_enum, default_value_t = CriticalMode::Off)]
     pub critical_mode: CriticalMode,
     /// How many runs in a row must fail
-    #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u32).range(1..))]
-    pub critical_after: u32,
+    #[arg(long, value_name = "N", default_value = "1", value_parser = value_parser!(u64).range(1..))]
+    pub critical_after: u64,
     /// How long the check must fail
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     pub critical_sustained: Duration,
@@ -48,29 +50,33 @@ pub enum CriticalMode {
 }
 
 impl ShutdownFlags {
-    /// The shutdown that the flags describe, with a section of the page and systemd.
+    /// The shutdown that the flags describe. It notifies systemd.
     pub fn shutdown(&self, health: &Health) -> ShutdownBuilder {
-        let shutdown = Shutdown::of(health)
-            .deadline(self.deadline)
-            .section()
-            .systemd();
-        match self.drain_delay {
-            Some(delay) => shutdown.drain_delay(delay),
-            None => shutdown,
+        let mut shutdown = Shutdown::builder(health).deadline(self.deadline).systemd();
+        if let Some(delay) = self.drain_delay {
+            shutdown = shutdown.drain_delay(delay);
+        }
+        let policy = CriticalPolicy::after(self.critical_sustained)
+            .guard(MinimumRuns(self.critical_after))
+            .grace(self.critical_grace)
+            .jitter(self.critical_sustained / 10);
+        match self.critical_mode {
+            CriticalMode::Off => shutdown,
+            CriticalMode::DryRun => shutdown.on_critical_failure(policy.dry_run()),
+            CriticalMode::Enforce => shutdown.on_critical_failure(policy),
         }
     }
+}
 
-    /// What critical failures lead to.
-    pub fn policy(&self) -> CriticalPolicy {
-        let mode = match self.critical_mode {
-            CriticalMode::Off => Mode::Off,
-            CriticalMode::DryRun => Mode::DryRun,
-            CriticalMode::Enforce => Mode::Enforce,
-        };
-        CriticalPolicy::new(mode)
-            .after(self.critical_after)
-            .sustained(self.critical_sustained)
-            .grace(self.critical_grace)
-            .jitter(self.critical_sustained / 10)
+/// Vetoes until a check has failed this many runs in a row.
+struct MinimumRuns(u64);
+
+#[async_trait]
+impl Guard for MinimumRuns {
+    async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
+        if failure.runs < self.0 {
+            return Err(Veto::new(format!("fewer than {} runs have failed", self.0)));
+        }
+        Ok(())
     }
 }

@@ -17,8 +17,16 @@ const fn figure(title: &'static str, at_most: f64, unit: &'static str) -> Figure
 }
 
 pub(crate) const CLEAN_CLONE: Figure = figure("clean clone to the first 200 of `node`", 60.0, "s");
-pub(crate) const CLEAN_BUILD: Figure = figure("first program ÷ hand-written endpoint, clean build", 1.5, "×");
-pub(crate) const BINARY: Figure = figure("first program − hand-written endpoint, stripped", 1.0, "MiB");
+pub(crate) const CLEAN_BUILD: Figure = figure(
+    "first program ÷ hand-written endpoint, clean build",
+    1.5,
+    "×",
+);
+pub(crate) const BINARY: Figure = figure(
+    "first program − hand-written endpoint, stripped",
+    1.0,
+    "MiB",
+);
 pub(crate) const MEMORY: Figure = figure("minimal server: memory at start", 3.5, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU per minute", 15.0, "ms");
 pub(crate) const READY_KEEP_ALIVE: Figure = figure(

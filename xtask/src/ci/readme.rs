@@ -15,12 +15,14 @@ const README: &str = "README.md";
 const ADDRESS: &str = "127.0.0.1:8080";
 /// The name that the README gives to the checkout of this repository.
 const CHECKOUT: &str = "health";
+/// The line before which the fragments are inserted.
+const START: &str = "health.start()?;";
 
 /// A program of the README, and the lines for its `Cargo.toml`.
 #[derive(Debug, PartialEq, Eq)]
 struct Program<'a> {
     dependencies: &'a str,
-    code: &'a str,
+    code: String,
 }
 
 pub(super) fn run(workspace: &Workspace) -> Result<(), Failure> {
@@ -52,7 +54,7 @@ fn try_program(
         program.dependencies
     );
     write(&project.join("Cargo.toml"), &manifest)?;
-    write(&project.join("src/main.rs"), program.code)?;
+    write(&project.join("src/main.rs"), &program.code)?;
     // The tested versions, so that a new release of a dependency cannot break CI.
     write(&project.join("Cargo.lock"), &read(Path::new("Cargo.lock"))?)?;
     let checkout = folder.join(CHECKOUT);
@@ -67,11 +69,17 @@ fn try_program(
         .env("CARGO_TARGET_DIR", &target.display().to_string())
         .env("CARGO_PROFILE_DEV_DEBUG", "0")
         .run()?;
-    answers(&target.join("debug").join(name))
+    // Without a database, a program with a critical check is unhealthy but alive.
+    let path = if program.code.contains(".critical()") {
+        "/livez"
+    } else {
+        "/health"
+    };
+    answers(&target.join("debug").join(name), path)
 }
 
-/// Starts the program, and waits until it is healthy.
-fn answers(program: &Path) -> Result<(), Failure> {
+/// Starts the program, and waits until `path` responds with 200.
+fn answers(program: &Path, path: &str) -> Result<(), Failure> {
     if std::net::TcpStream::connect(ADDRESS).is_ok() {
         return Err(Failure::Unmet(format!(
             "{ADDRESS} is in use; stop the program that listens there, because the programs of the README need the address"
@@ -82,20 +90,29 @@ fn answers(program: &Path) -> Result<(), Failure> {
         .env("DATABASE_URL", "postgres://127.0.0.1:1/none");
     println!("$ {invocation}");
     let _running = Example::start(&invocation)?;
-    super::smoke::await_ok(ADDRESS, "/health")
+    super::smoke::await_ok(ADDRESS, path)
         .map_err(|message| Failure::Unmet(format!("{message}: {invocation}")))?;
-    println!("GET /health: 200");
+    println!("GET {path}: 200");
     Ok(())
 }
 
-/// The Rust blocks with a `main`, each with the last TOML block above it.
+/// The Rust blocks with a `main`, each with the last TOML block above it. A block without a `main` is added to the
+/// program above it.
 fn programs(text: &str) -> Vec<Program<'_>> {
     let mut dependencies = "";
     let mut found = Vec::new();
     for (language, code) in blocks(text) {
         match language {
             "toml" => dependencies = code,
-            "rust" if code.contains("fn main()") => found.push(Program { dependencies, code }),
+            "rust" if code.contains("fn main()") => found.push(Program {
+                dependencies,
+                code: code.to_owned(),
+            }),
+            "rust" => {
+                if let Some(program) = found.last_mut() {
+                    program.code = program.code.replace(START, &format!("{code}\n{START}"));
+                }
+            }
             _ => {}
         }
     }
@@ -131,16 +148,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_has_the_dependencies_above_it() {
-        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {}\n```\n\
+    fn a_program_has_the_dependencies_above_it_and_the_fragments_below_it() {
+        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {health.start()?;}\n```\n\
                     ```sh\nfn main()\n```\n```rust\nlet part = 1;\n```\n```rust\nfn main() {1}\n```\n";
-        let program = |code| Program {
+        let program = |code: &str| Program {
             dependencies: "[dependencies]",
-            code,
+            code: code.to_owned(),
         };
         assert_eq!(
             programs(text),
-            [program("fn main() {}"), program("fn main() {1}")]
+            [
+                program("fn main() {let part = 1;\nhealth.start()?;}"),
+                program("fn main() {1}")
+            ]
         );
     }
 }

@@ -20,7 +20,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["--listen", "127.0.0.1:0", "--grpc", "127.0.0.1:0"],
     ),
     ("health_server", &["127.0.0.1:0"]),
-    ("axum_service", &["127.0.0.1:0"]),
+    ("axum_service", &["--listen", "127.0.0.1:0"]),
     ("replication_lag", &["127.0.0.1:0"]),
 ];
 /// The paths that must respond with 200 once the example is ready.

@@ -8,6 +8,8 @@
 )]
 
 mod cluster;
+mod everything;
+mod examples;
 mod graceful;
 mod lag_replay;
 mod node;

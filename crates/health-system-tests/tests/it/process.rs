@@ -154,7 +154,10 @@ pub(crate) fn ended(child: &mut Child) -> ExitStatus {
 
 /// The status code and the body of one GET.
 pub(crate) fn get(server: &Server, path: &str) -> (u16, String) {
-    exchange(TcpStream::connect(("127.0.0.1", server.port)).unwrap(), path)
+    exchange(
+        TcpStream::connect(("127.0.0.1", server.port)).unwrap(),
+        path,
+    )
 }
 
 /// Sends one GET, and reads to the end of the connection.
@@ -163,8 +166,13 @@ pub(crate) fn exchange(stream: impl Read + Write, path: &str) -> (u16, String) {
 }
 
 /// The same with further headers, each of which ends in `\r\n`.
-pub(crate) fn exchange_with(mut stream: impl Read + Write, path: &str, headers: &str) -> (u16, String) {
-    let request = format!("GET {path} HTTP/1.1\r\nhost: node\r\n{headers}connection: close\r\n\r\n");
+pub(crate) fn exchange_with(
+    mut stream: impl Read + Write,
+    path: &str,
+    headers: &str,
+) -> (u16, String) {
+    let request =
+        format!("GET {path} HTTP/1.1\r\nhost: node\r\n{headers}connection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();

@@ -42,7 +42,10 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64)> {
     fs::create_dir(project.join("src"))?;
     fs::write(project.join("src/main.rs"), code)?;
     fs::write(project.join("Cargo.toml"), [PACKAGE, dependencies].concat())?;
-    fs::copy(build::workspace().join("Cargo.lock"), project.join("Cargo.lock"))?;
+    fs::copy(
+        build::workspace().join("Cargo.lock"),
+        project.join("Cargo.lock"),
+    )?;
     build::run(build::cargo().arg("fetch").current_dir(project))?;
     let begin = now();
     build::run(

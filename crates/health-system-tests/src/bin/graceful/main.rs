@@ -5,14 +5,14 @@ mod service;
 
 use std::error::Error;
 use std::io;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 
 use clap::Parser;
 use health_core::Health;
 use health_examples::{USAGE, fail, print};
 use health_http::HealthServer;
 use health_http::server::StallLimits;
-use health_shutdown::{InstallError, ShutdownReport, Step};
+use health_shutdown::{Phase, ShutdownReport, Step};
 use tokio::net::TcpListener;
 
 use flags::Flags;
@@ -26,9 +26,9 @@ async fn main() -> ExitCode {
         .log_internal_errors(false)
         .init();
     match run(&flags).await {
-        Ok(report) => report.exit(),
+        Ok(report) => report.report(),
         Err(error) => match error.downcast_ref() {
-            Some(InstallError::NoTime { .. }) => fail(USAGE, &error),
+            Some(health_shutdown::Error::NoTime { .. }) => fail(USAGE, &error),
             _ => fail(1, &error),
         },
     }
@@ -53,16 +53,16 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         "health on http://{health_address}\nlistening on http://{at}\n"
     ));
 
-    let mut plan = shutdown
-        .plan()
-        .last(Step::new("health-endpoint", |_| endpoint.close()));
+    shutdown.add_step(
+        Phase::Final,
+        Step::new("health-endpoint", |_| endpoint.close()),
+    )?;
     tokio::select! {
         () = tokio::time::sleep(flags.slow_start) => {
             health.register(service::ledger(flags.fail_critical_after).critical())?;
             health.register(service::event_loop(flags.fail_live_after).live())?;
             health.start()?;
-            shutdown.on_critical_failure(flags.shutdown.policy());
-            plan = service::start(&shutdown, listener, flags, plan);
+            service::start(&shutdown, listener, flags)?;
         }
         // The parts that have started are stopped, and no others are started.
         _ = shutdown.announced() => {}
@@ -70,13 +70,8 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     if let Some(after) = flags.panic_after {
         service::panic_after(after);
     }
-    let plan = plan.build()?;
     if flags.block_runtime {
         service::block_runtime(&shutdown);
     }
-    let report = shutdown.run(plan).await;
-    // Printed before anything that may hang.
-    report.print();
-    health.stop().await;
-    Ok(report)
+    Ok(shutdown.run().await)
 }

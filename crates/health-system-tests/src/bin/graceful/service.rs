@@ -1,17 +1,18 @@
 //! The parts of the service, and how each is stopped: requests, workers, a queue, a pool. Their work is simulated.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the parts spawn what the plan stops"
+    reason = "the parts spawn what the steps stop"
 )]
 
 use std::convert::Infallible;
+use std::error::Error;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use health_core::{Outcome, Registration, check_fn};
-use health_shutdown::{Phase, PlanBuilder, Shutdown, Signals, Step, StepContext};
+use health_shutdown::{Phase, Shutdown, Signals, Step, StepContext};
 use hyper::Response;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
@@ -30,45 +31,47 @@ const WORKERS: usize = 4;
 const BATCH: usize = 1_000;
 const WRITE: Duration = Duration::from_millis(10);
 
-/// Starts all parts, and adds to the plan how each is stopped.
+/// Starts all parts, and adds the steps that stop them.
 pub(crate) fn start(
     shutdown: &Shutdown,
     listener: TcpListener,
     flags: &Flags,
-    plan: PlanBuilder,
-) -> PlanBuilder {
+) -> Result<(), Box<dyn Error>> {
     let queue = Arc::<AtomicUsize>::default();
     let faults = Faults {
         hang: flags.hang,
         panic: flags.panic,
     };
-    let server = serve(listener, Arc::clone(&queue), shutdown.clone());
-    let mut plan = plan
-        .hook(
-            Phase::Announce,
-            Step::new("deregister", move |_| faults.at(Part::Hook, async {})),
-        )
-        .server("http", server)
-        .stop_service(workers(faults))
-        .flush(flush(queue, faults))
-        .close(Step::new("pool", move |_| faults.at(Part::Pool, async {})));
+    shutdown.spawn_server("http", |stop| {
+        serve(listener, Arc::clone(&queue), shutdown.clone(), stop)
+    })?;
+    let step = |name, part| Step::new(name, move |_| faults.at(part, async {}));
+    shutdown.add_step(Phase::Announce, step("deregister", Part::Hook))?;
+    shutdown.add_step(Phase::StopServices, workers(faults))?;
+    shutdown.add_step(Phase::Flush, flush(queue, faults))?;
+    shutdown.add_step(Phase::CloseResources, step("pool", Part::Pool))?;
     if flags.hang == Some(Part::Workers) {
         let deaf = CancellationToken::new();
         let task = tokio::spawn(std::future::pending::<()>());
-        plan = plan.stop_service(Step::task("deaf-worker", deaf, task));
+        shutdown.add_step(Phase::StopServices, Step::task("deaf-worker", deaf, task))?;
     }
-    plan
+    Ok(())
 }
 
 /// Serves HTTP until the shutdown stops the servers, and then until the last request is answered.
 ///
 /// A request takes 50 ms and adds an entry to the queue.
-async fn serve(listener: TcpListener, queue: Arc<AtomicUsize>, shutdown: Shutdown) {
+async fn serve(
+    listener: TcpListener,
+    queue: Arc<AtomicUsize>,
+    shutdown: Shutdown,
+    stop: impl Future<Output = ()>,
+) {
     let connections = GracefulShutdown::new();
-    let mut requested = pin!(shutdown.requested());
+    let mut stop = pin!(stop);
     loop {
         let accepted = tokio::select! {
-            () = &mut requested => break,
+            () = &mut stop => break,
             accepted = listener.accept() => accepted,
         };
         let Ok((stream, _)) = accepted else {

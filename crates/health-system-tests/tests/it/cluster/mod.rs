@@ -1,6 +1,6 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
-mod replicas;
+pub(crate) mod replicas;
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpStream};
@@ -15,7 +15,7 @@ use health_testkit::postgres::{self, address};
 use health_testkit::raw;
 use health_testkit::server::PASSWORD;
 use rustix::process::Signal;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use replicas::{Replica, Replicas, are_ready};
 
@@ -43,7 +43,7 @@ async fn the_leader_is_stopped() {
         old.process.signal(Signal::TERM);
         until("the phase of its shutdown on another replica", || {
             let state = replicas.0[0].get("/health/cluster").1;
-            state.contains(r#""phase":"drain delay""#)
+            state.contains(r#""phase":"drain_delay""#)
         });
         assert_eq!(old.process.end(Signal::TERM).code(), Some(0));
         replicas.wait_for_work(1);
@@ -60,8 +60,7 @@ async fn the_members_see_the_replication_lag_of_each_other() {
         health
     };
     let (a, b) = (node("a"), node("b"));
-    let monitor = LagMonitor::new();
-    monitor.section(&a).unwrap();
+    let monitor = LagMonitor::new(&a).unwrap();
     let standby = monitor.follower("standby").unwrap();
     standby.push(Sample::new(100, 100)).unwrap();
     let _a = Cluster::join(&a, store.clone()).await.unwrap();
@@ -217,13 +216,14 @@ async fn the_clock_is_changed() {
 async fn the_replicas_restart_one_after_the_other() {
     let directory = TempDir::new().unwrap();
     let store = format!("sqlite:{}", directory.path().join("cluster.db").display());
-    let replicas = Replicas::start_with(&store, LEASE, |node| {
-        node.args(["--restart-after", "1s"]);
+    let disk = NamedTempFile::new().unwrap();
+    let check = format!("disk={}:critical", disk.path().display());
+    let replicas = Replicas::start_with(&store, LEASE, move |node| {
+        // The check has no budget: a failure that a budget keeps ready starts no shutdown.
+        node.args(["--restart-after", "1s", "--file-check", &check]);
     });
     replicas.wait_until_acquainted();
-    for replica in &replicas.0 {
-        std::fs::remove_file(replica.database.path()).unwrap();
-    }
+    disk.close().unwrap();
     let count = |line: &str| {
         let logs = replicas.0.iter().map(|replica| replica.process.log());
         logs.filter(|log| log.contains(line)).count()

@@ -4,4 +4,4 @@ mod ends;
 mod load;
 mod service;
 mod signals;
-mod systemd;
+pub(crate) mod systemd;

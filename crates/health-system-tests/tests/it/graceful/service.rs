@@ -46,7 +46,8 @@ impl Graceful {
 
     /// Runs it at a terminal of its own, and waits until it serves. The keyboard is the stdin of the returned process.
     pub(crate) fn at_a_terminal(arguments: &str) -> Child {
-        let command = format!("exec {PROGRAM} --listen 127.0.0.1:0 --health 127.0.0.1:0 {arguments}");
+        let command =
+            format!("exec {PROGRAM} --listen 127.0.0.1:0 --health 127.0.0.1:0 {arguments}");
         let mut terminal = Command::new("script")
             .args(["--quiet", "--return", "--command", &command, "/dev/null"])
             .stdin(Stdio::piped())

@@ -9,7 +9,7 @@ use super::service::Graceful;
 use crate::process::{Directory, until};
 
 /// Receives messages up to a line that begins with `word`.
-fn receive_until(socket: &UnixDatagram, word: &str) -> String {
+pub(crate) fn receive_until(socket: &UnixDatagram, word: &str) -> String {
     let mut messages = String::new();
     while !messages.lines().any(|line| line.starts_with(word)) {
         match message(socket) {
@@ -45,7 +45,7 @@ fn start_notifying(path: &std::path::Path, arguments: &[&str]) -> Graceful {
     service
 }
 
-fn listen(directory: &Directory) -> (UnixDatagram, std::path::PathBuf) {
+pub(crate) fn listen(directory: &Directory) -> (UnixDatagram, std::path::PathBuf) {
     let path = directory.path("notify.sock");
     let socket = UnixDatagram::bind(&path).unwrap();
     let patience = Some(Duration::from_mins(1));

@@ -11,8 +11,12 @@ fn sigterm_and_ctrl_c_end_it_with_0() {
         let node = Node::start(&[]);
         node.wait_for("/ready", 200);
         node.signal(signal);
+        let page = format!("page: {}/health/ui\n", node.address);
         let (status, rest) = node.end();
-        assert_eq!((status.code(), rest.as_str()), (Some(0), ""), "{signal}");
+        assert_eq!(status.code(), Some(0), "{signal}");
+        let report: serde_json::Value =
+            serde_json::from_str(rest.strip_prefix(&page).unwrap()).unwrap();
+        assert_eq!(report["reason"]["detail"], format!("SIG{signal}"));
     }
 }
 

@@ -4,5 +4,6 @@ mod closing;
 mod end;
 pub(crate) use end::fill;
 mod refusals;
+mod remote;
 mod states;
 mod suspension;

@@ -22,6 +22,7 @@ fn invalid_flags_end_with_2() {
         (&["--listen", "nowhere"], "HOST:PORT"),
         (&["--drain-delay", "25s"], "leaves nothing of the deadline"),
         (&["--file-check", "a"], "write NAME=PATH"),
+        (&["--check", "a=ftp://b"], "--check a: unsupported scheme"),
         (&["--file-check", "a/b=/x"], "a/b"),
         (&["--file-check", "memory=/x"], "registered already"),
         (&["--file-check", "worker=/x"], "registered already"),

@@ -13,14 +13,7 @@ fn it_is_ready_and_shows_its_flags() {
     for path in ["/health", "/live", "/startup"] {
         node.wait_for(path, 200);
     }
-    let all = [
-        "disk",
-        "lag:replica",
-        "memory",
-        "noop-1",
-        "noop-3",
-        "worker",
-    ];
+    let all = ["disk", "lag", "memory", "noop-1", "noop-3", "worker"];
     let body = node.wait_until("/health", |_, body| {
         all.iter().all(|name| body.contains(name))
     });
@@ -123,4 +116,29 @@ fn a_unix_socket_serves_the_same() {
     node.signal("TERM");
     assert_eq!(node.end().0.code(), Some(0));
     assert!(!path.exists());
+}
+
+#[test]
+fn the_default_id_is_the_host_name() {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    let (_, body) = Node::start(&[]).get("/health");
+    assert!(
+        body.contains(&format!("\"node_id\":{:?}", name.trim())),
+        "{body}"
+    );
+}
+
+#[test]
+fn a_maintenance_file_fails_only_readiness() {
+    let directory = Directory::new("maintenance");
+    let path = directory.path("maintenance");
+    let node = Node::start(&["--maintenance-file", path.to_str().unwrap()]);
+    node.wait_for("/ready", 200);
+    std::fs::write(&path, "kernel update").unwrap();
+    node.wait_until("/ready", |code, body| {
+        code == 503 && body.contains("kernel update")
+    });
+    assert_eq!(node.get("/live").0, 200);
+    directory.remove("maintenance");
+    node.wait_for("/ready", 200);
 }

@@ -1,12 +1,12 @@
-//! The collectors of lag and shutdown in one scrape with the node and with hostile labels, checked by
+//! The metrics of lag and shutdown in one scrape with the node and with hostile labels, checked by
 //! promtool.
 
 use std::time::Duration;
 
 use health_core::Health;
 use health_http::HealthServer;
-use health_lag::{LagCollector, LagMonitor};
-use health_shutdown::{Shutdown, ShutdownCollector, Step, StepContext};
+use health_lag::LagMonitor;
+use health_shutdown::{Phase, Shutdown, Step, StepContext};
 use prometheus::{CounterVec, GaugeVec, Histogram, HistogramOpts, Opts, Registry};
 use tokio::runtime::Runtime;
 
@@ -39,8 +39,8 @@ fn hostile() -> Registry {
 }
 
 /// Followers in every state, with the longest name and every allowed character.
-fn lag() -> (LagMonitor, String) {
-    let monitor = LagMonitor::new();
+fn lag(health: &Health) -> (LagMonitor, String) {
+    let monitor = LagMonitor::new(health).unwrap();
     let longest = ":".repeat(60);
     for (name, lag) in [("a-Z_0.9:1", 1.5), (&*longest, 1e9), ("..", 0.0)] {
         let follower = monitor.follower(name).unwrap();
@@ -54,26 +54,21 @@ fn lag() -> (LagMonitor, String) {
     (monitor, longest)
 }
 
-/// Starts a server with all collectors during a shutdown. Returns its address, and the name of a follower.
+/// Starts a server with all metrics during a shutdown. Returns its address, and the name of a follower.
 fn serve(runtime: &Runtime) -> (String, String) {
     let _context = runtime.enter();
     let health = Health::builder().node_id(HOSTILE).version(HOSTILE).build();
     health.start().unwrap();
-    let (monitor, follower) = lag();
-    let shutdown = Shutdown::of(&health)
+    let (monitor, follower) = lag(&health);
+    let shutdown = Shutdown::builder(&health)
         .signals(None)
         .watchdog(false)
         .deadline(Duration::from_hours(1))
         .drain_delay(Duration::ZERO)
         .install()
         .unwrap();
-    let registry = Registry::new();
-    let collector = LagCollector::new(&monitor).unwrap();
-    registry.register(Box::new(collector)).unwrap();
-    let collector = ShutdownCollector::new(&shutdown).unwrap();
-    registry.register(Box::new(collector)).unwrap();
     let server = HealthServer::builder(&health)
-        .service(|service| service.registry(registry).registry(hostile()))
+        .service(|service| service.registry(hostile()))
         .bind("127.0.0.1:0")
         .unwrap()
         .serve()
@@ -84,11 +79,11 @@ fn serve(runtime: &Runtime) -> (String, String) {
         begun.send(()).unwrap();
         std::future::pending::<()>().await;
     });
-    let plan = shutdown.plan().flush(queue).build().unwrap();
+    shutdown.add_step(Phase::Flush, queue).unwrap();
     shutdown.request("a test");
     runtime.spawn(async move {
         let _kept = (server, monitor);
-        shutdown.run(plan).await;
+        shutdown.run().await
     });
     begins.recv().unwrap();
     (address, follower)

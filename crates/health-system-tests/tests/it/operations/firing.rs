@@ -5,7 +5,10 @@ use health_core::CheckStatus;
 use serde_json::Value;
 
 use super::alerts;
+use super::pair::host;
+use super::program::free_address;
 use super::prometheus::Prometheus;
+use crate::cluster::replicas::Replicas;
 use crate::process::{Directory, Node};
 
 /// The selectors of an expression: metric and labels.
@@ -59,8 +62,9 @@ fn labels(rule: &Value) -> Vec<String> {
     names.map(|mut it| it.next().unwrap().to_owned()).collect()
 }
 
+/// Neither program registers a collector.
 #[test]
-fn alerts_use_metrics_and_labels_that_a_node_has() {
+fn every_alert_has_its_series_and_labels() {
     let directory = Directory::new("selectors");
     let (critical, other) = (
         directory.check("db", ":critical"),
@@ -68,11 +72,17 @@ fn alerts_use_metrics_and_labels_that_a_node_has() {
     );
     let checks = ["--file-check", &critical, "--file-check", &other];
     let node = Node::start(&checks);
-    let mut prometheus = Prometheus::of(&node, &directory);
+    let store = format!("sqlite:{}", directory.path("cluster.db").display());
+    let replicas = Replicas::start(&store, "5s");
+    // A check that fails on several members is an incident.
+    for replica in &replicas.0 {
+        std::fs::remove_file(replica.database.path()).unwrap();
+    }
+    let member = format!("127.0.0.1:{}", replicas.0[0].process.port);
+    let mut prometheus =
+        Prometheus::with_prober(&[host(&node), &member], &free_address(), &directory);
     let mut selected = 0;
-    // The node is not in a cluster.
-    let of_node = |rule: &Value| !rule["expr"].to_string().contains("health_cluster_");
-    for rule in alerts::rules().into_iter().filter(of_node) {
+    for rule in alerts::rules() {
         let expression = rule["expr"].as_str().unwrap();
         let selectors = selectors(expression);
         for selector in &selectors {
@@ -180,7 +190,13 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
     let address = stopped.address.clone();
     drop(stopped);
     let listen = address.strip_prefix("http://").unwrap();
-    let _again = Node::start_as(&["--listen", listen, "--without-own-checks"]);
+    let _again = Node::start_as(&[
+        "--listen",
+        listen,
+        "--without-own-checks",
+        "--apply-time",
+        "0",
+    ]);
     for alert in alerts {
         prometheus.wait(alert, |it| it.fires(alert, None) == Some(false));
     }

@@ -9,7 +9,7 @@ use super::served::Served;
 
 #[test]
 fn nothing_is_shown_without_a_token() {
-    let served = Served::new(|service| service.tokens([Token::new("Zm9vYmFy0123456789").unwrap()]));
+    let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
     let queue = served.health.reporter(ReporterSpec::new("queue")).unwrap();
     queue.set_degraded("12 jobs behind");
     browse(async |browser| {
@@ -53,7 +53,7 @@ fn nothing_is_shown_without_a_token() {
 /// As after a restart of the node with another token.
 #[test]
 fn a_revoked_token_clears_the_page() {
-    let served = Served::new(|service| service.tokens([Token::new("Zm9vYmFy0123456789").unwrap()]));
+    let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
     let queue = served.health.reporter(ReporterSpec::new("queue")).unwrap();
     queue.set_degraded("12 jobs behind");
     browse(async |browser| {

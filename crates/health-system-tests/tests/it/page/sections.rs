@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use health_core::{
-    CheckStatus, Impact, Reporter, ReporterSpec,
-    extension::{Field, Row, Section, SectionSpec, Series},
+    CheckStatus, ReporterSpec,
+    extension::{Extension, Field, Row, Section, Series},
 };
-use health_shutdown::{Shutdown, Step, StepContext};
+use health_shutdown::{Phase, Shutdown, Step, StepContext};
 use tokio::sync::oneshot;
 
 use super::browser::browse;
@@ -17,7 +17,16 @@ use crate::process::Node;
 /// Longer than any test.
 const LONG: Duration = Duration::from_hours(1);
 
-fn lag(section: &Section) {
+/// An extension that shows fixed rows.
+struct Rows(Vec<Row>);
+
+impl Extension for Rows {
+    fn section(&self) -> Option<Section> {
+        Some(Section::new("Replication", self.0.clone()))
+    }
+}
+
+fn lag() -> Rows {
     let series = Series {
         unit: "s".to_owned(),
         points: (-30..=0)
@@ -29,7 +38,7 @@ fn lag(section: &Section) {
             .collect(),
         limits: vec![("warning".to_owned(), 5.0), ("critical".to_owned(), 30.0)],
     };
-    section.push([
+    Rows(vec![
         Row::new("standby-1")
             .status(CheckStatus::Degraded)
             .field("lag", Field::Seconds(12.0))
@@ -41,28 +50,16 @@ fn lag(section: &Section) {
             .field("lag", Field::Seconds(0.2))
             .field("progress", Field::Share(0.9))
             .message("<b>not markup</b>"),
-    ]);
-}
-
-/// A reporter without a heartbeat in time.
-fn silent_reporter(served: &Served) -> Reporter {
-    let spec = ReporterSpec::new("worker").heartbeat(Duration::from_millis(1));
-    let component = served
-        .health
-        .reporter(spec.impact(Impact::NonCritical))
-        .unwrap();
-    component.set_healthy();
-    component
+    ])
 }
 
 #[test]
-fn rows_charts_and_stale_data() {
+fn rows_and_charts() {
     let served = Served::new(|service| service);
-    let spec = SectionSpec::new("lag").title("Replication").max_age(LONG);
-    let section = served.health.section(spec).unwrap();
-    let _silent = silent_reporter(&served);
+    // Without a report its status is unknown.
+    let _silent = served.health.reporter(ReporterSpec::new("worker")).unwrap();
     browse(async |browser| {
-        lag(&section);
+        served.health.attach("lag", lag()).unwrap();
         browser.open_page(&served.address).await;
         browser
             .until("document.querySelector('.check[data-state=unknown]')")
@@ -98,19 +95,6 @@ fn rows_charts_and_stale_data() {
         );
         let violations = browser.violations().await;
         assert!(violations.is_empty(), "{}", violations.join("\n"));
-        drop(section);
-        let spec = SectionSpec::new("lag").max_age(Duration::ZERO);
-        let section = served.health.section(spec).unwrap();
-        lag(&section);
-        browser
-            .until("document.querySelector('#sections .state')?.textContent === '? was degraded'")
-            .await;
-        assert!(
-            browser
-                .text("#sections h2")
-                .await
-                .contains("? stale: last updated")
-        );
         for phone in [false, true] {
             if phone {
                 browser.emulate_phone().await;
@@ -119,7 +103,7 @@ fn rows_charts_and_stale_data() {
             let violations = browser.violations().await;
             assert!(violations.is_empty(), "{}", violations.join("\n"));
         }
-        drop(section);
+        served.health.detach("lag");
         browser
             .until("document.querySelectorAll('#sections section').length === 0")
             .await;
@@ -129,15 +113,13 @@ fn rows_charts_and_stale_data() {
 #[test]
 fn no_table_is_cut_off() {
     let served = Served::new(|service| service);
-    let spec = SectionSpec::new("lag").max_age(LONG);
-    let section = served.health.section(spec).unwrap();
     let series = Series {
         unit: "s".to_owned(),
         points: vec![[-30.0, 1.0], [0.0, 17.0]],
         forecast: vec![[60.0, 1.0, 40.0, 77.0]],
         limits: vec![("critical".to_owned(), 30.0)],
     };
-    // The widest row that health-lag pushes.
+    // The widest row that health-lag shows.
     let row = Row::new("orders-postgres-replica-2")
         .status(CheckStatus::Degraded)
         .field(
@@ -150,7 +132,7 @@ fn no_table_is_cut_off() {
         .field("lag over time", Field::Series(series))
         .field("critical in", Field::Seconds(35.0))
         .message("lag 17 s, growing 0.40 s/s, reaches 30 s in 35 s (13 s at the earliest)");
-    section.push([row]);
+    served.health.attach("lag", Rows(vec![row])).unwrap();
     browse(async |browser| {
         browser.open_page(&served.address).await;
         browser
@@ -220,22 +202,21 @@ fn a_running_shutdown_is_shown() {
     let served = Served::new(|service| service);
     let (end, ended) = oneshot::channel::<()>();
     let shutdown = served.enter(|| {
-        let shutdown = Shutdown::of(&served.health)
+        let shutdown = Shutdown::builder(&served.health)
             .signals(None)
             .watchdog(false)
             .drain_delay(Duration::ZERO)
-            .deadline(LONG)
-            .section();
+            .deadline(LONG);
         shutdown.install().unwrap()
     });
     let queue = Step::new("queue", |cx: StepContext| async move {
         cx.progress("3 of 9 written");
         let _ = ended.await;
     });
-    let plan = shutdown.plan().flush(queue.deadline(LONG)).build().unwrap();
-    let spec = SectionSpec::new("lag").title("Replication").max_age(LONG);
-    let other = served.health.section(spec).unwrap();
-    lag(&other);
+    shutdown
+        .add_step(Phase::Flush, queue.deadline(LONG))
+        .unwrap();
+    served.health.attach("lag", lag()).unwrap();
     browse(async |browser| {
         browser.open_page(&served.address).await;
         let titles = "[...document.querySelectorAll('#sections section')]\
@@ -244,7 +225,7 @@ fn a_running_shutdown_is_shown() {
         served.enter(|| shutdown.request("a test"));
         let running = tokio::spawn({
             let shutdown = shutdown.clone();
-            async move { shutdown.run(plan).await }
+            async move { shutdown.run().await }
         });
         browser
             .until("document.getElementById('sections').innerText.includes('3 of 9 written')")
@@ -265,7 +246,7 @@ fn a_running_shutdown_is_shown() {
         let violations = browser.violations().await;
         assert!(violations.is_empty(), "{}", violations.join("\n"));
         end.send(()).unwrap();
-        running.await.unwrap();
+        let _report = running.await.unwrap();
         browser
             .until("document.getElementById('sections').innerText.includes('✓ ended')")
             .await;

@@ -1,0 +1,20 @@
+//! A service without shutdown steps. With the argument `panic`, one of its threads panics.
+#![expect(clippy::disallowed_methods, clippy::panic, reason = "injects a panic")]
+
+use health_core::Health;
+use health_shutdown::{Shutdown, ShutdownReport};
+
+#[tokio::main]
+async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+    let health = Health::new();
+    health.start()?;
+    let shutdown = Shutdown::builder(&health)
+        .drain_delay(std::time::Duration::ZERO)
+        .on_panic()
+        .systemd()
+        .install()?;
+    if std::env::args().any(|argument| argument == "panic") {
+        std::thread::spawn(|| panic!("injected"));
+    }
+    Ok(shutdown.serve(|stop| stop).await)
+}

@@ -1,0 +1,105 @@
+//! The examples that need no arguments, and the fixture `short_form`.
+
+use std::fs::File;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use tempfile::NamedTempFile;
+
+use crate::graceful::systemd::{listen, receive_until};
+use crate::process::{Directory, binary, ended, signal, until};
+
+const SHORT_FORM: &str = env!("CARGO_BIN_EXE_short_form");
+
+/// A running example. Dropping it kills the process.
+struct Example {
+    child: Child,
+    output: NamedTempFile,
+}
+
+impl Example {
+    fn start(command: &mut Command) -> Self {
+        let output = NamedTempFile::new().unwrap();
+        let file = || File::options().append(true).open(&output).unwrap();
+        let command = command.env_remove("RUST_LOG").stdout(file()).stderr(file());
+        Self {
+            child: command.spawn().unwrap(),
+            output,
+        }
+    }
+
+    fn output(&self) -> String {
+        std::fs::read_to_string(&self.output).unwrap()
+    }
+
+    fn wait_for(&self, words: &str) {
+        until(words, || self.output().contains(words));
+    }
+
+    /// Waits for the exit, and checks its code and the reason in the report.
+    fn assert_exit(mut self, code: i32, reason: &str) {
+        let (status, output) = (ended(&mut self.child), self.output());
+        assert_eq!(status.code(), Some(code), "{output}");
+        let report = output.lines().find(|line| line.starts_with('{'));
+        let report: serde_json::Value = serde_json::from_str(report.unwrap()).unwrap();
+        assert!(report["reason"].to_string().contains(reason), "{output}");
+    }
+}
+
+impl Drop for Example {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn a_critical_failure_exits_with_70() {
+    Example::start(&mut Command::new(binary("critical_shutdown"))).assert_exit(70, "journal");
+}
+
+#[test]
+fn a_hanging_worker_exits_with_70() {
+    Example::start(&mut Command::new(binary("worker"))).assert_exit(70, "ingest");
+}
+
+#[test]
+fn a_suspended_worker_keeps_running() {
+    let worker = Example::start(&mut Command::new(binary("worker")));
+    worker.wait_for("processing job 1");
+    signal(&worker.child, "STOP");
+    // Twice the time that a job may take.
+    std::thread::sleep(Duration::from_secs(6));
+    signal(&worker.child, "CONT");
+    // A shutdown would stop the worker before its next job.
+    worker.wait_for("processing job 5");
+}
+
+#[test]
+fn another_replica_takes_over_from_the_leader() {
+    let directory = Directory::new("leader");
+    let start = || Example::start(Command::new(binary("leader")).env("TMPDIR", directory.path("")));
+    let first = start();
+    first.wait_for("sending reminders");
+    let second = start();
+    signal(&first.child, "TERM");
+    first.assert_exit(0, "SIGTERM");
+    second.wait_for("sending reminders");
+}
+
+#[test]
+fn the_short_form_exits_with_71_after_a_panic() {
+    Example::start(Command::new(SHORT_FORM).arg("panic")).assert_exit(71, "injected");
+}
+
+#[test]
+fn the_short_form_notifies_systemd() {
+    let directory = Directory::new("short-form");
+    let (socket, path) = listen(&directory);
+    let service = Example::start(Command::new(SHORT_FORM).env("NOTIFY_SOCKET", path));
+    receive_until(&socket, "READY=1");
+    signal(&service.child, "TERM");
+    receive_until(&socket, "STOPPING=1");
+    service.assert_exit(0, "SIGTERM");
+}

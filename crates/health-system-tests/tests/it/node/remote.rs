@@ -1,0 +1,71 @@
+//! `--check` watches real servers.
+
+use health_testkit::postgres::{self, admin, admin_address};
+
+use crate::process::Node;
+
+#[test]
+fn tcp_and_http_checks_follow_their_server() {
+    for scheme in ["tcp", "http"] {
+        let server = Node::start(&[]);
+        let url = match scheme {
+            "tcp" => server.address.replace("http", "tcp"),
+            _ => format!("{}/live", server.address),
+        };
+        let node = Node::start(&["--check", &format!("peer={url}:critical")]);
+        node.wait_for("/ready", 200);
+        drop(server);
+        assert!(node.wait_for("/ready", 503).contains("peer"), "{url}");
+    }
+}
+
+#[tokio::test]
+async fn a_critical_database_that_is_down_exits_with_70() {
+    let database = postgres::start().await;
+    let check = format!("--check=db={}:critical", admin_address(database.port));
+    let node = Node::start(&[
+        &check,
+        "--critical-mode=enforce",
+        "--critical-sustained=1s",
+        "--critical-grace=0",
+    ]);
+    node.wait_for("/ready", 200);
+    postgres::end(database);
+    let (status, report) = node.end();
+    assert_eq!(status.code(), Some(70), "{report}");
+    assert!(report.contains("critical check `db`"), "{report}");
+}
+
+#[tokio::test]
+async fn a_standby_whose_replay_is_paused_is_stalled() {
+    let primary = postgres::start().await;
+    let standby = postgres::start_standby(&primary);
+    let node = Node::start(&[
+        &format!("--check=a={}", admin_address(primary.port)),
+        &format!("--check=b={}:replica", admin_address(standby.port)),
+    ]);
+    let wait_for = |stalled: u8, code| {
+        for follower in ["a:walreceiver", "b:replica"] {
+            node.wait_until("/metrics", |_, body| {
+                let mut series = body
+                    .lines()
+                    .filter(|it| it.contains(r#"condition="stalled""#));
+                series.any(|it| it.contains(follower) && it.ends_with(&format!(" {stalled}")))
+            });
+        }
+        node.wait_for("/health/checks/lag", code);
+    };
+    let execute = async |port, sql| admin(port).await.batch_execute(sql).await.unwrap();
+    wait_for(0, 200);
+    execute(standby.port, "SELECT pg_wal_replay_pause()").await;
+    execute(
+        primary.port,
+        "CREATE TABLE load AS SELECT generate_series(1, 10000)",
+    )
+    .await;
+    wait_for(1, 503);
+    execute(standby.port, "SELECT pg_wal_replay_resume()").await;
+    wait_for(0, 200);
+    postgres::end(standby);
+    postgres::end(primary);
+}

@@ -1,0 +1,67 @@
+//! All parts in one service: a critical database, its replication lag, a cluster, a worker, and a shutdown.
+//! Health, page and metrics are below `/internal`; the details require a token.
+//!
+//! ```sh
+//! DATABASE_URL=postgres://app@localhost/app HEALTH_TOKEN=0123456789abcdef cargo run --example everything
+//! ```
+
+use std::error::Error;
+use std::time::Duration;
+
+use axum::{Router, routing::get};
+use health_cluster::Cluster;
+use health_core::Health;
+use health_http::{HealthService, Token, axum::ConnectionCloseLayer};
+use health_lag::LagMonitor;
+use health_postgres::{PostgresCheck, PostgresStore, lag::PostgresPrimary};
+use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport, Worker};
+use tokio::net::TcpListener;
+
+#[tokio::main]
+async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+    tracing_subscriber::fmt::init();
+    let secs = Duration::from_secs;
+    let variable = |name| std::env::var(name).map_err(|_| format!("set {name}"));
+    let url = variable("DATABASE_URL")?;
+    let token = Token::new(&variable("HEALTH_TOKEN")?)?;
+    let id = variable("HOSTNAME").unwrap_or("node-1".into());
+    let address = variable("LISTEN").unwrap_or("127.0.0.1:8080".into());
+
+    let health = Health::builder().node_id(id).build();
+    health.register(PostgresCheck::connect(&url)?.interval(secs(2)).critical())?;
+    health.start()?;
+
+    let shutdown = Shutdown::builder(&health)
+        .on_critical_failure(CriticalPolicy::after(secs(20)))
+        .install()?;
+    shutdown.spawn_worker("cleanup", secs(20), clean_up)?;
+
+    // The database user needs the role `pg_monitor`.
+    let lag = LagMonitor::new(&health)?;
+    lag.poll("primary", PostgresPrimary::connect(&url)?)
+        .start()?;
+
+    // The cluster also keeps a critical failure from restarting all replicas at once.
+    let store = PostgresStore::connect(&url)?;
+    let cluster = Cluster::builder(&health).join(store).await?;
+    cluster.while_leader(|epoch| async move { tracing::info!("leading in epoch {epoch}") });
+
+    let service = HealthService::builder(&health).token(token).build();
+    let app = Router::new()
+        .route("/", get(|| async { "hello\n" }))
+        .nest_service("/internal", service)
+        .layer(ConnectionCloseLayer::new(&health));
+    let listener = TcpListener::bind(address).await?;
+    tracing::info!("listening on http://{}/internal/ui", listener.local_addr()?);
+    let server = axum::serve(listener, app);
+    Ok(shutdown
+        .serve(|stop| server.with_graceful_shutdown(stop))
+        .await)
+}
+
+async fn clean_up(worker: Worker) {
+    let mut interval = tokio::time::interval(Duration::from_mins(1));
+    while worker.idle(interval.tick()).await.is_some() {
+        tracing::info!("removing expired sessions");
+    }
+}

@@ -1,0 +1,47 @@
+//! A critical check that keeps failing shuts the service down, so that its supervisor restarts it.
+//!
+//! The check fails after 2 s. A few seconds later the process exits with code 70.
+#![expect(clippy::print_stdout, reason = "prints its address")]
+#![expect(clippy::disallowed_methods, reason = "the clock simulates a failure")]
+
+use std::error::Error;
+use std::time::{Duration, Instant};
+
+use axum::{Router, routing::get};
+use health_core::{Health, Outcome, check_fn};
+use health_http::{HealthService, axum::ConnectionCloseLayer};
+use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
+use tokio::net::TcpListener;
+
+#[tokio::main]
+async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+    tracing_subscriber::fmt::init();
+    let health = Health::new();
+    let started = Instant::now();
+    let journal = check_fn("journal", move |_| async move {
+        if started.elapsed() < Duration::from_secs(2) {
+            Outcome::healthy()
+        } else {
+            Outcome::unhealthy("the journal is read-only")
+        }
+    });
+    health.register(journal.interval(Duration::from_secs(1)).critical())?;
+    health.start()?;
+
+    // In production, wait 30 s or more.
+    let policy = CriticalPolicy::after(Duration::from_secs(3));
+    let shutdown = Shutdown::builder(&health)
+        .on_critical_failure(policy)
+        .install()?;
+
+    let app = Router::new()
+        .route("/", get(|| async { "hello\n" }))
+        .merge(HealthService::new(&health))
+        .layer(ConnectionCloseLayer::new(&health));
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    println!("listening on http://{}/health/ui", listener.local_addr()?);
+    let server = axum::serve(listener, app);
+    Ok(shutdown
+        .serve(|stop| server.with_graceful_shutdown(stop))
+        .await)
+}

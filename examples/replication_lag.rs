@@ -1,0 +1,49 @@
+//! Turns the log positions of a leader and a follower into a lag in seconds, a forecast and alerts.
+//!
+//! The simulated follower falls behind for a minute, and then catches up. Watch the log, or open the page.
+//! The example `everything` polls the positions from PostgreSQL instead.
+#![expect(clippy::print_stdout, reason = "prints its address")]
+
+use std::error::Error;
+use std::time::Duration;
+
+use health_core::Health;
+use health_http::HealthServer;
+use health_lag::{Follower, LagMonitor, Sample, SampleError};
+use health_shutdown::{Shutdown, ShutdownReport, Worker};
+
+#[tokio::main]
+async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+    tracing_subscriber::fmt::init();
+    let address = std::env::args().nth(1);
+    let address = address.as_deref().unwrap_or("127.0.0.1:8080");
+
+    let health = Health::new();
+    let lag = LagMonitor::builder(&health)
+        .warning(Duration::from_secs(5))
+        .critical(Duration::from_secs(30))
+        .build()?;
+    let standby = lag.follower("standby")?;
+    health.start()?;
+
+    let shutdown = Shutdown::new(&health)?;
+    shutdown.spawn_worker("replication", Duration::from_secs(10), |worker| {
+        replicate(worker, standby)
+    })?;
+    let server = HealthServer::builder(&health).bind(address)?.serve()?;
+    println!("listening on http://{}/health/ui", server.local_addr());
+    Ok(shutdown.run().await)
+}
+
+/// The leader writes 100 entries per second. The follower applies 40 at first, and 300 later.
+async fn replicate(worker: Worker, standby: Follower) -> Result<(), SampleError> {
+    let (mut written, mut applied) = (0, 0);
+    let pause = Duration::from_secs(1);
+    while worker.idle(tokio::time::sleep(pause)).await.is_some() {
+        standby.push(Sample::new(written, applied))?;
+        let rate = if written < 6_000 { 40 } else { 300 };
+        written += 100;
+        applied = written.min(applied + rate);
+    }
+    Ok(())
+}
