@@ -1,22 +1,27 @@
 //! The options of a shutdown.
 
-use std::io;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use health_core::Health;
-use thiserror::Error;
-use tokio::sync::SetOnce;
+use health_core::model::Phase;
+use tokio::sync::{OnceCell, SetOnce};
 use tokio_util::sync::CancellationToken;
 
+use crate::error::Error;
+use crate::extension::{self, ShutdownExtension};
 use crate::log::BackgroundLog;
-use crate::shutdown::{Inner, Shutdown};
+use crate::output::Output;
+use crate::shutdown::Shutdown;
+use crate::state::{CriticalCounters, Inner};
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
-use crate::triggers::critical::CriticalCounters;
-use crate::triggers::panics;
+use crate::triggers::policy::CriticalPolicy;
 use crate::triggers::signals::{self, Signals};
+use crate::triggers::{critical, panics};
 use crate::watchdog::Watchdog;
 
 /// Below the 30 s after which Kubernetes sends SIGKILL.
@@ -25,7 +30,7 @@ const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(5);
 /// Adding a longer deadline to an `Instant` might overflow.
 const MAX_DEADLINE: Duration = Duration::from_hours(24 * 365);
 
-/// The options of a shutdown. Created by [`Shutdown::of`].
+/// The options of a shutdown. Created by [`Shutdown::builder`].
 ///
 /// A test that shuts down a service within its own process turns off the signals and the watchdog:
 ///
@@ -33,8 +38,8 @@ const MAX_DEADLINE: Duration = Duration::from_hours(24 * 365);
 /// # use health_core::Health;
 /// # use health_shutdown::Shutdown;
 /// # let health = Health::new();
-/// let shutdown = Shutdown::of(&health).signals(None).watchdog(false).install()?;
-/// # Ok::<(), health_shutdown::InstallError>(())
+/// let shutdown = Shutdown::builder(&health).signals(None).watchdog(false).install()?;
+/// # Ok::<(), health_shutdown::Error>(())
 /// ```
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "each is an option")]
@@ -46,54 +51,45 @@ pub struct ShutdownBuilder {
     signals: Option<Signals>,
     watchdog: bool,
     on_panic: bool,
-    section: bool,
+    policy: Option<CriticalPolicy>,
+    phase_deadlines: BTreeMap<Phase, Duration>,
+    print_report: bool,
+    termination_log: PathBuf,
     #[cfg(feature = "systemd")]
     #[cfg_attr(not(unix), allow(dead_code, reason = "there is no systemd"))]
     systemd: bool,
 }
 
-/// Why the shutdown was not installed.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum InstallError {
-    /// The drain delay is not shorter than the deadline.
-    #[error(
-        "the drain delay of {drain_delay:?} leaves nothing of the deadline of {deadline:?}; \
-         shorten the delay or extend the deadline"
-    )]
-    NoTime {
-        /// The drain delay.
-        drain_delay: Duration,
-        /// The deadline of the whole shutdown.
-        deadline: Duration,
-    },
-    /// The signal handlers were not installed.
-    #[error("cannot receive signals: {0}")]
-    Signals(#[source] io::Error),
-    /// The thread of the watchdog did not start.
-    #[error("cannot start the thread of the watchdog: {0}")]
-    Watchdog(#[source] io::Error),
-    /// The socket of systemd cannot be used.
-    #[cfg(feature = "systemd")]
-    #[error("cannot use the socket that systemd names in NOTIFY_SOCKET: {0}")]
-    Systemd(#[source] io::Error),
-}
+impl Shutdown {
+    /// Installs a shutdown with the default options.
+    ///
+    /// # Errors
+    ///
+    /// See [`ShutdownBuilder::install`].
+    pub fn new(health: &Health) -> Result<Self, Error> {
+        Self::builder(health).install()
+    }
 
-impl ShutdownBuilder {
-    pub(crate) fn new(health: Health) -> Self {
-        Self {
-            health,
+    /// Configures the shutdown of the node `health`.
+    pub fn builder(health: &Health) -> ShutdownBuilder {
+        ShutdownBuilder {
+            health: health.clone(),
             deadline: DEFAULT_DEADLINE,
             drain_delay: None,
             signals: Some(Signals::default()),
             watchdog: true,
             on_panic: false,
-            section: false,
+            policy: None,
+            phase_deadlines: BTreeMap::new(),
+            print_report: true,
+            termination_log: "/dev/termination-log".into(),
             #[cfg(feature = "systemd")]
             systemd: false,
         }
     }
+}
 
+impl ShutdownBuilder {
     /// How long the whole shutdown may take, with the drain delay; 25 s by default, 1 year at most.
     ///
     /// Keep it below the time after which the orchestrator kills the process
@@ -130,7 +126,7 @@ impl ShutdownBuilder {
     }
 
     /// Begins a shutdown when a task or thread of the service panics. Panics in checks, observers, guards and
-    /// steps do not count.
+    /// steps do not count. The exit code is 71; the panic of a worker gives 70, with or without this option.
     ///
     /// This installs a panic hook, which also calls the previous one.
     pub fn on_panic(mut self) -> Self {
@@ -138,13 +134,35 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Shows a shutdown in progress as a section of the node, on the page of `health-http`.
-    pub fn section(mut self) -> Self {
-        self.section = true;
+    /// Begins a shutdown when a critical check keeps failing for as long as `policy` says; off by default.
+    pub fn on_critical_failure(mut self, policy: CriticalPolicy) -> Self {
+        self.policy = Some(policy);
         self
     }
 
-    /// Notifies systemd while [`Shutdown::run`] waits: `READY=1` when the node runs, `WATCHDOG=1` while
+    /// Limits the time of a phase. This is also the deadline of its steps that have none of their own.
+    /// By default only the deadline of the whole shutdown limits a phase.
+    pub fn phase_deadline(mut self, phase: Phase, deadline: Duration) -> Self {
+        self.phase_deadlines.insert(phase, deadline);
+        self
+    }
+
+    /// Whether the final report is printed, as a table to stderr and as a line of JSON to stdout; on by default.
+    pub fn print_report(mut self, print: bool) -> Self {
+        self.print_report = print;
+        self
+    }
+
+    /// The file that receives the reason for the exit, which `kubectl describe pod` shows; `/dev/termination-log`
+    /// by default. It is used only if it exists when [`install`](Self::install) is called.
+    ///
+    /// At most 4096 bytes are written when the shutdown begins, and replaced when it ends.
+    pub fn termination_log(mut self, path: impl Into<PathBuf>) -> Self {
+        self.termination_log = path.into();
+        self
+    }
+
+    /// Notifies systemd from [`Health::start`] on: `READY=1` when the node runs, `WATCHDOG=1` while
     /// liveness holds, and `STATUS`. When a shutdown begins, `STOPPING=1` and `EXTEND_TIMEOUT_USEC` tell
     /// systemd to wait until the deadline.
     ///
@@ -155,44 +173,78 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Installs the signal handlers and the watchdog.
+    /// Installs the signal handlers and the watchdog, and attaches the metrics and the page section to the node.
     ///
     /// Call it before slow initialisation, so that a signal during it is not lost.
-    pub fn install(self) -> Result<Shutdown, InstallError> {
+    ///
+    /// # Errors
+    ///
+    /// The drain delay or the deadline of a phase does not fit into the deadline, the node has a shutdown already,
+    /// or the system refuses a thread, a signal handler or the socket for systemd.
+    pub fn install(self) -> Result<Shutdown, Error> {
         let deadline = self.deadline;
         let drain_delay = self
             .drain_delay
             .unwrap_or(DEFAULT_DRAIN_DELAY.min(deadline / 5));
         if drain_delay >= deadline {
-            return Err(InstallError::NoTime {
+            return Err(Error::NoTime {
                 drain_delay,
                 deadline,
             });
         }
-        let watchdog = self.watchdog.then(Watchdog::start);
+        if let Some((phase, limit)) = self.phase_deadlines.iter().find(|(_, it)| **it > deadline) {
+            return Err(Error::TooLong {
+                what: format!("phase `{phase}`"),
+                deadline: *limit,
+                whole: deadline,
+            });
+        }
+        let path = self.termination_log;
+        let output = Arc::new(Output {
+            prints: self.print_report,
+            termination_log: path.exists().then(|| Mutex::new(path)),
+        });
+        let watchdog = self.watchdog.then(|| Watchdog::start(Arc::clone(&output)));
         #[cfg(all(feature = "systemd", unix))]
         let systemd = self.systemd.then(SystemdNotifier::from_env).transpose();
         let inner = Arc::new(Inner {
             health: self.health,
             deadline,
             drain_delay,
-            has_section: self.section,
+            phase_deadlines: self.phase_deadlines,
+            policy: self.policy.clone(),
+            plan: Mutex::default(),
             triggered: AtomicBool::new(false),
             begun: SetOnce::new(),
             intake_closed: CancellationToken::new(),
-            has_plan: AtomicBool::new(false),
+            run_called: Once::new(),
+            ended: OnceCell::new(),
+            workers: Arc::default(),
             critical: CriticalCounters::default(),
             log: BackgroundLog::default(),
-            watchdog: watchdog.transpose().map_err(InstallError::Watchdog)?,
+            output,
+            watchdog: watchdog.transpose().map_err(Error::Watchdog)?,
             #[cfg(all(feature = "systemd", unix))]
-            systemd: systemd.map_err(InstallError::Systemd)?.flatten(),
+            systemd: systemd.map_err(Error::Systemd)?.flatten(),
         });
-        if let Some(signals) = self.signals {
-            signals::listen(signals, Arc::downgrade(&inner)).map_err(InstallError::Signals)?;
+        let handle = || Arc::downgrade(&inner);
+        inner
+            .health
+            .attach(extension::NAME, ShutdownExtension(handle()))?;
+        if let Some(signals) = self.signals
+            && let Err(error) = signals::listen(signals, handle())
+        {
+            inner.health.detach(extension::NAME);
+            return Err(Error::Signals(error));
         }
         if self.on_panic {
-            panics::install_hook(Arc::downgrade(&inner));
+            panics::install_hook(handle());
         }
+        if let Some(policy) = self.policy {
+            inner.health.spawn(critical::watch(handle(), policy));
+        }
+        #[cfg(all(feature = "systemd", unix))]
+        inner.spawn_systemd_task();
         Ok(Shutdown { inner })
     }
 }

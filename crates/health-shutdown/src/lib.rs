@@ -4,87 +4,69 @@
 //! ```no_run
 //! use axum::{Router, routing::get};
 //! use health_core::Health;
-//! use health_shutdown::Shutdown;
+//! use health_shutdown::{Shutdown, ShutdownReport};
 //! use tokio::net::TcpListener;
 //!
 //! #[tokio::main]
-//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
 //!     let health = Health::new();
-//!     health.start()?;
-//!     let shutdown = Shutdown::of(&health).install()?;
-//!
+//!     let shutdown = Shutdown::new(&health)?;
 //!     let app = Router::new().route("/", get(|| async { "hello" }));
 //!     let listener = TcpListener::bind("127.0.0.1:8080").await?;
-//!     axum::serve(listener, app).with_graceful_shutdown(shutdown.requested()).await?;
-//!     // The last request is answered. Flush queues and close pools here.
-//!     Ok(())
+//!     health.start()?;
+//!     Ok(shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await)
 //! }
 //! ```
 //!
-//! On SIGTERM readiness fails at once. The server goes on for the [drain delay](ShutdownBuilder::drain_delay),
-//! 5 s, in which load balancers notice that and send no more requests. Then [`Shutdown::requested`] completes,
-//! and the server stops. If all this takes longer than the [deadline](ShutdownBuilder::deadline), 25 s, a
-//! watchdog ends the process with exit code 124, even if every thread of the runtime is blocked.
+//! On SIGTERM readiness fails at once. The server keeps running for the [drain delay](ShutdownBuilder::drain_delay),
+//! 5 s, so that load balancers notice. Then `stop` completes, and the server finishes its requests. If all this
+//! takes longer than the [deadline](ShutdownBuilder::deadline), 25 s, a watchdog ends the process with exit code
+//! 124, even if every thread of the runtime is blocked.
 //!
-//! # Plans
+//! # Steps
 //!
-//! A service with several parts lists what to stop in which [`Phase`]. Each [`Step`] has a deadline. A step
-//! that fails, panics or hangs does not keep the others from running, and a report says how each ended:
-//!
-//! ```no_run
-//! use std::process::ExitCode;
-//! # use axum::{Router, routing::get};
-//! # use health_core::Health;
-//! use health_shutdown::{Shutdown, Step};
-//! # use tokio::net::TcpListener;
-//!
-//! # #[tokio::main]
-//! # async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
-//! # let health = Health::new();
-//! # let shutdown = Shutdown::of(&health).install()?;
-//! # let app = Router::new().route("/", get(|| async { "hello" }));
-//! # let listener = TcpListener::bind("127.0.0.1:8080").await?;
-//! let server = axum::serve(listener, app).with_graceful_shutdown(shutdown.requested());
-//! let plan = shutdown
-//!     .plan()
-//!     .server("http", server)
-//!     .flush(Step::new("queue", |_| async {
-//!         std::fs::File::open("queue")?.sync_all()?;
-//!         Ok(())
-//!     }))
-//!     .build()?;
-//! let report = shutdown.run(plan).await;
-//! report.print();
-//! Ok(report.exit())
-//! # }
-//! ```
+//! A service with several parts [adds](Shutdown::add_step) a [`Step`] for each to a [`Phase`]. Each step has a
+//! deadline. A step that fails, panics or hangs does not keep the others from running, and the report says how each
+//! ended.
 //!
 //! # Triggers
 //!
-//! A shutdown begins by a signal (see [`Signals`]), by [`Shutdown::request`], by a panic
-//! ([`ShutdownBuilder::on_panic`]), or by a critical check that keeps failing
-//! ([`Shutdown::on_critical_failure`]).
+//! A shutdown begins with a [signal](Signals), a [request](Shutdown::request), a failed
+//! [worker](Shutdown::spawn_worker), and optionally with a [panic](ShutdownBuilder::on_panic) or a
+//! [critical check](CriticalPolicy) that keeps failing.
 //!
 //! # Exit codes
 //!
 //! | code | meaning |
 //! |---|---|
 //! | 0 | every step succeeded |
-//! | 70 | the same, but a critical failure began the shutdown |
+//! | 70 | a failed worker or critical check began the shutdown |
 //! | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
 //! | 124 | the deadline passed |
 //! | 130, 131 | a SIGINT (Ctrl-C) or SIGQUIT during the shutdown ended the process |
 //!
+//! # Metrics
+//!
+//! The node gets the extension `shutdown`, with the report as its JSON, a page section, and these metrics:
+//!
+//! | metric | type | meaning |
+//! |---|---|---|
+//! | `health_shutdown_phase{phase}` | gauge | 1 for the current phase, 0 for the others |
+//! | `health_shutdown_elapsed_seconds` | gauge | time since the shutdown began; 0 before |
+//! | `health_shutdown_steps_left` | gauge | steps that have not ended |
+//! | `health_shutdown_critical_failures_total` | counter | confirmed failures of critical checks and workers |
+//! | `health_shutdown_dry_runs_total` | counter | critical failures that were only logged, in a dry run |
+//! | `health_shutdown_vetoes_total` | counter | vetoes of guards |
+//!
 //! # Features
 //!
-//! - `systemd`: [`ShutdownBuilder::systemd`]
-//! - `prometheus`: [`ShutdownCollector`]
+//! - `systemd`: `ShutdownBuilder::systemd`
 
 mod builder;
 mod clock;
+mod error;
+mod extension;
 mod log;
-#[cfg(feature = "prometheus")]
-mod metrics;
 mod output;
 mod plan;
 mod process;
@@ -92,21 +74,25 @@ mod progress;
 mod report;
 mod run;
 mod section;
+mod server;
 mod shutdown;
+mod state;
 mod step;
 #[cfg(all(feature = "systemd", unix))]
 mod systemd;
 mod triggers;
 mod watchdog;
+mod worker;
 
-pub use builder::{InstallError, ShutdownBuilder};
-#[cfg(feature = "prometheus")]
-pub use metrics::ShutdownCollector;
-pub use plan::{Phase, Plan, PlanBuilder, PlanError};
+pub use builder::ShutdownBuilder;
+pub use error::Error;
+pub use health_core::model::Phase;
 pub use report::{
     EXIT_CRITICAL, EXIT_DEADLINE, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
 };
+pub use server::StopSignal;
 pub use shutdown::Shutdown;
 pub use step::{Step, StepContext, StepOutput, TaskOutput};
-pub use triggers::critical::{CriticalPolicy, Mode};
+pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;
+pub use worker::Worker;

@@ -39,11 +39,11 @@ impl BackgroundLog {
         }
     }
 
-    /// Waits until all lines are written, at most `timeout`.
-    pub(crate) fn flush(&self, timeout: Duration) {
+    /// Waits until all lines are written, at most `timeout`. Returns whether they were.
+    pub(crate) fn flush(&self, timeout: Duration) -> bool {
         let (sender, written) = mpsc::channel::<()>();
-        self.write(move || drop(sender));
-        let _ = written.recv_timeout(timeout);
+        self.write(move || sender.send(()).unwrap_or_default());
+        written.recv_timeout(timeout).is_ok()
     }
 }
 

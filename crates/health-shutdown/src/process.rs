@@ -24,7 +24,7 @@ impl Step {
     /// The step succeeds if the child exits with 0 or because of the SIGTERM. If the child leads a process
     /// group, both signals go to the whole group, and the step waits for all its processes.
     ///
-    /// The child does not outlive its step: if the step is skipped or aborted, or the plan is dropped, the
+    /// The child does not outlive its step: if the step is skipped or aborted, or it is dropped, the
     /// child is killed.
     ///
     /// ```no_run

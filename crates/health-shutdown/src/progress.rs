@@ -4,10 +4,12 @@
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use health_core::integration::Redaction;
+
 use crate::clock;
 use crate::report::{Reason, ShutdownReport, StepReport};
 
-/// The index of a step in the report.
+/// The number of a step, in the order in which the steps were added.
 pub(crate) type StepId = usize;
 
 #[derive(Debug)]
@@ -15,10 +17,11 @@ pub(crate) struct ShutdownProgress {
     pub(crate) began: Instant,
     pub(crate) reason: Reason,
     report: Mutex<ShutdownReport>,
+    redaction: Redaction,
     writer: OnceLock<ReportWriter>,
 }
 
-/// The final report is written once: by the service, which gets it from
+/// The final report is written once: by
 /// [`Shutdown::run`](crate::Shutdown::run), or by the watchdog at the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReportWriter {
@@ -27,16 +30,24 @@ pub(crate) enum ReportWriter {
 }
 
 impl ShutdownProgress {
-    pub(crate) fn new(reason: Reason) -> Self {
+    pub(crate) fn new(reason: Reason, steps: Vec<StepReport>, redaction: Redaction) -> Self {
         Self {
             began: clock::instant(),
             reason: reason.clone(),
-            report: Mutex::new(ShutdownReport::new(reason, clock::wall())),
+            report: Mutex::new(ShutdownReport {
+                steps,
+                ..ShutdownReport::new(reason, clock::wall())
+            }),
+            redaction,
             writer: OnceLock::new(),
         }
     }
 
-    fn elapsed(&self) -> Duration {
+    pub(crate) fn redact(&self, text: &str) -> String {
+        self.redaction.line(text)
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
         clock::instant().saturating_duration_since(self.began)
     }
 

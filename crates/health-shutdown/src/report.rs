@@ -2,23 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 use std::time::{Duration, SystemTime};
 
+use health_core::Health;
+use health_core::model::Phase;
 use serde::{Serialize, Serializer};
+use tokio::task::AbortHandle;
 
-use crate::output;
-use crate::plan::Phase;
-
-/// The exit code of a clean shutdown that a critical failure began.
+/// The exit code after a failed worker or critical check began the shutdown.
 pub const EXIT_CRITICAL: u8 = 70;
 /// The exit code after a step failed, panicked or was aborted, or after a panic began the shutdown.
 pub const EXIT_STEP: u8 = 71;
 /// The exit code after the deadline of the whole shutdown has passed.
 pub const EXIT_DEADLINE: u8 = 124;
-
-/// How long [`ShutdownReport::print`] waits for stdout and stderr.
-const PRINT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a shutdown began. The first reason counts; later ones are only logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,34 +27,51 @@ pub enum Reason {
     Requested(String),
     /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) says.
     Critical(String),
+    /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
+    Worker(String),
     /// A task or thread of the service panicked.
     Panic(String),
 }
 
 impl Reason {
-    /// `signal`, `requested`, `critical` or `panic`.
+    /// `signal`, `requested`, `critical`, `worker` or `panic`.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Signal(_) => "signal",
             Self::Requested(_) => "requested",
             Self::Critical(_) => "critical",
+            Self::Worker(_) => "worker",
             Self::Panic(_) => "panic",
         }
     }
 
-    /// The signal, the request, the failed check, or the message of the panic.
+    /// The signal, the request, the failed check or worker, or the message of the panic.
     pub fn detail(&self) -> &str {
         match self {
             Self::Signal(name) => name,
-            Self::Requested(text) | Self::Critical(text) | Self::Panic(text) => text,
+            Self::Requested(text)
+            | Self::Critical(text)
+            | Self::Worker(text)
+            | Self::Panic(text) => text,
         }
+    }
+
+    pub(crate) fn redact(mut self, health: &Health) -> Self {
+        match &mut self {
+            Self::Signal(_) => {}
+            Self::Requested(text)
+            | Self::Critical(text)
+            | Self::Worker(text)
+            | Self::Panic(text) => *text = health.redact(text),
+        }
+        self
     }
 }
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Signal(name) => f.write_str(name),
+            Self::Signal(_) | Self::Worker(_) => f.write_str(self.detail()),
             _ => write!(f, "{}: {}", self.kind(), self.detail()),
         }
     }
@@ -112,9 +126,11 @@ impl Serialize for StepResult {
     }
 }
 
-/// The result of a shutdown, or its progress so far.
+/// The result of a shutdown, or its progress so far. Return it from `main` to set the
+/// [exit code](Self::exit_code).
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
+#[must_use = "return the report from `main`, or the process exits with 0 even after a failure"]
 pub struct ShutdownReport {
     /// Why the shutdown began.
     pub reason: Reason,
@@ -126,10 +142,15 @@ pub struct ShutdownReport {
     pub elapsed: Duration,
     /// The last phase that began.
     pub phase: Option<Phase>,
-    /// Whether the deadline passed before all steps had ended.
+    /// Whether the deadline cut off a step, or the watchdog had to end the process.
     pub overran: bool,
-    /// The steps, in the order in which they run; `components` in JSON.
-    #[serde(rename = "components")]
+    /// What was still running then: steps, servers, workers, or the program itself.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub still_running: Vec<String>,
+    /// The failing liveness checks and the stall of the runtime at the beginning. They may explain a SIGTERM.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub liveness_failures: Vec<String>,
+    /// The steps, in the order in which they run.
     pub steps: Vec<StepReport>,
     /// When each phase began, since the beginning of the shutdown.
     #[serde(skip)]
@@ -137,6 +158,9 @@ pub struct ShutdownReport {
     /// Whether the plan has ended.
     #[serde(skip)]
     pub(crate) finished: bool,
+    /// Whether the program has called `Shutdown::run`.
+    #[serde(skip)]
+    pub(crate) run_called: bool,
 }
 
 /// The result or progress of one step.
@@ -160,6 +184,11 @@ pub struct StepReport {
     /// When the step began, since the beginning of the shutdown.
     #[serde(skip)]
     pub(crate) started: Option<Duration>,
+    #[serde(skip)]
+    pub(crate) priority: i32,
+    /// The server or worker that the step stops.
+    #[serde(skip)]
+    pub(crate) task: Option<AbortHandle>,
 }
 
 impl StepReport {
@@ -172,7 +201,14 @@ impl StepReport {
             note: None,
             error: None,
             started: None,
+            priority: 0,
+            task: None,
         }
+    }
+
+    fn is_running(&self) -> bool {
+        let has_task = self.task.as_ref().is_some_and(|task| !task.is_finished());
+        self.result.is_none() && (self.started.is_some() || has_task)
     }
 }
 
@@ -184,9 +220,12 @@ impl ShutdownReport {
             elapsed: Duration::ZERO,
             phase: None,
             overran: false,
+            still_running: Vec::new(),
+            liveness_failures: Vec::new(),
             steps: Vec::new(),
             phase_starts: BTreeMap::new(),
             finished: false,
+            run_called: false,
         }
     }
 
@@ -194,20 +233,60 @@ impl ShutdownReport {
     pub(crate) fn as_of(&self, elapsed: Duration) -> Self {
         let mut report = self.clone();
         report.elapsed = elapsed;
+        report.steps.sort_by_key(|step| (step.phase, step.priority));
         for step in report.steps.iter_mut().filter(|step| step.result.is_none()) {
             step.elapsed = step.started.map(|started| elapsed.saturating_sub(started));
         }
         report
     }
 
-    /// Records that the plan has ended. Steps without a result count as skipped.
+    /// The report without the steps that succeeded, for a place with little room.
+    pub(crate) fn without_successes(mut self) -> Self {
+        self.steps
+            .retain(|step| !step.result.is_some_and(StepResult::is_success));
+        self
+    }
+
+    /// Records what the deadline has cut off.
+    pub(crate) fn overrun_by(&mut self, running: impl IntoIterator<Item = String>) {
+        self.overran = true;
+        self.still_running.extend(running);
+    }
+
+    fn running_steps(&self) -> Vec<String> {
+        let running = self.steps.iter().filter(|step| step.is_running());
+        running.map(|step| step.name.clone()).collect()
+    }
+
+    /// Records that the phases have ended.
     pub(crate) fn finish(&mut self, deadline_passed: bool) {
-        let mut in_time = true;
-        for step in &mut self.steps {
-            let result = *step.result.get_or_insert(StepResult::Skipped);
-            in_time &= !matches!(result, StepResult::Aborted | StepResult::Skipped);
+        if deadline_passed && self.steps_left() > 0 {
+            self.overrun_by(self.running_steps());
+            if self.still_running.is_empty() {
+                let phase = self.phase.map(|phase| format!("the phase `{phase}`"));
+                self.overrun_by([phase.unwrap_or("the program's initialisation".into())]);
+            }
         }
-        self.overran = deadline_passed && !in_time;
+        for step in &mut self.steps {
+            step.result.get_or_insert(match step.started {
+                Some(_) => StepResult::Aborted,
+                None => StepResult::Skipped,
+            });
+        }
+        self.finished = true;
+    }
+
+    /// Records that the watchdog ends the process.
+    pub(crate) fn abandon(&mut self) {
+        if self.finished {
+            return;
+        }
+        let cause = if self.run_called {
+            "code that blocks the runtime or has cancelled `Shutdown::run`"
+        } else {
+            "the program, which has not called `Shutdown::run` or `Shutdown::serve`"
+        };
+        self.overrun_by(self.running_steps().into_iter().chain([cause.to_owned()]));
         self.finished = true;
     }
 
@@ -223,13 +302,16 @@ impl ShutdownReport {
     ///
     /// | code | meaning |
     /// |---|---|
+    /// | 70 | a failed worker began the shutdown |
     /// | 124 | the deadline of the whole shutdown passed |
     /// | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
     /// | 70 | a critical failure began the shutdown |
     /// | 0 | otherwise |
     pub fn exit_code(&self) -> u8 {
         let succeeded = |step: &StepReport| step.result.is_some_and(StepResult::is_success);
-        if self.overran {
+        if matches!(self.reason, Reason::Worker(_)) {
+            EXIT_CRITICAL
+        } else if self.overran {
             EXIT_DEADLINE
         } else if !self.steps.iter().all(succeeded) || matches!(self.reason, Reason::Panic(_)) {
             EXIT_STEP
@@ -240,17 +322,6 @@ impl ShutdownReport {
         }
     }
 
-    /// The [`exit_code`](Self::exit_code), to return from `main`.
-    pub fn exit(&self) -> ExitCode {
-        self.exit_code().into()
-    }
-
-    /// Prints the table to stderr and the line of JSON to stdout. It waits 1 s at most for streams that are
-    /// not read.
-    pub fn print(&self) {
-        output::write(format!("{self}\n"), self.to_json() + "\n", PRINT_TIMEOUT);
-    }
-
     /// One line of JSON, without a line break.
     pub fn to_json(&self) -> String {
         // The report has only strings and numbers, which always serialize.
@@ -258,22 +329,38 @@ impl ShutdownReport {
     }
 }
 
+impl Termination for ShutdownReport {
+    fn report(self) -> ExitCode {
+        self.exit_code().into()
+    }
+}
+
 impl fmt::Display for ShutdownReport {
     /// A line for the shutdown, then a line for each step.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let summary = match self.exit_code() {
-            EXIT_DEADLINE => "deadline passed",
-            EXIT_STEP => "with failures",
-            _ => "clean",
-        };
-        write!(
-            f,
-            "shutdown after {}: {summary} in {}, last phase {}, exit code {}",
-            self.reason,
-            DisplayDuration(self.elapsed),
-            self.phase.map_or("none", Phase::as_str),
-            self.exit_code()
-        )?;
+        write!(f, "shutdown after {}: ", self.reason)?;
+        if self.finished {
+            let summary = match (self.exit_code(), &self.reason) {
+                (EXIT_DEADLINE, _) => "deadline passed",
+                (EXIT_STEP, _) | (_, Reason::Worker(_)) => "with failures",
+                _ => "clean",
+            };
+            write!(
+                f,
+                "{summary} in {}, last phase {}, exit code {}",
+                DisplayDuration(self.elapsed),
+                self.phase.map_or("none", Phase::as_str),
+                self.exit_code()
+            )?;
+        } else {
+            f.write_str("in progress")?;
+        }
+        if !self.still_running.is_empty() {
+            write!(f, "\n  still running: {}", self.still_running.join("; "))?;
+        }
+        for failure in &self.liveness_failures {
+            write!(f, "\n  liveness before the shutdown: {failure}")?;
+        }
         let name_width = self.steps.iter().map(|step| step.name.len()).max();
         for step in &self.steps {
             write!(
@@ -338,6 +425,7 @@ mod tests {
             elapsed: Duration::from_millis(6_240),
             phase: Some(Phase::Final),
             overran,
+            finished: true,
             steps: results.iter().map(step).collect(),
             ..ShutdownReport::new(reason, SystemTime::UNIX_EPOCH)
         }
@@ -360,6 +448,7 @@ mod tests {
             (critical(), false, &[Some(Done)], 70),
             (critical(), false, &[Some(Failed)], 71),
             (critical(), true, &[], 124),
+            (Reason::Worker("hung".into()), true, &[Some(Failed)], 70),
         ] {
             let report = report(reason, overran, results);
             assert_eq!(report.exit_code(), code, "{report}");
@@ -375,7 +464,7 @@ mod tests {
             report.to_json(),
             concat!(
                 r#"{"reason":{"kind":"signal","detail":"SIGTERM"},"began":"1970-01-01T00:00:00.000Z","#,
-                r#""elapsed_ms":6240,"phase":"final","overran":false,"components":["#,
+                r#""elapsed_ms":6240,"phase":"final","overran":false,"steps":["#,
                 r#"{"name":"queue","phase":"flush","ending":"done","elapsed_ms":340,"note":"9 of 9\nwritten","error":null},"#,
                 r#"{"name":"queue","phase":"flush","ending":null,"elapsed_ms":null,"note":null,"error":null}]}"#
             )

@@ -1,43 +1,75 @@
-//! Runs a plan: one phase after the other, each step in a task of its own.
+//! Runs a shutdown: one phase after the other, each step in a separate task.
 
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use health_core::integration::{catch_panic, error_chain};
-use tokio::time::{sleep_until, timeout_at};
+use health_core::integration::{catch_panic, error_chain, warn_if_unstarted};
+use health_core::model::Phase;
+use tokio::time::{sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Dispatch;
+use tracing::instrument::WithSubscriber;
 
 use crate::clock;
 use crate::log::BackgroundLog;
-use crate::plan::{Phase, Plan, step_deadlines};
-use crate::progress::{ShutdownProgress, StepId};
-use crate::report::{StepReport, StepResult};
-use crate::shutdown::Inner;
+use crate::plan::{StepLimits, TimeLeft};
+use crate::progress::{ReportWriter, ShutdownProgress, StepId};
+use crate::report::{Reason, ShutdownReport, StepResult};
+use crate::state::Inner;
 use crate::step::{Step, StepContext};
 
-/// Runs the steps of `plan`, at most until the deadline of the shutdown.
-///
-/// If the future is dropped, the running steps are aborted.
-pub(crate) async fn run(shutdown: &Inner, progress: &Arc<ShutdownProgress>, mut plan: Plan) {
-    let steps = plan
-        .steps()
-        .map(|(phase, step)| StepReport::new(&step.name, phase));
-    let steps = steps.collect();
-    progress.update(|report, _| report.steps = steps);
+/// How long the shutdown waits for its last log lines.
+const LOG_TIMEOUT: Duration = Duration::from_millis(50);
+/// How long the node may take to stop, which includes leaving a cluster.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the process may take to exit after a hang. A runtime that is dropped waits for blocked threads.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-    // If the servers have stopped taking requests, the drain delay is over.
-    let drain_delay = if shutdown.intake_closed.is_cancelled() {
-        Duration::ZERO
-    } else {
-        shutdown.drain_delay(progress)
+/// See [`Shutdown::run`](crate::Shutdown::run).
+pub(crate) async fn run(shutdown: &Inner) -> ShutdownReport {
+    shutdown
+        .run_called
+        .call_once(|| warn_about_wiring(shutdown));
+    let progress = shutdown.begun.wait().await;
+    let run = || async {
+        run_phases(shutdown, progress).await;
+        stop_node(shutdown, progress).await;
+        if !progress.claim_report(ReportWriter::Service) {
+            // The watchdog writes the report and ends the process.
+            std::future::pending::<()>().await;
+        }
+        shutdown.output.write_report(progress);
+        if shutdown.workers.has_hung.load(Ordering::Relaxed) {
+            shutdown.exit_within(EXIT_TIMEOUT, progress);
+        }
     };
+    shutdown.ended.get_or_init(run).await;
+    progress.report()
+}
+
+/// Warns about settings that have no effect. By now the program has registered its checks.
+fn warn_about_wiring(shutdown: &Inner) {
+    warn_if_unstarted(&shutdown.health);
+    if let Some(policy) = &shutdown.policy
+        && let Some(problem) = policy.problem(&shutdown.health.report())
+    {
+        shutdown.log.write(move || tracing::warn!("{problem}"));
+    }
+}
+
+/// Runs the steps, at most until the deadline of the shutdown.
+async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
+    let _intake = IntakeGuard(shutdown);
+    progress.update(|report, _| report.run_called = true);
+    let drain_delay = drain_delay(shutdown, progress);
     let deadline = progress.began + shutdown.deadline;
-    let mut ids = 0..;
     for phase in Phase::ALL {
         let phase_start = clock::instant();
-        if phase_start >= deadline && !plan.is_empty() {
+        if phase_start >= deadline && !shutdown.plan().is_empty() {
             break;
         }
         progress.update(|report, elapsed| {
@@ -50,40 +82,81 @@ pub(crate) async fn run(shutdown: &Inner, progress: &Arc<ShutdownProgress>, mut 
         if phase == Phase::StopIntake {
             shutdown.close_intake();
         }
-        let limit = plan.phase_deadline(phase);
-        let phase_end = limit.map_or(deadline, |limit| deadline.min(phase_start + limit));
-        while let Some(steps) = plan.next_steps(phase) {
-            let running: FuturesUnordered<_> = steps
-                .into_iter()
-                .zip(&mut ids)
-                .map(|(step, id)| run_step(step, id, limit, phase_end, progress, &shutdown.log))
-                .collect();
+        let phase_end = shutdown
+            .phase_deadlines
+            .get(&phase)
+            .map(|limit| phase_start + *limit);
+        let drains = (phase == Phase::DrainInFlight).then_some(Duration::MAX);
+        let next_steps = || shutdown.plan().next_steps(phase);
+        while let Some(steps) = next_steps() {
+            let now = clock::instant();
+            let left = TimeLeft {
+                deadline: shutdown.deadline,
+                overall: deadline.saturating_duration_since(now),
+                in_phase: phase_end.map(|end| end.saturating_duration_since(now)),
+                has_later_steps: !shutdown.plan().is_empty(),
+            };
+            let running = FuturesUnordered::new();
+            for (id, step) in steps {
+                let limits = left.limits(step.deadline, step.drains.or(drains));
+                running.push(run_step(step, id, now, limits, progress, &shutdown.log));
+            }
             running.collect::<()>().await;
         }
-        if phase == Phase::DrainDelay {
+        if phase == Phase::DrainDelay && !drain_delay.is_zero() {
             sleep_until((phase_start + drain_delay).min(deadline).into()).await;
         }
     }
     progress.update(|report, elapsed| report.finish(elapsed >= shutdown.deadline));
 }
 
-/// Runs a step and reports how it ended. It is skipped if the time of its phase is up.
+/// How long the service still serves everything.
+fn drain_delay(shutdown: &Inner, progress: &ShutdownProgress) -> Duration {
+    // A service at a terminal has no load balancer. Process managers may send SIGINT too.
+    if progress.reason == Reason::Signal("SIGINT") && io::stdin().is_terminal() {
+        return Duration::ZERO;
+    }
+    // Readiness may have failed long ago, during a slow initialisation.
+    shutdown.drain_delay.saturating_sub(progress.elapsed())
+}
+
+/// Stops the servers if the phases end, or are cancelled, before they have done so.
+struct IntakeGuard<'a>(&'a Inner);
+
+impl Drop for IntakeGuard<'_> {
+    fn drop(&mut self) {
+        self.0.close_intake();
+    }
+}
+
+/// Stops the checks, tasks and extensions of the node.
+async fn stop_node(shutdown: &Inner, progress: &ShutdownProgress) {
+    // The node logs on this thread, which must not wait for a blocked log.
+    let log = if shutdown.log.flush(LOG_TIMEOUT) {
+        Dispatch::default()
+    } else {
+        Dispatch::none()
+    };
+    let left = shutdown.deadline.saturating_sub(progress.elapsed());
+    let stop = shutdown.health.stop().with_subscriber(log);
+    let _ = timeout(STOP_TIMEOUT.min(left), stop).await;
+}
+
+/// Runs a step and reports how it ended. It is skipped if no time is left.
 #[allow(clippy::disallowed_methods, reason = "the task ends with the step")]
 async fn run_step(
     step: Step,
     id: StepId,
-    phase_deadline: Option<Duration>,
-    phase_end: Instant,
+    now: Instant,
+    limits: StepLimits,
     progress: &Arc<ShutdownProgress>,
     log: &BackgroundLog,
 ) {
-    let now = clock::instant();
-    if now >= phase_end {
+    if limits.abort.is_zero() {
         return;
     }
     progress.update_step(id, |report, elapsed| report.started = Some(elapsed));
-    let limit = step.deadline.or(phase_deadline);
-    let (deadline, abort_at) = step_deadlines(limit, now, phase_end);
+    let (deadline, abort_at) = (now + limits.cancel, now + limits.abort);
     let token = CancellationToken::new();
     let cx = StepContext {
         token: token.clone(),
@@ -101,12 +174,12 @@ async fn run_step(
         }
     }));
 
-    let name = step.name;
+    let name = || progress.redact(&step.name);
     let mut ended = timeout_at(deadline.into(), &mut task).await;
     let is_late = ended.is_err();
     if is_late {
         token.cancel();
-        let step = name.clone();
+        let step = name();
         log.write(move || tracing::warn!(step, "the step has reached its deadline"));
         ended = timeout_at(abort_at.into(), &mut task).await;
     }
@@ -116,6 +189,10 @@ async fn run_step(
         // The task is aborted when its handle is dropped.
         _ => (StepResult::Aborted, None),
     };
+    let error = error.map(|error| progress.redact(&error));
+    if result == StepResult::Aborted && limits.is_overall {
+        progress.update(|report, _| report.overrun_by([name()]));
+    }
     progress.update_step(id, |report, elapsed| {
         report.elapsed = report
             .started
@@ -124,7 +201,7 @@ async fn run_step(
         report.error.clone_from(&error);
     });
     if !result.is_success() {
-        let result = result.as_str();
-        log.write(move || tracing::error!(step = name, result, error, "the step did not succeed"));
+        let (step, result) = (name(), result.as_str());
+        log.write(move || tracing::error!(step, result, error, "the step did not succeed"));
     }
 }

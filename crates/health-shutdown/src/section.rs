@@ -1,49 +1,15 @@
 //! Shows the shutdown as a section of the node, for the page of `health-http`.
 
-use std::sync::Arc;
-use std::thread::{self, Builder};
 use std::time::Duration;
 
-use health_core::{
-    CheckStatus,
-    extension::{Field, Row, SectionSpec},
-};
-use tokio::runtime::Handle;
+use health_core::CheckStatus;
+use health_core::extension::{Field, Row};
+use health_core::model::Phase;
 
-use crate::plan::Phase;
-use crate::progress::ShutdownProgress;
 use crate::report::{ShutdownReport, StepReport, StepResult};
-use crate::shutdown::Inner;
-
-/// How often the section is updated.
-const INTERVAL: Duration = Duration::from_millis(250);
-
-/// Adds the section, and updates it until the last handle on the shutdown is dropped. A thread of its own
-/// keeps it current even if the runtime is blocked.
-pub(crate) fn start(shutdown: &Arc<Inner>, progress: Arc<ShutdownProgress>) -> Result<(), String> {
-    let spec = SectionSpec::new("shutdown").title("Shutdown");
-    let section = shutdown
-        .health
-        .section(spec)
-        .map_err(|error| error.to_string())?;
-    // The clock of the runtime may be paused by a test.
-    let runtime = Handle::try_current().ok();
-    let handle = Arc::downgrade(shutdown);
-    let update = move || {
-        let _runtime = runtime.as_ref().map(Handle::enter);
-        while let Some(shutdown) = handle.upgrade() {
-            section.push(rows(&progress.report(), shutdown.deadline));
-            drop(shutdown);
-            thread::park_timeout(INTERVAL);
-        }
-    };
-    let thread = Builder::new().name("shutdown-section".to_owned());
-    thread.spawn(update).map_err(|error| error.to_string())?;
-    Ok(())
-}
 
 /// A row for the shutdown, then one for each phase, followed by its steps.
-fn rows(report: &ShutdownReport, deadline: Duration) -> Vec<Row> {
+pub(crate) fn rows(report: &ShutdownReport, deadline: Duration) -> Vec<Row> {
     let mut rows = vec![shutdown_row(report, deadline)];
     for phase in Phase::ALL {
         rows.push(phase_row(report, phase));

@@ -1,66 +1,136 @@
 //! The handle on the shutdown of a service.
 
-use std::io::{self, IsTerminal};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use health_core::Health;
-use health_core::integration::begin_shutdown_deferring_logs;
+use health_core::model::Phase;
 use tokio::runtime::Handle;
-use tokio::sync::SetOnce;
-use tokio::time::timeout_at;
-use tokio_util::sync::CancellationToken;
 
-use crate::builder::ShutdownBuilder;
-use crate::log::BackgroundLog;
-use crate::plan::{Plan, PlanBuilder};
-use crate::progress::{ReportWriter, ShutdownProgress};
+use crate::error::Error;
 use crate::report::{Reason, ShutdownReport};
 use crate::run;
-use crate::section;
-#[cfg(all(feature = "systemd", unix))]
-use crate::systemd::SystemdNotifier;
-use crate::triggers::critical::{self, CriticalCounters, CriticalPolicy, Mode};
-use crate::watchdog::Watchdog;
-
-/// How long [`Shutdown::run`] waits for the last log lines before it returns.
-const LOG_TIMEOUT: Duration = Duration::from_millis(50);
+use crate::server::{self, StopSignal};
+use crate::state::Inner;
+use crate::step::{Step, TaskOutput};
+use crate::triggers::supervisor;
+use crate::worker::Worker;
 
 /// The shutdown of a service. Cheap to clone; all clones are the same shutdown.
 ///
-/// Keep a handle, or a future such as [`requested`](Self::requested), for as long as the service runs. Without
-/// one, a stop signal ends the process at once.
+/// End `main` with [`serve`](Self::serve) or [`run`](Self::run). When the last handle is dropped, the servers and
+/// workers are aborted, and a stop signal ends the process at once.
 #[derive(Clone, Debug)]
-#[must_use = "without a handle a stop signal ends the process at once"]
+#[must_use = "call `serve` or `run`; without a handle a stop signal ends the process at once"]
 pub struct Shutdown {
     pub(crate) inner: Arc<Inner>,
 }
 
-#[derive(Debug)]
-pub(crate) struct Inner {
-    pub(crate) health: Health,
-    pub(crate) deadline: Duration,
-    pub(crate) drain_delay: Duration,
-    pub(crate) has_section: bool,
-    /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
-    pub(crate) triggered: AtomicBool,
-    pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
-    /// Cancelled when servers are to stop taking requests.
-    pub(crate) intake_closed: CancellationToken,
-    /// Whether a plan runs, which then closes the intake.
-    pub(crate) has_plan: AtomicBool,
-    pub(crate) critical: CriticalCounters,
-    pub(crate) log: BackgroundLog,
-    pub(crate) watchdog: Option<Watchdog>,
-    #[cfg(all(feature = "systemd", unix))]
-    pub(crate) systemd: Option<SystemdNotifier>,
-}
-
 impl Shutdown {
-    /// Configures the shutdown of the service whose health is `health`.
-    pub fn of(health: &Health) -> ShutdownBuilder {
-        ShutdownBuilder::new(health.clone())
+    /// Runs a server until the shutdown is over: [`spawn_server`](Self::spawn_server) with the name `server`, then
+    /// [`run`](Self::run). See the [example](crate).
+    ///
+    /// Cancelling it cancels `run`; the server keeps running.
+    pub async fn serve<S>(&self, server: impl FnOnce(StopSignal) -> S) -> ShutdownReport
+    where
+        S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+    {
+        server::spawn(&self.inner, &Handle::current(), "server".into(), server);
+        self.run().await
+    }
+
+    /// Waits until a shutdown begins, runs its steps, stops the node, and prints the report. Return the report from
+    /// `main`: it sets the exit code.
+    ///
+    /// It returns by the deadline, even if steps hang. Several callers share one run.
+    ///
+    /// Cancel safe until a shutdown begins. After that, cancelling aborts the running steps, and another call
+    /// continues with the remaining ones.
+    pub async fn run(&self) -> ShutdownReport {
+        run::run(&self.inner).await
+    }
+
+    /// Starts a server, and waits for its end in [`Phase::DrainInFlight`]. Pass the [`StopSignal`] to the graceful
+    /// shutdown of axum, hyper-util or tonic.
+    ///
+    /// Requests may use the rest of the deadline. If later steps exist, a tenth of the deadline (at most 5 s) is
+    /// reserved for them. A request that is cut off gives exit code 124. A server that ends before the signal begins
+    /// a shutdown with exit code 71.
+    ///
+    /// # Errors
+    ///
+    /// The name is taken, the phase has begun, or there is no tokio runtime.
+    pub fn spawn_server<S>(
+        &self,
+        name: impl Into<String>,
+        server: impl FnOnce(StopSignal) -> S,
+    ) -> Result<(), Error>
+    where
+        S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+    {
+        let name = name.into();
+        self.inner.plan().check(Phase::DrainInFlight, &name)?;
+        server::spawn(&self.inner, &runtime()?, name, server);
+        Ok(())
+    }
+
+    /// Starts a task that must run for as long as the service does. It shows as a critical liveness reporter.
+    ///
+    /// If it panics, returns before the shutdown, or hangs, the service shuts down with exit code 70. It hangs if it
+    /// spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`]. Time in which the process is
+    /// suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime is detected
+    /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
+    ///
+    /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout`, but at
+    /// least 5 s, to return.
+    ///
+    /// # Errors
+    ///
+    /// The name is invalid or taken, `timeout` is zero, the phase has begun, there is no tokio runtime, or the
+    /// thread did not start.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn example(shutdown: health_shutdown::Shutdown) -> Result<(), health_shutdown::Error> {
+    /// let (jobs, mut queue) = tokio::sync::mpsc::channel::<String>(64);
+    /// shutdown.spawn_worker("ingest", Duration::from_secs(20), |worker| async move {
+    ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
+    ///         println!("{job}");
+    ///     }
+    /// })?;
+    /// # Ok(()) }
+    /// ```
+    pub fn spawn_worker<F, Fut>(
+        &self,
+        name: impl Into<String>,
+        timeout: Duration,
+        work: F,
+    ) -> Result<(), Error>
+    where
+        F: FnOnce(Worker) -> Fut,
+        Fut: Future<Output: TaskOutput> + Send + 'static,
+    {
+        supervisor::spawn(&self.inner, &runtime()?, name.into(), timeout, work)
+    }
+
+    /// Adds a step to `phase`.
+    ///
+    /// # Errors
+    ///
+    /// The name is taken, the phase has begun, or the step's deadline exceeds that of the whole shutdown.
+    pub fn add_step(&self, phase: Phase, step: Step) -> Result<(), Error> {
+        let whole = self.inner.deadline;
+        if let Some(deadline) = step.deadline.filter(|it| *it > whole) {
+            let what = format!("step `{}`", step.name);
+            return Err(Error::TooLong {
+                what,
+                deadline,
+                whole,
+            });
+        }
+        self.inner.plan().check(phase, &step.name)?;
+        self.inner.insert_step(phase, step);
+        Ok(())
     }
 
     /// Begins the shutdown, unless it has begun. `reason` is for the log and the report.
@@ -70,25 +140,25 @@ impl Shutdown {
         self.inner.begin(Reason::Requested(reason.into()));
     }
 
-    /// Begins a shutdown when a critical check keeps failing for as long as `policy` says.
-    ///
-    /// ```
-    /// use std::time::Duration;
-    /// use health_core::Health;
-    /// use health_shutdown::{CriticalPolicy, Shutdown};
-    ///
-    /// let shutdown = Shutdown::of(&Health::new()).install()?;
-    /// shutdown.on_critical_failure(CriticalPolicy::enforce().sustained(Duration::from_secs(60)));
-    /// # Ok::<(), health_shutdown::InstallError>(())
-    /// ```
-    pub fn on_critical_failure(&self, policy: CriticalPolicy) {
-        if policy.mode != Mode::Off {
-            let watch = critical::watch(Arc::downgrade(&self.inner), policy);
-            self.inner.health.spawn(watch);
-        }
+    /// Whether a shutdown has begun.
+    pub fn is_announced(&self) -> bool {
+        self.inner.begun.initialized()
     }
 
-    /// How many critical failures were confirmed, in a dry run or not.
+    /// Completes with the reason when a shutdown begins, for example to abandon a slow initialisation. Cancel safe.
+    ///
+    /// Load balancers still send requests at that time, so a server waits for its [`StopSignal`] instead.
+    pub fn announced(&self) -> impl Future<Output = Reason> + Send + use<> {
+        let inner = Arc::clone(&self.inner);
+        async move { inner.begun.wait().await.reason.clone() }
+    }
+
+    /// The report so far; `None` before a shutdown begins.
+    pub fn report(&self) -> Option<ShutdownReport> {
+        self.inner.begun.get().map(|progress| progress.report())
+    }
+
+    /// How many failures of critical checks and workers were confirmed, in a dry run or not.
     pub fn critical_failures(&self) -> u64 {
         self.inner.critical.confirmed.load(Ordering::Relaxed)
     }
@@ -102,162 +172,8 @@ impl Shutdown {
     pub fn vetoes(&self) -> u64 {
         self.inner.critical.vetoes.load(Ordering::Relaxed)
     }
-
-    /// Whether a shutdown has begun. Responses should have the header `Connection: close` from then on.
-    pub fn is_announced(&self) -> bool {
-        self.inner.begun.initialized()
-    }
-
-    /// Completes with the reason when a shutdown begins. Cancel safe.
-    ///
-    /// A server must not stop yet: load balancers still send requests. It waits for
-    /// [`requested`](Self::requested).
-    pub fn announced(&self) -> impl Future<Output = Reason> + Send + use<> {
-        let inner = Arc::clone(&self.inner);
-        async move {
-            let reason = inner.begun.wait().await.reason.clone();
-            // Event streams end after the drain delay, even if nothing waits for `requested`.
-            if let Ok(runtime) = Handle::try_current() {
-                runtime.spawn(inner.requested());
-            }
-            reason
-        }
-    }
-
-    /// Completes when servers are to stop taking requests. Cancel safe.
-    ///
-    /// That is after the drain delay; at once after Ctrl-C at a terminal. While [`run`](Self::run) runs a plan, it is when
-    /// [`Phase::StopIntake`](crate::Phase::StopIntake) begins. Event streams such as an open page end at the
-    /// same time.
-    ///
-    /// Pass it to the graceful shutdown of axum, hyper-util or tonic:
-    ///
-    /// ```no_run
-    /// # async fn example(listener: tokio::net::TcpListener, app: axum::Router) -> std::io::Result<()> {
-    /// # let shutdown = health_shutdown::Shutdown::of(&health_core::Health::new()).install().unwrap();
-    /// axum::serve(listener, app).with_graceful_shutdown(shutdown.requested()).await?;
-    /// # Ok(()) }
-    /// ```
-    pub fn requested(&self) -> impl Future<Output = ()> + Send + use<> {
-        Arc::clone(&self.inner).requested()
-    }
-
-    /// A builder for a [`Plan`].
-    pub fn plan(&self) -> PlanBuilder {
-        PlanBuilder::new(&self.inner)
-    }
-
-    /// Waits until a shutdown begins, runs `plan`, and returns the report. Call it once.
-    ///
-    /// It returns by the deadline, even if steps hang. If the future is dropped, the running steps are
-    /// aborted.
-    pub async fn run(&self, plan: Plan) -> ShutdownReport {
-        let run = self.inner.run(plan);
-        #[cfg(all(feature = "systemd", unix))]
-        if let Some(systemd) = &self.inner.systemd {
-            return systemd.notify_during(&self.inner, run).await;
-        }
-        run.await
-    }
-
-    /// The report so far; `None` before a shutdown begins.
-    pub fn report(&self) -> Option<ShutdownReport> {
-        self.inner.begun.get().map(|progress| progress.report())
-    }
 }
 
-impl Inner {
-    /// Begins the shutdown. Only the first reason counts.
-    pub(crate) fn begin(self: &Arc<Self>, reason: Reason) {
-        if self.triggered.swap(true, Ordering::AcqRel) {
-            self.log
-                .write(move || tracing::info!(%reason, "a shutdown has begun already"));
-            return;
-        }
-        let progress = Arc::new(ShutdownProgress::new(reason.clone()));
-        // Armed first, because the deadline must hold even if the rest blocks.
-        if let Some(watchdog) = &self.watchdog {
-            watchdog.arm(progress.began + self.deadline, Arc::clone(&progress));
-        }
-        // Nothing may stop while readiness still passes.
-        let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
-        let deadline = self.deadline;
-        self.log.write(move || {
-            transitions.write();
-            tracing::info!(%reason, ?deadline, "shutdown begins");
-        });
-        let _ = self.begun.set(Arc::clone(&progress));
-        if self.has_section
-            && let Err(error) = section::start(self, progress)
-        {
-            self.log
-                .write(move || tracing::warn!(error, "cannot show the shutdown as a section"));
-        }
-        #[cfg(all(feature = "systemd", unix))]
-        if let Some(systemd) = &self.systemd {
-            // Does not report liveness, because the runtime may be blocked.
-            systemd.notify(self, false);
-        }
-    }
-
-    async fn run(&self, plan: Plan) -> ShutdownReport {
-        let _guard = PlanGuard::new(self);
-        let progress = self.begun.wait().await;
-        run::run(self, progress, plan).await;
-        self.log.flush(LOG_TIMEOUT);
-        if !progress.claim_report(ReportWriter::Service) {
-            // The watchdog writes the report and ends the process.
-            std::future::pending::<()>().await;
-        }
-        progress.report()
-    }
-
-    /// How long the service still serves everything.
-    pub(crate) fn drain_delay(&self, progress: &ShutdownProgress) -> Duration {
-        // A service at a terminal has no load balancer. Process managers may send SIGINT too.
-        let is_sigint = matches!(progress.reason, Reason::Signal("SIGINT"));
-        if is_sigint && io::stdin().is_terminal() {
-            Duration::ZERO
-        } else {
-            self.drain_delay
-        }
-    }
-
-    /// See [`Shutdown::requested`].
-    async fn requested(self: Arc<Self>) {
-        let progress = self.begun.wait().await;
-        let drained = progress.began + self.drain_delay(progress);
-        let closed = timeout_at(drained.into(), self.intake_closed.cancelled()).await;
-        if closed.is_err() && !self.has_plan.load(Ordering::Acquire) {
-            self.close_intake();
-        }
-        self.intake_closed.cancelled().await;
-    }
-
-    /// Tells servers to stop taking requests, and ends event streams, because servers would wait
-    /// for them.
-    pub(crate) fn close_intake(&self) {
-        self.health.close_streams();
-        self.intake_closed.cancel();
-    }
-}
-
-/// While this guard exists, the plan decides when the intake closes.
-struct PlanGuard<'a>(&'a Inner);
-
-impl<'a> PlanGuard<'a> {
-    fn new(shutdown: &'a Inner) -> Self {
-        shutdown.has_plan.store(true, Ordering::Release);
-        Self(shutdown)
-    }
-}
-
-impl Drop for PlanGuard<'_> {
-    fn drop(&mut self) {
-        self.0.has_plan.store(false, Ordering::Release);
-        // The plan may have ended, or been dropped, before it closed the intake.
-        if self.0.begun.initialized() {
-            self.0.close_intake();
-        }
-    }
+fn runtime() -> Result<Handle, health_core::Error> {
+    Handle::try_current().map_err(|_| health_core::Error::NoRuntime)
 }

@@ -4,23 +4,17 @@ use std::borrow::Cow;
 use std::fmt;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::catch_panic;
-use tokio::task::JoinHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use crate::progress::{ShutdownProgress, StepId};
-use crate::report::Reason;
-use crate::shutdown::Inner;
 
 /// The longest progress note that is kept, in bytes.
 const MAX_NOTE: usize = 256;
-
-const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taking requests; \
-                               pass `shutdown.requested()` to its graceful shutdown";
 
 /// The error of a step, for the log and the report.
 pub(crate) type StepError = Box<dyn std::error::Error + Send + Sync>;
@@ -29,12 +23,17 @@ type StepFuture = Pin<Box<dyn Future<Output = Result<(), StepError>> + Send>>;
 
 /// Stops one part of the service: a queue, a pool, a task, a child process.
 ///
-/// By default a step has priority 0 and 5 s to end.
-#[must_use = "a step runs only as part of a plan"]
+/// By default a step has priority 0 and 5 s to end. In [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) it has
+/// as long as a [server](crate::Shutdown::spawn_server).
+#[must_use = "pass it to `Shutdown::add_step`"]
 pub struct Step {
     pub(crate) name: String,
     pub(crate) priority: i32,
     pub(crate) deadline: Option<Duration>,
+    /// How long the step may wait for a worker's last job.
+    pub(crate) drains: Option<Duration>,
+    /// The server or worker that the step stops.
+    pub(crate) task: Option<AbortHandle>,
     pub(crate) run: Box<dyn FnOnce(StepContext) -> StepFuture + Send>,
 }
 
@@ -59,6 +58,8 @@ impl Step {
             name: name.into(),
             priority: 0,
             deadline: None,
+            drains: None,
+            task: None,
             run: Box::new(|cx| {
                 let future = run(cx);
                 Box::pin(async { future.await.into_result() })
@@ -109,31 +110,6 @@ impl Step {
             // The sender is dropped by a panic.
             let panicked = |_| resume_unwind(Box::new("the thread panicked"));
             result.await.unwrap_or_else(panicked)
-        })
-    }
-
-    /// See [`PlanBuilder::server`](crate::PlanBuilder::server).
-    #[allow(clippy::disallowed_methods, reason = "the step owns the task")]
-    pub(crate) fn server<S>(shutdown: Weak<Inner>, name: String, server: S) -> Self
-    where
-        S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
-    {
-        let server = server.into_future();
-        let reason = Reason::Requested(format!("the server `{name}` ended"));
-        let serve = async move {
-            let result = catch_panic(|| async { server.await.into_result() }).await;
-            match shutdown.upgrade() {
-                Some(shutdown) if !shutdown.intake_closed.is_cancelled() => {
-                    shutdown.begin(reason);
-                    result.map(|result| result.and(Err(ENDED_TOO_EARLY.into())))
-                }
-                _ => result,
-            }
-        };
-        let task = AbortOnDropHandle::new(tokio::spawn(serve));
-        Self::new(name, |_| async {
-            let panicked = |message| resume_unwind(Box::new(message));
-            task.await?.unwrap_or_else(panicked)
         })
     }
 
@@ -196,7 +172,7 @@ impl StepContext {
     /// Records the progress of the step, for the report and the page. Only the first 256 bytes of
     /// the last note are kept.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
-        let mut note = note.into().into_owned();
+        let mut note = self.progress.redact(&note.into());
         note.truncate(note.floor_char_boundary(MAX_NOTE));
         self.progress
             .update_step(self.step, |step, _| step.note = Some(note));
@@ -227,7 +203,7 @@ impl StepOutput for Result<(), StepError> {
     }
 }
 
-/// What a task or a server returns: `()`, or a `Result` whose error, of any type, is reported.
+/// What a task, a server or a worker returns: `()`, or a `Result` whose error, of any type, is reported.
 pub trait TaskOutput {
     #[doc(hidden)]
     fn into_result(self) -> Result<(), StepError>;
@@ -242,5 +218,23 @@ impl TaskOutput for () {
 impl<T, E: Into<StepError>> TaskOutput for Result<T, E> {
     fn into_result(self) -> Result<(), StepError> {
         self.map(drop).map_err(Into::into)
+    }
+}
+
+/// An endless `loop` has the type `!`.
+impl TaskOutput for <fn() -> ! as never::Function>::Output {
+    fn into_result(self) -> Result<(), StepError> {
+        self
+    }
+}
+
+/// Stable Rust can name `!` only as the return type of a function.
+mod never {
+    pub trait Function {
+        type Output;
+    }
+
+    impl<T> Function for fn() -> T {
+        type Output = T;
     }
 }

@@ -13,11 +13,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, io, process};
 
-use health_core::{Probe, model::Lifecycle};
-use tokio::time::MissedTickBehavior;
+use health_core::model::{Lifecycle, Phase};
+use health_core::{Health, Probe};
 
-use crate::plan::Phase;
-use crate::shutdown::Inner;
+use crate::report::ShutdownReport;
 
 /// How often the state is sent if it has changed.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -62,60 +61,50 @@ impl SystemdNotifier {
     }
 
     /// Sends what has changed, and `WATCHDOG=1` if `is_alive`.
-    pub(crate) fn notify(&self, shutdown: &Inner, is_alive: bool) {
-        let state = ServiceState::current(shutdown);
+    pub(crate) fn notify(
+        &self,
+        health: &Health,
+        report: impl FnOnce() -> Option<ShutdownReport>,
+        deadline: Duration,
+        is_alive: bool,
+    ) -> io::Result<()> {
         let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        // Read under the lock, so that `READY=1` never follows `STOPPING=1`.
+        let state = ServiceState::current(health, report(), deadline);
         let mut message = state.changes(&sent);
         if is_alive && self.watchdog.is_some() {
             message.push_str("WATCHDOG=1\n");
         }
-        if message.is_empty() {
-            return;
+        if !message.is_empty() {
+            self.socket
+                .send_to_addr(message.as_bytes(), &self.address)?;
+            *sent = state;
         }
-        match self.socket.send_to_addr(message.as_bytes(), &self.address) {
-            Ok(_) => *sent = state,
-            Err(error) => shutdown.log.write(move || {
-                tracing::debug!(%error, "cannot notify systemd");
-            }),
-        }
+        Ok(())
     }
 
-    /// Notifies systemd until `future` completes.
-    pub(crate) async fn notify_during<F: Future>(&self, shutdown: &Inner, future: F) -> F::Output {
-        // Three messages in each interval of the watchdog, so that one may be late.
-        let interval = self
-            .watchdog
-            .map_or(INTERVAL, |watchdog| INTERVAL.min(watchdog / 3));
-        let mut ticks = tokio::time::interval(interval.max(Duration::from_millis(1)));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut future = std::pin::pin!(future);
-        loop {
-            tokio::select! {
-                output = &mut future => return output,
-                _ = ticks.tick() => {
-                    self.notify(shutdown, shutdown.health.verdict(Probe::Live).passing);
-                }
-            }
-        }
+    /// How often to notify: three times in each interval of the watchdog, so that one message may be late.
+    pub(crate) fn interval(&self) -> Duration {
+        let interval = self.watchdog.map_or(INTERVAL, |watchdog| watchdog / 3);
+        interval.clamp(Duration::from_millis(1), INTERVAL)
     }
 }
 
 impl ServiceState {
-    fn current(shutdown: &Inner) -> Self {
-        let Some(progress) = shutdown.begun.get() else {
-            let verdict = shutdown.health.verdict(Probe::Health);
+    fn current(health: &Health, report: Option<ShutdownReport>, deadline: Duration) -> Self {
+        let Some(report) = report else {
+            let verdict = health.verdict(Probe::Health);
             return Self {
-                ready: shutdown.health.lifecycle() == Lifecycle::Running,
+                ready: health.lifecycle() == Lifecycle::Running,
                 stopping: None,
-                status: format!("{}: {}", verdict.status, verdict.message),
+                status: health.redact(&format!("{}: {}", verdict.status, verdict.message)),
             };
         };
-        let report = progress.report();
         let phase = report.phase.map_or("none", Phase::as_str);
         let (left, all) = (report.steps_left(), report.steps.len());
         Self {
             ready: false,
-            stopping: Some(shutdown.deadline),
+            stopping: Some(deadline),
             status: format!("stopping: phase {phase}, {left} of {all} steps left"),
         }
     }

@@ -3,4 +3,6 @@
 pub(crate) mod critical;
 pub(crate) mod failures;
 pub(crate) mod panics;
+pub(crate) mod policy;
 pub(crate) mod signals;
+pub(crate) mod supervisor;

@@ -7,13 +7,11 @@ use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::output;
+use crate::output::{self, Output};
 use crate::progress::{ReportWriter, ShutdownProgress};
 
 /// A plan that ends at the deadline has this much time to return its report.
 const MARGIN: Duration = Duration::from_millis(30);
-/// How long the report may take to be written, which matters only if the output is not read.
-const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A thread that waits for the deadline. It is started in advance, because a failing process may be
 /// unable to start threads.
@@ -23,14 +21,20 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(crate) fn start() -> io::Result<Self> {
+    pub(crate) fn start(output: Arc<Output>) -> io::Result<Self> {
         let (armed, arming) = mpsc::channel::<(Instant, Arc<ShutdownProgress>)>();
         let watch = move || {
             // The sender is dropped if no shutdown begins.
-            if let Ok((deadline, progress)) = arming.recv() {
-                thread::sleep((deadline + MARGIN).saturating_duration_since(clock::instant()));
-                end_process(&progress);
+            let Ok((mut deadline, progress)) = arming.recv() else {
+                return;
+            };
+            let until = |at: Instant| (at + MARGIN).saturating_duration_since(clock::instant());
+            while let Ok((other, _)) = arming.recv_timeout(until(deadline)) {
+                deadline = deadline.min(other);
             }
+            // The deadline also holds after the sender was dropped.
+            thread::sleep(until(deadline));
+            end_process(&progress, &output);
         };
         Builder::new()
             .name("shutdown-watchdog".to_owned())
@@ -38,23 +42,22 @@ impl Watchdog {
         Ok(Self { armed })
     }
 
-    /// Ends the process at `deadline`. It cannot be disarmed, so the deadline also applies to what
+    /// Ends the process after `time` at the latest. It cannot be disarmed, so the deadline also applies to what
     /// hangs after the last step, such as a destructor.
-    pub(crate) fn arm(&self, deadline: Instant, progress: Arc<ShutdownProgress>) {
-        let _ = self.armed.send((deadline, progress));
+    pub(crate) fn arm(&self, time: Duration, progress: Arc<ShutdownProgress>) {
+        let _ = self.armed.send((clock::instant() + time, progress));
     }
 }
 
-fn end_process(progress: &ShutdownProgress) -> ! {
-    let mut report = progress.report();
-    report.overran |= !report.finished;
+fn end_process(progress: &Arc<ShutdownProgress>, output: &Arc<Output>) -> ! {
     if progress.claim_report(ReportWriter::Watchdog) {
-        output::write(String::new(), report.to_json() + "\n", OUTPUT_TIMEOUT);
+        progress.update(|report, _| report.abandon());
+        output.write_report(progress);
     } else {
-        // The service has the report and may be printing it.
-        thread::sleep(OUTPUT_TIMEOUT);
+        // The service may still be writing the report.
+        thread::sleep(output::TIMEOUT);
     }
-    exit(report.exit_code());
+    exit(progress.report().exit_code());
 }
 
 /// Ends the process without destructors and exit handlers, which may hang.

@@ -1,155 +1,56 @@
 //! Begins a shutdown when a critical check keeps failing.
 
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use health_core::extension::{CriticalFailure, Guard, Veto};
 use health_core::integration::catch_panic;
 
-use super::failures::{CheckObservation, FailureTracker};
+use super::failures::{CheckObservation, FIRST_RETRY, FailureTracker};
+use super::policy::CriticalPolicy;
 use crate::clock;
 use crate::report::Reason;
-use crate::shutdown::Inner;
+use crate::state::Inner;
 
-/// How often the checks are observed.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The checks are observed ten times within the time of the policy, within these limits.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// A guard that does not answer in this time vetoes.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The response to a confirmed critical failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Mode {
-    /// Ignores the failure.
-    Off,
-    /// Logs the failure and counts it in the metrics.
-    DryRun,
-    /// Begins a shutdown.
-    Enforce,
-}
-
-/// When a critical check that keeps failing begins a shutdown.
-///
-/// A failure counts after 3 failed runs in a row, *and* after 30 s, *and* not in the first 60 s of the
-/// service. Then the check is run once more. If it fails again, the guards are asked, and the shutdown
-/// begins.
-#[derive(Clone)]
-#[must_use = "pass it to `Shutdown::on_critical_failure`"]
-pub struct CriticalPolicy {
-    pub(crate) mode: Mode,
-    pub(super) after: u64,
-    pub(super) sustained: Duration,
-    pub(super) grace: Duration,
-    pub(super) jitter: Duration,
-    guards: Vec<Arc<dyn Guard>>,
-}
-
-impl CriticalPolicy {
-    /// The default policy in this mode.
-    pub fn new(mode: Mode) -> Self {
-        Self {
-            mode,
-            after: 3,
-            sustained: Duration::from_secs(30),
-            grace: Duration::from_mins(1),
-            jitter: Duration::from_secs(5),
-            guards: Vec::new(),
-        }
-    }
-
-    /// Logs what would happen. Start with this mode.
-    pub fn dry_run() -> Self {
-        Self::new(Mode::DryRun)
-    }
-
-    /// Begins a shutdown.
-    pub fn enforce() -> Self {
-        Self::new(Mode::Enforce)
-    }
-
-    /// How many runs in a row must fail; 3 by default. A reporter, which is not run, needs one report.
-    pub fn after(mut self, runs: u32) -> Self {
-        self.after = runs.into();
-        self
-    }
-
-    /// How long the check must fail; 30 s by default.
-    pub fn sustained(mut self, time: Duration) -> Self {
-        self.sustained = time;
-        self
-    }
-
-    /// How long no shutdown begins after the start of the node; 60 s by default.
-    pub fn grace(mut self, time: Duration) -> Self {
-        self.grace = time;
-        self
-    }
-
-    /// Extends [`sustained`](Self::sustained) by a random part of this time; 5 s by default. So replicas
-    /// that fail for the same reason do not stop at the same moment.
-    pub fn jitter(mut self, time: Duration) -> Self {
-        self.jitter = time;
-        self
-    }
-
-    /// Adds a guard, which may veto the shutdown. A guard that panics or does not answer within 5 s vetoes.
-    /// The guards are asked again after 5 s, then after twice as long each time, up to 5 min.
-    pub fn guard(mut self, guard: impl Guard) -> Self {
-        self.guards.push(Arc::new(guard));
-        self
-    }
-}
-
-impl fmt::Debug for CriticalPolicy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CriticalPolicy")
-            .field("mode", &self.mode)
-            .field("after", &self.after)
-            .field("sustained", &self.sustained)
-            .field("grace", &self.grace)
-            .field("jitter", &self.jitter)
-            .field("guards", &self.guards.len())
-            .finish()
-    }
-}
-
-/// Counters for the metrics.
-#[derive(Debug, Default)]
-pub(crate) struct CriticalCounters {
-    pub(crate) confirmed: AtomicU64,
-    pub(crate) dry_runs: AtomicU64,
-    pub(crate) vetoes: AtomicU64,
-}
-
 /// Observes the checks until a shutdown begins or its last handle is dropped.
 pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
-    let (mode, guards) = (policy.mode, policy.guards.clone());
-    let mut failures = FailureTracker::new(policy, random_fraction(), clock::instant());
+    let interval = (policy.after / 10).clamp(MIN_INTERVAL, MAX_INTERVAL);
+    let mut failures = FailureTracker::new(policy.clone(), random_fraction(), clock::instant());
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(interval).await;
         let Some(shutdown) = handle.upgrade() else {
             return;
         };
-        if shutdown.begun.initialized() {
+        // The supervisor of a failed worker begins the shutdown itself.
+        if shutdown.begun.initialized() || shutdown.workers.failure.get().is_some() {
             return;
         }
         let report = shutdown.health.report();
         let failing = report.checks.iter();
-        let failing = failing.filter_map(|check| CheckObservation::new(check));
+        let failing = failing.filter_map(|check| CheckObservation::new(check, &policy));
         failures.observe(failing, clock::instant());
         let Some((check, since)) = failures.due(clock::instant()) else {
             continue;
         };
-        let Some(failure) = confirm(&shutdown, &check, since).await else {
+        // One more run confirms the failure. A run without a result leaves the check failing.
+        let _ = shutdown.health.run_now(&check).await;
+        let current = || current_failure(&shutdown, &policy, &check, since);
+        let Some(failure) = current() else {
             continue;
         };
         if failures.confirm(&check) {
             shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
         }
         let text = describe(&failure);
-        if mode == Mode::DryRun {
+        if policy.is_dry_run {
             failures.ignore(&check);
             shutdown.critical.dry_runs.fetch_add(1, Ordering::Relaxed);
             shutdown
@@ -157,28 +58,75 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
                 .write(move || tracing::warn!("dry run: a shutdown would begin: {text}"));
             continue;
         }
-        if let Err(veto) = consult_guards(&guards, &failure).await {
-            let retry = failures.veto(&check, clock::instant());
-            shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
-            shutdown.log.write(move || {
-                tracing::warn!(%veto, ?retry, "a guard vetoed the shutdown: {text}");
-            });
-        } else if still_fails(&shutdown, &check) {
+        if let Err(veto) = consult_guards(&policy.guards(&shutdown.health), &failure).await {
+            if let Some(retry) = failures.veto(&check, clock::instant()) {
+                record_veto(&shutdown, &veto, retry, text);
+                continue;
+            }
+            log_veto_timeout(&shutdown, policy.veto_timeout);
+        }
+        // The check may have recovered while the guards were asked.
+        if current().is_some() {
             shutdown.begin(Reason::Critical(text));
         }
     }
 }
 
-/// The check may have recovered while the guards were asked.
-fn still_fails(shutdown: &Inner, check: &str) -> bool {
-    let state = shutdown.health.check(check);
-    state.is_some_and(|state| CheckObservation::new(&state).is_some())
+/// Waits until the guards permit the restart for a failed worker, or until their veto times out.
+pub(super) async fn await_permission(shutdown: &Inner, worker: &str, message: &str) {
+    let Some(policy) = &shutdown.policy else {
+        return;
+    };
+    let since = clock::instant();
+    let mut failure = CriticalFailure {
+        node_id: shutdown.health.report().node_id.to_string(),
+        check: worker.to_owned(),
+        runs: 1,
+        lasted: Duration::ZERO,
+        message: message.to_owned(),
+    };
+    let permission = async {
+        if !policy.guards(&shutdown.health).is_empty() {
+            // Lets the supervisor report the failure before a guard reads the node's state.
+            tokio::task::yield_now().await;
+        }
+        while let Err(veto) = consult_guards(&policy.guards(&shutdown.health), &failure).await {
+            record_veto(shutdown, &veto, FIRST_RETRY, message.to_owned());
+            tokio::time::sleep(FIRST_RETRY).await;
+            failure.lasted = clock::instant().saturating_duration_since(since);
+        }
+    };
+    if tokio::time::timeout(policy.veto_timeout, permission)
+        .await
+        .is_err()
+    {
+        log_veto_timeout(shutdown, policy.veto_timeout);
+    }
 }
 
-/// Runs the check once more; `None` if it does not fail again.
-async fn confirm(shutdown: &Inner, check: &str, since: Instant) -> Option<CriticalFailure> {
-    let state = shutdown.health.run_now(check).await.ok()?;
-    CheckObservation::new(&state)?;
+fn record_veto(shutdown: &Inner, veto: &Veto, retry: Duration, failure: String) {
+    shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
+    let veto = shutdown.health.redact(&veto.to_string());
+    shutdown.log.write(move || {
+        tracing::warn!(%veto, ?retry, "a guard vetoed the shutdown: {failure}");
+    });
+}
+
+fn log_veto_timeout(shutdown: &Inner, timeout: Duration) {
+    shutdown.log.write(move || {
+        tracing::warn!(?timeout, "the veto has timed out, because liveness fails");
+    });
+}
+
+/// The failure of `check`; `None` if it no longer counts.
+fn current_failure(
+    shutdown: &Inner,
+    policy: &CriticalPolicy,
+    check: &str,
+    since: Instant,
+) -> Option<CriticalFailure> {
+    let state = shutdown.health.check(check)?;
+    CheckObservation::new(&state, policy)?;
     Some(CriticalFailure {
         node_id: shutdown.health.report().node_id.to_string(),
         check: check.to_owned(),

@@ -4,37 +4,43 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use health_core::{CheckState, CheckStatus, Impact};
+use health_core::{CheckState, CheckStatus, Probe, Status};
 
-use super::critical::CriticalPolicy;
+use super::policy::CriticalPolicy;
 
 /// After a veto the guards are asked again after this time, which doubles with each further veto.
-const FIRST_RETRY: Duration = Duration::from_secs(5);
+pub(super) const FIRST_RETRY: Duration = Duration::from_secs(5);
 const MAX_RETRY: Duration = Duration::from_mins(5);
 
 /// A failing check that can begin a shutdown.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckObservation<'a> {
     name: &'a str,
-    /// How many runs in a row have failed; `None` for a reporter, which is not run.
-    runs: Option<u64>,
+    /// How many runs in a row have failed.
+    runs: u64,
+    /// Changes with each recovery.
     last_success: Option<SystemTime>,
+    fails_liveness: bool,
 }
 
 impl<'a> CheckObservation<'a> {
-    /// `None` if the check is not a critical failure.
-    pub(crate) fn new(check: &'a CheckState) -> Option<Self> {
-        let fails = matches!(
-            check.status,
-            CheckStatus::Unhealthy | CheckStatus::Panicked | CheckStatus::Stopped
-        );
+    /// `None` unless the check fails and `policy` covers it.
+    pub(crate) fn new(check: &'a CheckState, policy: &CriticalPolicy) -> Option<Self> {
+        let fails = match check.status {
+            CheckStatus::Unhealthy | CheckStatus::Panicked | CheckStatus::Stopped => true,
+            // A check that blocks its thread times out once, and then that result expires.
+            CheckStatus::Unknown => !check.reporter && check.raw == Some(Status::Unhealthy),
+            _ => false,
+        };
         // While a recovery is being confirmed, the latest result was a success.
         let fails = fails && check.confirmation.is_none();
-        let counts = check.enabled && check.spec.impact == Impact::Critical;
+        let counts = check.enabled && check.kept_ready.is_none() && policy.covers(check);
         (fails && counts).then(|| Self {
             name: check.name(),
-            runs: (!check.reporter).then_some(check.consecutive_failures),
-            last_success: check.last_success,
+            runs: check.consecutive_failures,
+            // A heartbeat ends a failure without a new result.
+            last_success: check.reporter.then_some(check.since).or(check.last_success),
+            fails_liveness: check.impact_for(Probe::Live).is_some(),
         })
     }
 }
@@ -43,10 +49,12 @@ impl<'a> CheckObservation<'a> {
 #[derive(Debug)]
 struct FailingCheck {
     since: Instant,
-    runs: Option<u64>,
+    runs: u64,
     last_success: Option<SystemTime>,
     confirmed: bool,
+    fails_liveness: bool,
     vetoes: u32,
+    first_veto: Option<Instant>,
     /// `None` if the failure is ignored until the check recovers.
     next_attempt: Option<Instant>,
 }
@@ -90,7 +98,7 @@ impl FailureTracker {
                     runs: check.runs,
                     last_success: check.last_success,
                     confirmed: false,
-                    vetoes: 0,
+                    fails_liveness: check.fails_liveness, vetoes: 0, first_veto: None,
                     next_attempt: Some(now),
                 });
             failure.runs = check.runs;
@@ -98,16 +106,14 @@ impl FailureTracker {
         }
     }
 
-    /// Returns a check that has failed often enough and for long enough, and since when.
+    /// Returns a check that has failed for long enough, and since when.
     pub(crate) fn due(&self, now: Instant) -> Option<(String, Instant)> {
         if now - self.started < self.policy.grace {
             return None;
         }
-        let sustained = self.policy.sustained.saturating_add(self.jitter);
+        let sustained = self.policy.after.saturating_add(self.jitter);
         let is_due = |failure: &FailingCheck| {
-            failure.runs.is_none_or(|runs| runs >= self.policy.after)
-                && now - failure.since >= sustained
-                && failure.next_attempt.is_some_and(|at| at <= now)
+            now - failure.since >= sustained && failure.next_attempt.is_some_and(|at| at <= now)
         };
         let mut failures = self.by_check.iter();
         let (check, failure) = failures.find(|(_, failure)| is_due(failure))?;
@@ -120,15 +126,17 @@ impl FailureTracker {
         failure.is_some_and(|failure| !std::mem::replace(&mut failure.confirmed, true))
     }
 
-    /// Records a veto. Returns the time until the guards are asked again.
-    pub(crate) fn veto(&mut self, check: &str, now: Instant) -> Duration {
-        let Some(failure) = self.by_check.get_mut(check) else {
-            return Duration::ZERO;
-        };
-        let retry = MAX_RETRY.min(FIRST_RETRY * 2_u32.pow(failure.vetoes.min(10)));
+    /// Records a veto. Returns the time until the guards are asked again; `None` if the veto has timed out.
+    pub(crate) fn veto(&mut self, check: &str, now: Instant) -> Option<Duration> {
+        let failure = self.by_check.get_mut(check)?;
+        let mut retry = MAX_RETRY.min(FIRST_RETRY * 2_u32.pow(failure.vetoes.min(10)));
+        if failure.fails_liveness {
+            let vetoed_for = now - *failure.first_veto.get_or_insert(now);
+            retry = retry.min(self.policy.veto_timeout.saturating_sub(vetoed_for));
+        }
         failure.vetoes += 1;
         failure.next_attempt = Some(now + retry);
-        retry
+        (!retry.is_zero()).then_some(retry)
     }
 
     /// Ignores the check until it recovers.
@@ -148,10 +156,8 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// After 3 runs and 5 s.
     fn policy() -> CriticalPolicy {
-        let policy = CriticalPolicy::enforce().after(3).sustained(secs(5));
-        policy.grace(secs(0)).jitter(secs(0))
+        CriticalPolicy::after(secs(5)).jitter(secs(0))
     }
 
     /// Plays one check, a character for each second: `x` a failed run, `-` no new run, `.` a success that is
@@ -172,7 +178,8 @@ mod tests {
             }
             let check = CheckObservation {
                 name: "db",
-                runs: Some(runs),
+                runs,
+                fails_liveness: false,
                 last_success,
             };
             failures.observe((runs > 0).then_some(check), now);
@@ -181,19 +188,19 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_counts_after_enough_runs_and_enough_time() {
+    fn a_failure_counts_after_enough_time() {
         for (policy, results, expected) in [
             (policy(), "xxxxxxxxx", Some(5)),
-            (policy(), "x---------x-x", Some(12)),
-            (policy(), "xx------------", None),
+            (policy(), "x--------", Some(5)),
+            (CriticalPolicy::after(secs(10)), "xxxxxxxxxxxxx", Some(11)),
             (policy(), "xxxx.xxxxxxxxx", Some(10)),
             (policy(), "xxxxrxxxxxxxxx", Some(9)),
-            (policy().after(1).sustained(secs(0)), "..x", Some(2)),
+            (CriticalPolicy::after(secs(0)), "..x", Some(2)),
             (policy().grace(secs(9)), "xxxxxxxxxxxx", Some(9)),
             (policy().jitter(secs(4)), "xxxxxxxxxxxx", Some(7)),
             (policy().grace(Duration::MAX), "xxxxxxxxxxxx", None),
             (
-                policy().sustained(Duration::MAX).jitter(Duration::MAX),
+                CriticalPolicy::after(Duration::MAX).jitter(Duration::MAX),
                 "xxxxxxx",
                 None,
             ),
@@ -207,36 +214,22 @@ mod tests {
     }
 
     #[test]
-    fn a_reporter_needs_no_runs() {
-        let start = clock::instant();
-        let mut failures = FailureTracker::new(policy(), 0.0, start);
-        let ingest = CheckObservation {
-            name: "ingest",
-            runs: None,
-            last_success: None,
-        };
-        failures.observe([ingest], start);
-        assert_eq!(failures.due(start + secs(4)), None);
-        let due = failures.due(start + secs(5));
-        assert_eq!(due, Some(("ingest".to_owned(), start)));
-    }
-
-    #[test]
     fn a_vetoed_failure_is_retried_with_backoff_and_delays_no_other() {
         let mut now = clock::instant();
         let check = |name| CheckObservation {
             name,
-            runs: Some(9),
+            runs: 9,
+            fails_liveness: false,
             last_success: None,
         };
-        let mut failures = FailureTracker::new(policy().sustained(secs(0)), 0.0, now);
+        let mut failures = FailureTracker::new(CriticalPolicy::after(secs(0)), 0.0, now);
         failures.observe([check("a"), check("b")], now);
         let due = |failures: &FailureTracker, now| failures.due(now).map(|(check, _)| check);
         assert!(failures.confirm("a") && !failures.confirm("a"));
         let mut retries = Vec::new();
         for _ in 0..8 {
             assert_eq!(due(&failures, now).as_deref(), Some("a"));
-            let retry = failures.veto("a", now);
+            let retry = failures.veto("a", now).unwrap();
             assert_eq!(due(&failures, now).as_deref(), Some("b"));
             retries.push(retry.as_secs());
             now += retry;

@@ -7,7 +7,7 @@ use std::thread::Builder;
 
 use crate::log;
 use crate::report::Reason;
-use crate::shutdown::Inner;
+use crate::state::Inner;
 
 /// Installs a panic hook that also calls the previous one.
 pub(crate) fn install_hook(shutdown: Weak<Inner>) {

@@ -20,7 +20,7 @@ pub(crate) use unix::listen;
 pub(crate) use windows::listen;
 
 use crate::report::Reason;
-use crate::shutdown::Inner;
+use crate::state::Inner;
 use crate::triggers::panics::begin_on_thread;
 use crate::watchdog;
 

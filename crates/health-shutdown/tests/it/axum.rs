@@ -111,25 +111,12 @@ async fn clients_that_follow_readiness_lose_no_request() {
     let (health, shutdown) = running();
     let shutdown = shutdown.drain_delay(DRAIN_DELAY).install().unwrap();
     let (listener, address) = bind().await;
-    let server = axum::serve(listener, app(&health)).with_graceful_shutdown(shutdown.requested());
-    let server = tokio::spawn(server.into_future());
-    load(address, || shutdown.request("a test")).await;
-    server.await.unwrap().unwrap();
-    TcpStream::connect(address).await.unwrap_err();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_lose_no_request_if_the_server_is_in_a_plan() {
-    let (health, shutdown) = running();
-    let shutdown = shutdown.drain_delay(DRAIN_DELAY).install().unwrap();
-    let (listener, address) = bind().await;
-    let server = axum::serve(listener, app(&health)).with_graceful_shutdown(shutdown.requested());
-    let plan = shutdown.plan().server("http", server).build().unwrap();
     let (report, ()) = tokio::join!(
-        shutdown.run(plan),
+        shutdown.serve(|stop| axum::serve(listener, app(&health)).with_graceful_shutdown(stop)),
         load(address, || shutdown.request("a test"))
     );
     assert_eq!(report.exit_code(), 0, "{report}");
+    TcpStream::connect(address).await.unwrap_err();
 }
 
 #[tokio::test]
@@ -145,13 +132,13 @@ async fn a_report_is_not_clean_if_a_server_stopped_too_early() {
             }
         };
         let (listener, _) = bind().await;
-        let server = axum::serve(listener, app(&health)).with_graceful_shutdown(too_early);
-        let plan = shutdown.plan().server("http", server).build().unwrap();
+        let server = |_| axum::serve(listener, app(&health)).with_graceful_shutdown(too_early);
+        shutdown.spawn_server("http", server).unwrap();
         if !ends_by_itself {
             shutdown.request("a test");
         }
         // A server that ends by itself begins the shutdown.
-        let report = shutdown.run(plan).await;
+        let report = shutdown.run().await;
         assert_eq!(report.exit_code(), 71, "{report}");
         let reason = report.reason.to_string();
         assert_eq!(
@@ -161,14 +148,18 @@ async fn a_report_is_not_clean_if_a_server_stopped_too_early() {
         );
         assert_eq!(report.steps[0].result, Some(StepResult::Failed));
         let error = report.steps[0].error.as_deref().unwrap();
-        assert!(error.contains("shutdown.requested()"), "{error}");
+        assert!(error.contains("pass `stop`"), "{error}");
     }
 }
 
 #[tokio::test]
 async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() {
     let (health, shutdown) = running();
-    let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
+    let shutdown = shutdown
+        .drain_delay(Duration::ZERO)
+        .phase_deadline(Phase::DrainInFlight, Duration::from_millis(200))
+        .install()
+        .unwrap();
     let (listener, address) = bind().await;
     let (entered, mut requests) = tokio::sync::mpsc::unbounded_channel();
     let hangs = || async move {
@@ -176,18 +167,15 @@ async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() 
         std::future::pending::<()>().await;
     };
     let app = app(&health).route("/hangs", get(hangs));
-    let server = axum::serve(listener, app).with_graceful_shutdown(shutdown.requested());
-    let plan = shutdown
-        .plan()
-        .server("http", server)
-        .phase_deadline(Phase::DrainInFlight, Duration::from_millis(200));
+    let server = |stop| axum::serve(listener, app).with_graceful_shutdown(stop);
+    shutdown.spawn_server("http", server).unwrap();
     let client = tokio::spawn(async move {
         let mut stream = TcpStream::connect(address).await.unwrap();
         request(&mut stream, "/hangs").await
     });
     requests.recv().await.unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan.build().unwrap()).await;
+    let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 71, "{report}");
     assert_eq!(report.steps[0].result, Some(StepResult::Aborted));
     client.abort();
@@ -197,10 +185,6 @@ async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() 
 async fn a_server_that_panics_begins_a_shutdown() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
-    let server = async { panic!("a test") };
-    let plan = shutdown
-        .plan()
-        .server::<std::pin::Pin<Box<dyn Future<Output = ()> + Send>>>("http", Box::pin(server));
-    let report = shutdown.run(plan.build().unwrap()).await;
+    let report = shutdown.serve(|_| async { panic!("a test") }).await;
     assert_eq!(report.steps[0].result, Some(StepResult::Panicked));
 }

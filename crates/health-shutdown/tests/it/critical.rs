@@ -7,11 +7,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::{
     Health, Registration, ReporterSpec, check_fn,
-    extension::{CriticalFailure, Guard, Veto},
+    extension::{CriticalFailure, Extension, Guard, Veto},
+    integration::keep_ready,
+    model::KeptReady,
 };
-use health_shutdown::{CriticalPolicy, Mode, Reason, Shutdown};
+use health_shutdown::{CriticalPolicy, Reason, Shutdown};
 
 use crate::journal::in_process;
+use crate::log::VetoingGuard;
 use crate::secs;
 
 /// A check that runs each second and succeeds while the flag is set.
@@ -24,19 +27,23 @@ fn check(works: &Arc<AtomicBool>) -> Registration {
     check_fn("db", check).interval(secs(1))
 }
 
-/// After 3 runs and 5 s, without grace and jitter.
 pub(crate) fn policy() -> CriticalPolicy {
-    let policy = CriticalPolicy::enforce().after(3).sustained(secs(5));
-    policy.grace(secs(0)).jitter(secs(0))
+    CriticalPolicy::after(secs(5)).jitter(secs(0))
 }
 
 /// A node with a check that fails.
-fn failing(registration: impl FnOnce(Registration) -> Registration) -> (Health, Shutdown) {
+fn failing(
+    registration: impl FnOnce(Registration) -> Registration,
+    policy: CriticalPolicy,
+) -> (Health, Shutdown) {
     let health = Health::builder().node_id("n1").build();
     health
         .register(registration(check(&Arc::default())))
         .unwrap();
-    let shutdown = in_process(&health).install().unwrap();
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy)
+        .install()
+        .unwrap();
     (health, shutdown)
 }
 
@@ -46,8 +53,7 @@ async fn begins_within(shutdown: &Shutdown, time: Duration) -> Option<Reason> {
 
 #[tokio::test(start_paused = true)]
 async fn a_critical_failure_that_lasts_begins_a_shutdown() {
-    let (health, shutdown) = failing(Registration::critical);
-    shutdown.on_critical_failure(policy());
+    let (health, shutdown) = failing(Registration::critical, policy());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(5)).await, None);
     let Some(Reason::Critical(reason)) = begins_within(&shutdown, secs(3)).await else {
@@ -57,26 +63,27 @@ async fn a_critical_failure_that_lasts_begins_a_shutdown() {
         reason.starts_with("critical check `db` has failed for "),
         "{reason}"
     );
-    let report = shutdown.run(shutdown.plan().build().unwrap()).await;
+    let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 70, "{report}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reporter_that_has_failed_once_begins_a_shutdown() {
+async fn a_missed_heartbeat_begins_a_shutdown() {
     let health = Health::new();
-    let ingest = health.reporter(ReporterSpec::new("ingest").critical());
-    let shutdown = in_process(&health).install().unwrap();
-    shutdown.on_critical_failure(policy());
+    let ingest = health.reporter(ReporterSpec::new("ingest").heartbeat(secs(3)).critical());
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy())
+        .install()
+        .unwrap();
     health.start().unwrap();
     let ingest = ingest.unwrap();
-    ingest.set_unhealthy("lost its queue");
-    assert!(begins_within(&shutdown, secs(8)).await.is_some());
+    ingest.beat();
+    assert!(begins_within(&shutdown, secs(12)).await.is_some());
 }
 
 #[tokio::test(start_paused = true)]
 async fn other_failures_begin_no_shutdown() {
     type Register = fn(Registration) -> Registration;
-    let shared: Register = |check| check.critical();
     let disabled: Register = |check| check.critical().disabled();
     for (what, registration, policy) in [
         (
@@ -85,13 +92,8 @@ async fn other_failures_begin_no_shutdown() {
             policy(),
         ),
         ("informational", Registration::informational, policy()),
-        ("shared", shared, policy()),
         ("disabled", disabled, policy()),
-        (
-            "off",
-            Registration::critical,
-            CriticalPolicy::new(Mode::Off),
-        ),
+        ("excepted", Registration::critical, policy().except(["db"])),
         (
             "in the grace",
             Registration::critical,
@@ -100,16 +102,15 @@ async fn other_failures_begin_no_shutdown() {
         (
             "not for long enough",
             Registration::critical,
-            policy().sustained(Duration::MAX),
+            CriticalPolicy::after(Duration::MAX),
         ),
         (
-            "not often enough",
+            "not listed",
             Registration::critical,
-            policy().after(1_000),
+            policy().only(["disk"]),
         ),
     ] {
-        let (health, shutdown) = failing(registration);
-        shutdown.on_critical_failure(policy);
+        let (health, shutdown) = failing(registration, policy);
         health.start().unwrap();
         assert_eq!(begins_within(&shutdown, secs(500)).await, None, "{what}");
         assert_eq!(shutdown.critical_failures(), 0, "{what}");
@@ -122,8 +123,10 @@ async fn a_check_that_recovers_in_time_begins_no_shutdown() {
     let health = Health::new();
     let works = Arc::new(AtomicBool::new(true));
     health.register(check(&works).critical()).unwrap();
-    let shutdown = in_process(&health).install().unwrap();
-    shutdown.on_critical_failure(policy());
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy())
+        .install()
+        .unwrap();
     health.start().unwrap();
     for _ in 0..50 {
         works.store(false, Ordering::Relaxed);
@@ -143,8 +146,10 @@ async fn a_failure_is_confirmed_by_a_new_run() {
     health
         .register(check(&works).critical().interval(secs(1_000)))
         .unwrap();
-    let shutdown = in_process(&health).install().unwrap();
-    shutdown.on_critical_failure(policy().after(1).sustained(secs(60)));
+    let shutdown = in_process(&health)
+        .on_critical_failure(CriticalPolicy::after(secs(60)))
+        .install()
+        .unwrap();
     health.start().unwrap();
     tokio::time::sleep(secs(50)).await;
     works.store(true, Ordering::Relaxed);
@@ -153,8 +158,7 @@ async fn a_failure_is_confirmed_by_a_new_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dry_run_counts_a_failure_once() {
-    let (health, shutdown) = failing(Registration::critical);
-    shutdown.on_critical_failure(CriticalPolicy::dry_run().grace(secs(0)));
+    let (health, shutdown) = failing(Registration::critical, policy().dry_run());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(1_000)).await, None);
     assert_eq!((shutdown.critical_failures(), shutdown.dry_runs()), (1, 1));
@@ -189,8 +193,10 @@ async fn a_veto_a_panic_and_silence_keep_the_node_running() {
         ),
     ];
     for (what, answer, begins) in scripts {
-        let (health, shutdown) = failing(Registration::critical);
-        shutdown.on_critical_failure(policy().guard(ScriptedGuard(AtomicU32::new(0), answer)));
+        let (health, shutdown) = failing(
+            Registration::critical,
+            policy().guard(ScriptedGuard(AtomicU32::new(0), answer)),
+        );
         health.start().unwrap();
         let begun = begins_within(&shutdown, secs(120)).await;
         assert_eq!(begun.is_some(), begins, "{what}");
@@ -207,23 +213,76 @@ async fn a_veto_a_panic_and_silence_keep_the_node_running() {
 #[tokio::test(start_paused = true)]
 async fn the_task_ends_with_the_last_handle_and_when_a_shutdown_begins() {
     for begins in [true, false] {
-        let (health, shutdown) = failing(Registration::critical);
         let held = Arc::new(());
         let weak: Weak<()> = Arc::downgrade(&held);
         let guard = ScriptedGuard(AtomicU32::new(0), move |_| {
             assert!(Arc::strong_count(&held) == 1);
             Some(Err(Veto::new("no")))
         });
-        shutdown.on_critical_failure(policy().guard(guard));
+        let (health, shutdown) = failing(Registration::critical, policy().guard(guard));
         health.start().unwrap();
         tokio::time::sleep(secs(20)).await;
         assert!(weak.upgrade().is_some());
-        let _kept = begins.then(|| {
+        if begins {
             shutdown.request("a test");
-            shutdown.clone()
-        });
+            let vetoes = shutdown.vetoes();
+            tokio::time::sleep(secs(1_000)).await;
+            assert_eq!(shutdown.vetoes(), vetoes);
+        }
         drop(shutdown);
         tokio::time::sleep(secs(2)).await;
         assert!(weak.upgrade().is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_counts_from_when_the_node_is_no_longer_kept_ready() {
+    let (health, shutdown) = failing(Registration::critical, policy());
+    health.start().unwrap();
+    assert_eq!(begins_within(&shutdown, secs(4)).await, None);
+    keep_ready(&health, "db", Some(KeptReady::NoHealthyMember));
+    assert_eq!(begins_within(&shutdown, secs(100)).await, None);
+    keep_ready(&health, "db", None);
+    assert_eq!(begins_within(&shutdown, secs(4)).await, None);
+    assert!(begins_within(&shutdown, secs(3)).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_begins_no_shutdown() {
+    let health = Health::new();
+    health
+        .register(check(&Arc::new(true.into())).critical())
+        .unwrap();
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy())
+        .install()
+        .unwrap();
+    health.start().unwrap();
+    health.begin_maintenance("an upgrade");
+    assert_eq!(begins_within(&shutdown, secs(100)).await, None);
+}
+
+pub(crate) struct VetoingExtension;
+
+impl Extension for VetoingExtension {
+    fn guard(&self) -> Option<Arc<dyn Guard>> {
+        Some(Arc::new(VetoingGuard))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_extension_can_veto_but_only_delays_a_restart_for_liveness() {
+    for (is_live, asks, expected) in [
+        (false, true, [false, false]),
+        (false, false, [true, true]),
+        (true, true, [false, true]),
+    ] {
+        let register = |it: Registration| if is_live { it.live() } else { it }.critical();
+        let (health, shutdown) = failing(register, policy().extension_guards(asks));
+        health.start().unwrap();
+        health.attach("guard", VetoingExtension).unwrap();
+        for begins in expected {
+            assert_eq!(begins_within(&shutdown, secs(30)).await.is_some(), begins);
+        }
     }
 }

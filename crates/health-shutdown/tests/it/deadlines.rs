@@ -26,14 +26,14 @@ async fn a_step_that_hangs_is_cancelled_then_aborted() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
     let journal = Journal::new();
-    let plan = shutdown
-        .plan()
-        .flush(journal.hangs("queue").deadline(secs(3)))
-        .close(journal.takes("pool", 1))
-        .build()
+    shutdown
+        .add_step(Phase::Flush, journal.hangs("queue").deadline(secs(3)))
+        .unwrap();
+    shutdown
+        .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     assert_eq!(
         journal.lines(),
         [
@@ -55,9 +55,11 @@ async fn a_step_that_ends_when_it_is_cancelled_has_succeeded() {
         cx.progress("7 of 9 written");
         cx.token().cancelled().await;
     });
-    let plan = shutdown.plan().flush(queue.deadline(secs(1))).build();
+    shutdown
+        .add_step(Phase::Flush, queue.deadline(secs(1)))
+        .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan.unwrap()).await;
+    let report = shutdown.run().await;
     assert_eq!(results(&report), [Late]);
     assert_eq!(report.steps[0].note.as_deref(), Some("7 of 9 written"));
     assert_eq!(report.exit_code(), 0);
@@ -69,14 +71,14 @@ async fn the_shutdown_ends_at_its_deadline() {
     let shutdown = shutdown.deadline(secs(10)).drain_delay(secs(1));
     let shutdown = shutdown.install().unwrap();
     let journal = Journal::new();
-    let plan = shutdown
-        .plan()
-        .stop_intake(journal.hangs("http").deadline(secs(10)))
-        .flush(journal.takes("queue", 1))
-        .build()
+    shutdown
+        .add_step(Phase::StopIntake, journal.hangs("http").deadline(secs(10)))
+        .unwrap();
+    shutdown
+        .add_step(Phase::Flush, journal.takes("queue", 1))
         .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     assert_eq!(report.elapsed.as_secs(), 10, "{report}");
     assert_eq!(results(&report), [Aborted, Skipped]);
     assert_eq!(report.phase, Some(Phase::StopIntake));
@@ -88,18 +90,26 @@ async fn the_shutdown_ends_at_its_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_phase_ends_at_its_deadline_and_the_next_one_begins() {
     let (_health, shutdown) = running();
-    let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
-    let journal = Journal::new();
-    let plan = shutdown
-        .plan()
+    let shutdown = shutdown
+        .drain_delay(Duration::ZERO)
         .phase_deadline(Phase::DrainInFlight, secs(2))
-        .drain_in_flight(journal.hangs("requests"))
-        .drain_in_flight(journal.takes("streams", 1).priority(1))
-        .close(journal.takes("pool", 1))
-        .build()
+        .install()
+        .unwrap();
+    let journal = Journal::new();
+    shutdown
+        .add_step(Phase::DrainInFlight, journal.hangs("requests"))
+        .unwrap();
+    shutdown
+        .add_step(
+            Phase::DrainInFlight,
+            journal.takes("streams", 1).priority(1),
+        )
+        .unwrap();
+    shutdown
+        .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     assert_eq!(report.elapsed.as_secs(), 3, "{report}");
     assert_eq!(results(&report), [Aborted, Skipped, Done]);
     assert_eq!(report.exit_code(), 71);
@@ -121,29 +131,49 @@ async fn errors_and_panics_are_reported() {
 
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
-    let plan = shutdown
-        .plan()
-        .hook(
+    shutdown
+        .add_step(
             Phase::Announce,
             Step::new("hook", |_| async { panics("in a hook") }),
         )
-        .flush(Step::new("early", |_| {
-            panics("before the first await");
-            std::future::ready(())
-        }))
-        .flush(Step::new("late", |_| async {
-            tokio::time::sleep(secs(1)).await;
-            panics("after it");
-        }))
-        .flush(Step::new("fails", |_| async { Err("disk full".into()) }))
-        .flush(Step::new("dropped", |_| async {
-            let _guard = PanicsWhenDropped;
-        }))
-        .close(Step::new("pool", |_| async {}))
-        .build()
+        .unwrap();
+    shutdown
+        .add_step(
+            Phase::Flush,
+            Step::new("early", |_| {
+                panics("before the first await");
+                std::future::ready(())
+            }),
+        )
+        .unwrap();
+    shutdown
+        .add_step(
+            Phase::Flush,
+            Step::new("late", |_| async {
+                tokio::time::sleep(secs(1)).await;
+                panics("after it");
+            }),
+        )
+        .unwrap();
+    shutdown
+        .add_step(
+            Phase::Flush,
+            Step::new("fails", |_| async { Err("disk full".into()) }),
+        )
+        .unwrap();
+    shutdown
+        .add_step(
+            Phase::Flush,
+            Step::new("dropped", |_| async {
+                let _guard = PanicsWhenDropped;
+            }),
+        )
+        .unwrap();
+    shutdown
+        .add_step(Phase::CloseResources, Step::new("pool", |_| async {}))
         .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     let expected = [Panicked, Panicked, Panicked, Failed, Panicked, Done];
     assert_eq!(results(&report), expected);
     let errors: Vec<_> = report
@@ -173,9 +203,9 @@ async fn a_run_that_is_dropped_aborts_its_steps() {
         let _flag = flag;
         std::future::pending::<()>().await;
     });
-    let plan = shutdown.plan().flush(queue).build().unwrap();
+    shutdown.add_step(Phase::Flush, queue).unwrap();
     shutdown.request("a test");
-    let run = tokio::time::timeout(secs(1), shutdown.run(plan)).await;
+    let run = tokio::time::timeout(secs(1), shutdown.run()).await;
     assert!(run.is_err());
     tokio::time::sleep(secs(1)).await;
     assert!(dropped.load(Ordering::Relaxed));
@@ -185,7 +215,6 @@ async fn a_run_that_is_dropped_aborts_its_steps() {
 #[derive(Clone, Debug)]
 struct AnyStep {
     phase: usize,
-    is_hook: bool,
     priority: i32,
     /// Milliseconds.
     deadline: Option<u64>,
@@ -196,15 +225,12 @@ struct AnyStep {
 fn any_step() -> impl Strategy<Value = AnyStep> {
     let deadline = prop::option::of(0..20_000_u64);
     let takes = prop::option::weighted(0.8, 0..8_000_u64);
-    (0..8_usize, any::<bool>(), -2..3, deadline, takes).prop_map(
-        |(phase, is_hook, priority, deadline, takes)| AnyStep {
-            phase,
-            is_hook,
-            priority,
-            deadline,
-            takes,
-        },
-    )
+    (0..8_usize, -2..3, deadline, takes).prop_map(|(phase, priority, deadline, takes)| AnyStep {
+        phase,
+        priority,
+        deadline,
+        takes,
+    })
 }
 
 /// Notes when a step began and ended, however it ended.
@@ -220,7 +246,7 @@ impl Drop for StepTimer {
 }
 
 proptest! {
-    /// Phases, hooks and priorities never overlap, and the deadline holds.
+    /// Phases and priorities never overlap, and the deadline holds.
     #[test]
     fn any_plan_runs_in_order_and_ends_in_time(
         steps in prop::collection::vec(any_step(), 0..12),
@@ -233,12 +259,11 @@ proptest! {
             .unwrap();
         let timings = Arc::default();
         let report = runtime.block_on(async {
-            let (_health, shutdown) = running();
-            let shutdown = shutdown.install().unwrap();
-            let mut plan = shutdown.plan();
+            let (_health, mut shutdown) = running();
             for (phase, deadline) in &phases {
-                plan = plan.phase_deadline(Phase::ALL[*phase], Duration::from_millis(*deadline));
+                shutdown = shutdown.phase_deadline(Phase::ALL[*phase], Duration::from_millis(*deadline));
             }
+            let shutdown = shutdown.install().unwrap();
             for (index, any) in steps.iter().enumerate() {
                 let (timings, takes) = (Arc::clone(&timings), any.takes);
                 let mut step = Step::new(index.to_string(), move |_| async move {
@@ -253,10 +278,10 @@ proptest! {
                     step = step.deadline(Duration::from_millis(deadline));
                 }
                 let phase = Phase::ALL[any.phase];
-                plan = if any.is_hook { plan.hook(phase, step) } else { plan.step(phase, step) };
+                shutdown.add_step(phase, step).unwrap();
             }
             shutdown.request("a test");
-            let report = shutdown.run(plan.build().unwrap()).await;
+            let report = shutdown.run().await;
             // Aborted steps are dropped by the runtime.
             tokio::task::yield_now().await;
             report
@@ -265,7 +290,7 @@ proptest! {
         let skipped = results(&report).iter().filter(|it| **it == Skipped).count();
         let timings = timings.lock().unwrap();
         prop_assert_eq!(timings.len() + skipped, steps.len(), "{}", report);
-        let order = |step: &AnyStep| (step.phase, !step.is_hook, step.priority);
+        let order = |step: &AnyStep| (step.phase, step.priority);
         for (first, _, end) in timings.iter() {
             for (second, start, _) in timings.iter() {
                 if order(&steps[*first]) < order(&steps[*second]) {

@@ -56,7 +56,10 @@ impl Journal {
 
 /// A shutdown without signal handlers and watchdog.
 pub(crate) fn in_process(health: &Health) -> ShutdownBuilder {
-    Shutdown::of(health).signals(None).watchdog(false)
+    Shutdown::builder(health)
+        .print_report(false)
+        .signals(None)
+        .watchdog(false)
 }
 
 /// A shutdown of a running node.

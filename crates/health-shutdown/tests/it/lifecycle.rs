@@ -5,26 +5,37 @@ use std::time::Duration;
 use health_core::{Probe, ReporterSpec, model::Lifecycle};
 use health_shutdown::{Phase, Reason, Step, StepResult};
 
-use crate::journal::{Journal, running};
+use crate::journal::{Journal, in_process, running};
+use crate::secs;
 
 #[tokio::test(start_paused = true)]
-async fn steps_run_by_phase_then_hooks_first_then_by_priority() {
+async fn steps_run_by_phase_then_by_priority() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.install().unwrap();
     let journal = Journal::new();
-    let plan = shutdown
-        .plan()
-        .last(journal.takes("endpoint", 1))
-        .flush(journal.takes("queue", 2).priority(1))
-        .flush(journal.takes("log", 1).priority(2))
-        .hook(Phase::Announce, journal.takes("deregister", 1))
-        .hook(Phase::Flush, journal.takes("notify", 0))
-        .stop_intake(journal.takes("http", 1))
-        .stop_intake(journal.takes("grpc", 3))
-        .build()
+    shutdown
+        .add_step(Phase::Final, journal.takes("endpoint", 1))
+        .unwrap();
+    shutdown
+        .add_step(Phase::Flush, journal.takes("queue", 2).priority(1))
+        .unwrap();
+    shutdown
+        .add_step(Phase::Flush, journal.takes("log", 1).priority(2))
+        .unwrap();
+    shutdown
+        .add_step(Phase::Announce, journal.takes("deregister", 1))
+        .unwrap();
+    shutdown
+        .add_step(Phase::Flush, journal.takes("notify", 0))
+        .unwrap();
+    shutdown
+        .add_step(Phase::StopIntake, journal.takes("http", 1))
+        .unwrap();
+    shutdown
+        .add_step(Phase::StopIntake, journal.takes("grpc", 3))
         .unwrap();
     shutdown.request("a test");
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     assert_eq!(
         journal.lines(),
         [
@@ -56,9 +67,8 @@ async fn readiness_fails_before_anything_stops_and_liveness_does_not() {
     let shutdown = shutdown.install().unwrap();
     assert!(health.verdict(Probe::Ready).passing);
     let node = health.clone();
-    let plan = shutdown
-        .plan()
-        .hook(
+    shutdown
+        .add_step(
             Phase::Announce,
             Step::new("probe", move |_| async move {
                 let ready = node.verdict(Probe::Ready).passing;
@@ -70,15 +80,14 @@ async fn readiness_fails_before_anything_stops_and_liveness_does_not() {
                 }
             }),
         )
-        .build()
         .unwrap();
     shutdown.request("a test");
-    // Before the plan runs.
+    // Before the steps run.
     assert!(!health.verdict(Probe::Ready).passing);
-    let report = shutdown.run(plan).await;
+    let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 0, "{report}");
     assert!(health.verdict(Probe::Live).passing);
-    assert_eq!(health.lifecycle(), Lifecycle::Stopping);
+    assert_eq!(health.lifecycle(), Lifecycle::Stopped);
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,7 +112,7 @@ async fn the_first_reason_counts_and_waiters_learn_it() {
 async fn a_request_before_the_start_ends_through_the_same_phases() {
     let health = health_core::Health::new();
     let reporter = health.reporter(ReporterSpec::new("migration")).unwrap();
-    let shutdown = crate::journal::in_process(&health).install().unwrap();
+    let shutdown = in_process(&health).install().unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| shutdown.request("from a thread without a runtime"));
     });
@@ -112,8 +121,10 @@ async fn a_request_before_the_start_ends_through_the_same_phases() {
         .await
         .unwrap();
     let journal = Journal::new();
-    let plan = shutdown.plan().close(journal.takes("file", 0)).build();
-    let report = shutdown.run(plan.unwrap()).await;
+    shutdown
+        .add_step(Phase::CloseResources, journal.takes("file", 0))
+        .unwrap();
+    let report = shutdown.run().await;
     drop(reporter);
     assert_eq!(report.steps[0].result, Some(StepResult::Done));
     assert_eq!(report.exit_code(), 0);
@@ -124,22 +135,20 @@ async fn the_report_can_be_read_during_the_shutdown() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
     let (reached, wait) = tokio::sync::oneshot::channel();
-    let plan = shutdown
-        .plan()
-        .flush(Step::new(
-            "queue",
-            |cx: health_shutdown::StepContext| async move {
+    shutdown
+        .add_step(
+            Phase::Flush,
+            Step::new("queue", |cx: health_shutdown::StepContext| async move {
                 cx.progress("3 of 9 written");
                 reached.send(()).unwrap();
                 tokio::time::sleep(Duration::from_secs(2)).await;
-            },
-        ))
-        .build()
+            }),
+        )
         .unwrap();
     shutdown.request("a test");
     let run = tokio::spawn({
         let shutdown = shutdown.clone();
-        async move { shutdown.run(plan).await }
+        async move { shutdown.run().await }
     });
     wait.await.unwrap();
     let report = shutdown.report().unwrap();
@@ -147,4 +156,50 @@ async fn the_report_can_be_read_during_the_shutdown() {
     assert_eq!(report.steps[0].result, None);
     assert_eq!(report.steps[0].note.as_deref(), Some("3 of 9 written"));
     assert_eq!(run.await.unwrap().steps[0].result, Some(StepResult::Done));
+}
+
+#[tokio::test(start_paused = true)]
+async fn settings_that_cannot_work_are_refused() {
+    let (health, shutdown) = running();
+    let shutdown = shutdown.install().unwrap();
+    let step = |name| Step::new(name, |_| async {});
+    shutdown.add_step(Phase::Flush, step("a")).unwrap();
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    let other = || in_process(&health);
+    for (error, expected) in [
+        (
+            shutdown.add_step(Phase::Final, step("a")).err(),
+            "two steps are named `a`",
+        ),
+        (
+            shutdown.add_step(Phase::Final, step("b")).err(),
+            "`final`, which has begun",
+        ),
+        (
+            shutdown
+                .add_step(Phase::Final, step("b").deadline(secs(26)))
+                .err(),
+            "step `b` is 26s",
+        ),
+        (
+            shutdown.spawn_worker("b", secs(0), |_| async {}).err(),
+            "`b` is zero",
+        ),
+        (
+            other()
+                .phase_deadline(Phase::Flush, secs(26))
+                .install()
+                .err(),
+            "phase `flush` is 26s",
+        ),
+        (
+            other().drain_delay(secs(25)).install().err(),
+            "leaves nothing of the deadline",
+        ),
+        (other().install().err(), "registered already"),
+    ] {
+        let error = error.unwrap().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
 }

@@ -9,7 +9,7 @@ use health_core::{
     Health, ReporterSpec,
     extension::{CriticalFailure, Guard, Veto},
 };
-use health_shutdown::{CriticalPolicy, Step};
+use health_shutdown::{Phase, Step};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
@@ -46,36 +46,33 @@ fn subscribe() -> (impl Sized, Receiver<String>) {
     (guard, lines)
 }
 
-struct VetoingGuard;
+pub(crate) struct VetoingGuard;
 
 #[async_trait]
 impl Guard for VetoingGuard {
     async fn permit(&self, _: &CriticalFailure) -> Result<(), Veto> {
-        Err(Veto::new("an operator keeps it up"))
+        Err(Veto::new("redis://:hunter2@cache"))
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_critical_failure_is_logged_with_what_follows_from_it() {
-    let dry_run = CriticalPolicy::dry_run().grace(secs(0)).sustained(secs(5));
     for (policy, start, end) in [
         (policy(), "shutdown begins", ""),
-        (
-            dry_run.jitter(secs(0)),
-            "dry run: a shutdown would begin",
-            "",
-        ),
+        (policy().dry_run(), "dry run: a shutdown would begin", ""),
         (
             policy().guard(VetoingGuard),
             "a guard vetoed the shutdown",
-            "veto=an operator keeps it up retry=5s",
+            "veto=redis://***@cache retry=5s",
         ),
     ] {
         let (_subscriber, lines) = subscribe();
         let health = Health::new();
         let db = health.reporter(ReporterSpec::new("db").critical());
-        let shutdown = in_process(&health).install().unwrap();
-        shutdown.on_critical_failure(policy);
+        let _shutdown = in_process(&health)
+            .on_critical_failure(policy)
+            .install()
+            .unwrap();
         health.start().unwrap();
         let db = db.unwrap();
         db.set_unhealthy("refused");
@@ -122,16 +119,72 @@ async fn a_subscriber_that_blocks_delays_nothing() {
     let _subscriber = tracing::subscriber::set_default(BlockingSubscriber);
     let shutdown = shutdown.install().unwrap();
     // More lines than the log can hold.
-    let mut plan = shutdown.plan().flush(Journal::new().hangs("queue"));
+    shutdown
+        .add_step(Phase::Flush, Journal::new().hangs("queue"))
+        .unwrap();
     for number in 0..1_000 {
         let fails = Step::new(format!("step {number}"), |_| async { Err("gone".into()) });
-        plan = plan.stop_service(fails);
+        shutdown.add_step(Phase::StopServices, fails).unwrap();
     }
     shutdown.request("a test");
     shutdown.request("another");
     assert!(!health.verdict(health_core::Probe::Ready).passing);
-    let report = shutdown.run(plan.build().unwrap()).await;
+    let report = shutdown.run().await;
     // The drain delay of 5 s, the deadline of the step of 5 s, and 500 ms.
     assert_eq!(report.elapsed.as_millis() / 100, 105, "{report}");
     assert_eq!(report.exit_code(), 71);
+}
+
+/// The log up to the line that contains `last`.
+fn read_until(lines: &Receiver<String>, last: &str) -> String {
+    let mut log = String::new();
+    while !log.contains(last) {
+        log += &lines.recv_timeout(Duration::from_mins(1)).unwrap();
+    }
+    log
+}
+
+#[tokio::test(start_paused = true)]
+async fn credentials_reach_neither_the_log_nor_the_report() {
+    const URL: &str = "postgres://app:hunter2@db/x";
+    let (_subscriber, lines) = subscribe();
+    let shutdown = running().1.install().unwrap();
+    let step = Step::new("pool", |cx| async move {
+        cx.progress(URL);
+        Err(URL.into())
+    });
+    shutdown.add_step(Phase::Flush, step).unwrap();
+    shutdown.request(URL);
+    shutdown.request(URL);
+    shutdown
+        .spawn_worker("ingest", secs(1), |_| async { panic!("{URL}") })
+        .unwrap();
+    let text = shutdown.run().await.to_json() + &read_until(&lines, "phase=final");
+    assert!(
+        text.contains("***@db") && !text.contains("hunter2"),
+        "{text}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_setting_without_effect_gives_one_warning() {
+    for (policy, warning) in [
+        (policy().only(["bd"]), "names `bd`"),
+        (policy().except(["bd"]), "names `bd`"),
+        (policy(), "covers no check"),
+        (policy(), "until `Health::start` is called"),
+    ] {
+        let (_subscriber, lines) = subscribe();
+        let shutdown = in_process(&Health::new())
+            .on_critical_failure(policy)
+            .install()
+            .unwrap();
+        tokio::time::timeout(secs(1), shutdown.run())
+            .await
+            .unwrap_err();
+        shutdown.request("a test");
+        assert_eq!(shutdown.run().await.exit_code(), 0);
+        let log = read_until(&lines, "phase=final");
+        assert_eq!(log.matches(warning).count(), 1, "{log}");
+    }
 }

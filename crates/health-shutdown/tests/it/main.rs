@@ -1,6 +1,6 @@
 //! Shutdowns within a process, with paused time where time matters.
 //!
-//! Signals and the end of the process are tested with the examples.
+//! `exits` runs child processes. The system tests cover signals.
 #![allow(
     clippy::indexing_slicing,
     clippy::panic,
@@ -15,15 +15,17 @@
 mod axum;
 mod critical;
 mod deadlines;
+#[cfg(unix)]
+mod exits;
+mod extension;
 mod journal;
 mod lifecycle;
 mod log;
-#[cfg(feature = "prometheus")]
-mod metrics;
 mod panics;
-mod requested;
-mod section;
+mod servers;
 mod steps;
+mod termination;
+mod workers;
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use health_core::{
     extension::{CriticalFailure, Guard, Veto},
     model::Cause,
 };
-use health_shutdown::{CriticalPolicy, Reason, Step};
+use health_shutdown::{CriticalPolicy, Phase, Reason, Step};
 use health_testkit::harness::{alone, eventually};
 
 use crate::journal::in_process;
@@ -49,10 +49,8 @@ async fn process_with_a_panic_hook() {
         .register(blocking_fn("blocking", |_| panics("a blocking check")))
         .unwrap();
     let shutdown = in_process(&health).drain_delay(Duration::ZERO).on_panic();
-    let shutdown = shutdown.install().unwrap();
-    let policy = CriticalPolicy::enforce().after(1).sustained(Duration::ZERO);
-    let policy = policy.grace(Duration::ZERO).jitter(Duration::ZERO);
-    shutdown.on_critical_failure(policy.guard(PanickingGuard));
+    let policy = CriticalPolicy::after(Duration::ZERO).guard(PanickingGuard);
+    let shutdown = shutdown.on_critical_failure(policy).install().unwrap();
     health.start().unwrap();
     let panicked = |name| {
         health
@@ -71,13 +69,13 @@ async fn process_with_a_panic_hook() {
     assert!(!shutdown.is_announced());
 
     let step = Step::new("queue", |_| async { panics("a step") });
-    let plan = shutdown.plan().flush(step).build().unwrap();
+    shutdown.add_step(Phase::Flush, step).unwrap();
     tokio::spawn(async { panics("a task") }).await.unwrap_err();
     let Reason::Panic(reason) = shutdown.announced().await else {
         panic!("another reason");
     };
     assert!(reason.starts_with("a task ("), "{reason}");
-    assert_eq!(shutdown.run(plan).await.exit_code(), 71);
+    assert_eq!(shutdown.run().await.exit_code(), 71);
     for message in ["a check", "a blocking check", "a guard", "a task", "a step"] {
         assert!(
             messages.lock().unwrap().iter().any(|it| it == message),

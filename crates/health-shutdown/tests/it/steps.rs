@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_shutdown::{Step, StepReport, StepResult};
+use health_shutdown::{Phase, Step, StepReport, StepResult};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -16,9 +16,9 @@ const fn millis(millis: u64) -> Duration {
 async fn run(step: Step) -> StepReport {
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
-    let plan = shutdown.plan().stop_service(step).build().unwrap();
+    shutdown.add_step(Phase::StopServices, step).unwrap();
     shutdown.request("a test");
-    shutdown.run(plan).await.steps.remove(0)
+    shutdown.run().await.steps.remove(0)
 }
 
 /// The result and the error.
@@ -192,7 +192,7 @@ mod processes {
     }
 
     #[tokio::test]
-    async fn a_process_does_not_outlive_its_plan() {
+    async fn a_process_does_not_outlive_its_step() {
         let (child, pid) = start("echo $$; exec sleep 1000", false).await;
         drop(Step::process("child", child));
         until_gone(pid).await;

@@ -18,7 +18,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use health_core::Health;
-use health_shutdown::{Shutdown, Step};
+use health_shutdown::{Phase, Shutdown, Step};
 use tokio::runtime::Builder;
 use tokio_graceful_shutdown::{SubsystemBuilder, SubsystemHandle, Toplevel};
 use tokio_util::sync::CancellationToken;
@@ -55,11 +55,10 @@ fn main() -> Result<()> {
 /// Each step is a closure.
 async fn closures() -> Result<Duration> {
     let shutdown = install()?;
-    let mut plan = shutdown.plan();
     for number in 0..STEPS {
-        plan = plan.stop_service(Step::new(name(number), |_| async {}));
+        shutdown.add_step(Phase::StopServices, Step::new(name(number), |_| async {}))?;
     }
-    let end = shutdown.run(plan.build()?);
+    let end = shutdown.run();
     let (report, time) = measure(end, async {}, || shutdown.request("bench")).await;
     ensure(report.exit_code() == 0 && report.steps.len() == STEPS)?;
     Ok(time)
@@ -68,7 +67,6 @@ async fn closures() -> Result<Duration> {
 /// Each step is a task that waits for its token.
 async fn tasks() -> Result<Duration> {
     let shutdown = install()?;
-    let mut plan = shutdown.plan();
     let started = Arc::new(AtomicUsize::new(0));
     for number in 0..STEPS {
         let (token, started) = (CancellationToken::new(), Arc::clone(&started));
@@ -77,9 +75,9 @@ async fn tasks() -> Result<Duration> {
             started.fetch_add(1, Ordering::Relaxed);
             cancelled.await;
         });
-        plan = plan.stop_service(Step::task(name(number), token, task));
+        shutdown.add_step(Phase::StopServices, Step::task(name(number), token, task))?;
     }
-    let end = shutdown.run(plan.build()?);
+    let end = shutdown.run();
     let request = || shutdown.request("bench");
     let (report, time) = measure(end, wait_for_all(&started), request).await;
     ensure(report.exit_code() == 0 && report.steps.len() == STEPS)?;
@@ -89,8 +87,9 @@ async fn tasks() -> Result<Duration> {
 fn install() -> Result<Shutdown> {
     let health = Health::new();
     health.start()?;
-    let shutdown = Shutdown::of(&health).signals(None).watchdog(false);
+    let shutdown = Shutdown::builder(&health).signals(None).watchdog(false);
     Ok(shutdown
+        .print_report(false)
         .deadline(DEADLINE)
         .drain_delay(Duration::ZERO)
         .install()?)

@@ -9,7 +9,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
 use super::{Signal, SignalState, Signals, perform};
 use crate::clock;
-use crate::shutdown::Inner;
+use crate::state::Inner;
 
 /// Installs the handlers.
 ///

@@ -9,7 +9,7 @@ use tokio::signal::windows;
 
 use super::{Signal, SignalState, Signals, perform};
 use crate::clock;
-use crate::shutdown::Inner;
+use crate::state::Inner;
 
 /// Installs the handlers, which stay until the process ends.
 pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> {

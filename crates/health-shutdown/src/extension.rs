@@ -1,0 +1,72 @@
+//! Contributes the shutdown's phase, report, metrics and section to the node.
+
+use std::sync::Weak;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use health_core::extension::{Extension, ExtensionState, Metric, Section};
+use health_core::model::Phase;
+
+use crate::report::ShutdownReport;
+use crate::section;
+use crate::state::Inner;
+
+pub(crate) const NAME: &str = "shutdown";
+
+pub(crate) struct ShutdownExtension(pub(crate) Weak<Inner>);
+
+impl ShutdownExtension {
+    fn report(&self) -> Option<ShutdownReport> {
+        Some(self.0.upgrade()?.begun.get()?.report())
+    }
+}
+
+impl Extension for ShutdownExtension {
+    fn state(&self, state: &mut ExtensionState) {
+        state.shutdown_phase = self.report().and_then(|report| report.phase);
+    }
+
+    fn json(&self) -> Option<serde_json::Value> {
+        serde_json::to_value(self.report()?).ok()
+    }
+
+    #[allow(clippy::cast_precision_loss, reason = "the counts are small")]
+    fn metrics(&self) -> Vec<Metric> {
+        let Some(shutdown) = self.0.upgrade() else {
+            return Vec::new();
+        };
+        let progress = self
+            .report()
+            .map(|it| (it.phase, it.elapsed, it.steps_left()));
+        let (phase, elapsed, steps_left) = progress.unwrap_or_default();
+        let phases = Phase::ALL.map(|it| ([it.as_str()], f64::from(phase == Some(it))));
+        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed) as f64;
+        vec![
+            Metric::gauge("health_shutdown_phase", "The phase of the shutdown.")
+                .series(["phase"], phases),
+            Metric::gauge(
+                "health_shutdown_elapsed_seconds",
+                "Time since the shutdown began.",
+            )
+            .value(elapsed.as_secs_f64()),
+            Metric::gauge("health_shutdown_steps_left", "Steps that have not ended.")
+                .value(steps_left as f64),
+            Metric::counter(
+                "health_shutdown_critical_failures_total",
+                "Critical failures that were confirmed.",
+            )
+            .value(count(&shutdown.critical.confirmed)),
+            Metric::counter(
+                "health_shutdown_dry_runs_total",
+                "Critical failures that were only logged.",
+            )
+            .value(count(&shutdown.critical.dry_runs)),
+            Metric::counter("health_shutdown_vetoes_total", "Vetoes of guards.")
+                .value(count(&shutdown.critical.vetoes)),
+        ]
+    }
+
+    fn section(&self) -> Option<Section> {
+        let rows = section::rows(&self.report()?, self.0.upgrade()?.deadline);
+        Some(Section::new("Shutdown", rows))
+    }
+}

@@ -1,0 +1,65 @@
+//! Runs a server until the shutdown has drained it.
+
+use std::panic::resume_unwind;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use health_core::integration::catch_panic;
+use health_core::model::Phase;
+use tokio::runtime::Handle;
+use tokio_util::sync::WaitForCancellationFutureOwned;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::report::Reason;
+use crate::state::Inner;
+use crate::step::{Step, TaskOutput};
+
+const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taking requests; \
+                               pass `stop` to its graceful shutdown";
+
+/// A future that completes when a server must stop taking requests: after the drain delay, when
+/// [`Phase::StopIntake`] begins. Cancel safe.
+#[derive(Debug)]
+#[must_use = "pass it to the server's graceful shutdown"]
+pub struct StopSignal(Pin<Box<WaitForCancellationFutureOwned>>);
+
+impl Future for StopSignal {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        self.0.as_mut().poll(cx)
+    }
+}
+
+/// Starts the server, and adds the step that waits for it.
+pub(crate) fn spawn<S>(
+    shutdown: &Arc<Inner>,
+    runtime: &Handle,
+    name: String,
+    server: impl FnOnce(StopSignal) -> S,
+) where
+    S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+{
+    let stop = StopSignal(Box::pin(shutdown.intake_closed.clone().cancelled_owned()));
+    let server = server(stop).into_future();
+    let reason = Reason::Requested(format!("the server `{name}` ended"));
+    let handle = Arc::downgrade(shutdown);
+    let task = AbortOnDropHandle::new(runtime.spawn(async move {
+        let result = catch_panic(|| async { server.await.into_result() }).await;
+        match handle.upgrade() {
+            Some(shutdown) if !shutdown.intake_closed.is_cancelled() => {
+                shutdown.begin(reason);
+                result.map(|result| result.and(Err(ENDED_TOO_EARLY.into())))
+            }
+            _ => result,
+        }
+    }));
+    let running = task.abort_handle();
+    let mut step = Step::new(name, |_| async {
+        let panicked = |message| resume_unwind(Box::new(message));
+        task.await?.unwrap_or_else(panicked)
+    });
+    step.task = Some(running);
+    shutdown.insert_step(Phase::DrainInFlight, step);
+}

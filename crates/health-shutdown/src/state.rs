@@ -1,0 +1,188 @@
+//! The state that the handles, triggers and tasks of one shutdown share.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::time::Duration;
+
+use health_core::integration::{begin_shutdown_deferring_logs, redaction};
+use health_core::model::{Phase, ReadinessOverride};
+use health_core::{Health, Probe};
+use tokio::sync::{OnceCell, SetOnce};
+use tokio_util::sync::CancellationToken;
+
+use crate::log::BackgroundLog;
+use crate::output::Output;
+use crate::plan::Plan;
+use crate::progress::ShutdownProgress;
+use crate::report::{Reason, StepReport};
+use crate::step::Step;
+#[cfg(all(feature = "systemd", unix))]
+use crate::systemd::SystemdNotifier;
+use crate::triggers::policy::CriticalPolicy;
+use crate::watchdog::Watchdog;
+
+#[derive(Debug)]
+pub(crate) struct Inner {
+    pub(crate) health: Health,
+    pub(crate) deadline: Duration,
+    pub(crate) drain_delay: Duration,
+    pub(crate) phase_deadlines: BTreeMap<Phase, Duration>,
+    pub(crate) policy: Option<CriticalPolicy>,
+    pub(crate) plan: Mutex<Plan>,
+    /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
+    pub(crate) triggered: AtomicBool,
+    pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
+    /// Cancelled when servers are to stop taking requests.
+    pub(crate) intake_closed: CancellationToken,
+    /// Completed by the first call of `Shutdown::run`.
+    pub(crate) run_called: Once,
+    /// Set when the steps have run and the report is written.
+    pub(crate) ended: OnceCell<()>,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) critical: CriticalCounters,
+    pub(crate) log: BackgroundLog,
+    pub(crate) output: Arc<Output>,
+    pub(crate) watchdog: Option<Watchdog>,
+    #[cfg(all(feature = "systemd", unix))]
+    pub(crate) systemd: Option<SystemdNotifier>,
+}
+
+/// What is known about all workers together.
+#[derive(Debug, Default)]
+pub(crate) struct Workers {
+    /// The first failure.
+    pub(crate) failure: OnceLock<Reason>,
+    pub(crate) has_hung: AtomicBool,
+    /// How many workers occupy a thread now.
+    pub(crate) polled: AtomicUsize,
+}
+
+/// Counters for the metrics.
+#[derive(Debug, Default)]
+pub(crate) struct CriticalCounters {
+    pub(crate) confirmed: AtomicU64,
+    pub(crate) dry_runs: AtomicU64,
+    pub(crate) vetoes: AtomicU64,
+}
+
+impl Inner {
+    pub(crate) fn plan(&self) -> MutexGuard<'_, Plan> {
+        self.plan.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a step to the plan and to the report.
+    pub(crate) fn insert_step(&self, phase: Phase, step: Step) {
+        let report = StepReport {
+            priority: step.priority,
+            task: step.task.clone(),
+            ..StepReport::new(&self.health.redact(&step.name), phase)
+        };
+        let mut plan = self.plan();
+        plan.insert(phase, step);
+        match self.begun.get() {
+            Some(progress) => progress.update(|all, _| all.steps.push(report)),
+            None => plan.reports.push(report),
+        }
+    }
+
+    /// Begins the shutdown. Only the first reason counts.
+    pub(crate) fn begin(&self, reason: Reason) {
+        let reason = reason.redact(&self.health);
+        if self.triggered.swap(true, Ordering::AcqRel) {
+            self.log
+                .write(move || tracing::info!(%reason, "a shutdown has begun already"));
+            return;
+        }
+        // A worker whose restart a guard still vetoes has failed first.
+        let reason = self.workers.failure.get().cloned().unwrap_or(reason);
+        // Locked until `begun` is set, so that each step is in the report.
+        let mut plan = self.plan();
+        let steps = mem::take(&mut plan.reports);
+        let progress = ShutdownProgress::new(reason.clone(), steps, redaction(&self.health));
+        let progress = Arc::new(progress);
+        // Armed first, because the deadline must hold even if the rest blocks.
+        self.exit_within(self.deadline, &progress);
+        // Read now, because a stopping node counts as alive.
+        let liveness = liveness_failures(&self.health);
+        let run_called = self.run_called.is_completed();
+        progress.update(|report, _| {
+            report.liveness_failures = liveness;
+            report.run_called = run_called;
+        });
+        // Nothing may stop while readiness still passes.
+        let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
+        let deadline = self.deadline;
+        self.log.write(move || {
+            transitions.write();
+            tracing::info!(%reason, ?deadline, "shutdown begins");
+            if !run_called {
+                tracing::warn!(
+                    "no step runs until the program calls `Shutdown::run` or `Shutdown::serve`"
+                );
+            }
+        });
+        let _ = self.begun.set(Arc::clone(&progress));
+        drop(plan);
+        // Does not report liveness, because the runtime may be blocked.
+        #[cfg(all(feature = "systemd", unix))]
+        self.notify_systemd(false);
+        self.output.write_termination_log(&progress);
+    }
+
+    /// Has the watchdog, if it is on, end the process after `time` at the latest.
+    pub(crate) fn exit_within(&self, time: Duration, progress: &Arc<ShutdownProgress>) {
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.arm(time, Arc::clone(progress));
+        }
+    }
+
+    /// Tells servers to stop taking requests, and ends event streams, because servers would wait for them.
+    pub(crate) fn close_intake(&self) {
+        self.health.close_streams();
+        self.intake_closed.cancel();
+    }
+
+    /// Notifies systemd regularly while the node runs.
+    #[cfg(all(feature = "systemd", unix))]
+    pub(crate) fn spawn_systemd_task(self: &Arc<Self>) {
+        let Some(systemd) = &self.systemd else { return };
+        let (handle, interval) = (Arc::downgrade(self), systemd.interval());
+        self.health.spawn(async move {
+            while let Some(shutdown) = handle.upgrade() {
+                shutdown.notify_systemd(shutdown.health.verdict(Probe::Live).passing);
+                drop(shutdown);
+                tokio::time::sleep(interval).await;
+            }
+        });
+    }
+
+    #[cfg(all(feature = "systemd", unix))]
+    fn notify_systemd(&self, is_alive: bool) {
+        let Some(systemd) = &self.systemd else { return };
+        let report = || self.begun.get().map(|progress| progress.report());
+        if let Err(error) = systemd.notify(&self.health, report, self.deadline, is_alive) {
+            self.log
+                .write(move || tracing::debug!(%error, "cannot notify systemd"));
+        }
+    }
+}
+
+/// Why an orchestrator may have stopped the node: failing liveness checks, and a stall.
+fn liveness_failures(health: &Health) -> Vec<String> {
+    let (live, report) = (health.verdict(Probe::Live), health.report());
+    if live.passing {
+        return match &report.readiness_override {
+            Some(stall @ ReadinessOverride::Stalled(_)) => vec![stall.to_string()],
+            _ => Vec::new(),
+        };
+    }
+    let checks = report.checks.iter();
+    let failing = checks
+        .filter(|check| check.counted && check.impact_for(Probe::Live).is_some())
+        .filter_map(|check| Some(format!("check `{}`: {}", check.name(), check.problem()?)));
+    std::iter::once(live.message.to_string())
+        .chain(failing)
+        .collect()
+}

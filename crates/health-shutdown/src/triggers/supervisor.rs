@@ -1,0 +1,223 @@
+//! Runs a worker, and begins a shutdown when it fails.
+//!
+//! A task supervises the worker. A thread watches it too, because a worker may block the runtime of that task.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::thread::{self, Builder};
+use std::time::Duration;
+
+use health_core::integration::{catch_panic, error_chain};
+use health_core::model::Phase;
+use health_core::{Reporter, ReporterSpec};
+use tokio::runtime::Handle;
+use tokio::sync::SetOnce;
+use tokio::task::AbortHandle;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::critical::await_permission;
+use crate::error::Error;
+use crate::report::Reason;
+use crate::state::{Inner, Workers};
+use crate::step::{Step, TaskOutput};
+use crate::worker::{HangDetector, Worker};
+
+/// Requests in flight may still need the workers, and later steps flush what the workers wrote.
+const PHASE: Phase = Phase::StopServices;
+/// A runtime is blocked if it runs no new task within so many ticks.
+const BLOCKED_TICKS: u32 = 20;
+const BLOCKED_TICK: Duration = Duration::from_millis(100);
+
+const IGNORED_STOP: &str =
+    "a worker must return when `idle` returns `None`, or when `is_stopping` is true";
+
+struct Supervisor {
+    name: String,
+    timeout: Duration,
+    worker: Worker,
+    shutdown: Weak<Inner>,
+    all: Arc<Workers>,
+    /// Whether the worker occupies a thread now.
+    is_polled: AtomicBool,
+    result: SetOnce<Result<(), String>>,
+}
+
+/// Starts the worker, and adds the step that stops it.
+pub(crate) fn spawn<F, Fut>(
+    shutdown: &Arc<Inner>,
+    runtime: &Handle,
+    name: String,
+    timeout: Duration,
+    work: F,
+) -> Result<(), Error>
+where
+    F: FnOnce(Worker) -> Fut,
+    Fut: Future<Output: TaskOutput> + Send + 'static,
+{
+    if timeout.is_zero() {
+        return Err(Error::ZeroTimeout(name));
+    }
+    shutdown.plan().check(PHASE, &name)?;
+    let reporter = shutdown
+        .health
+        .reporter(ReporterSpec::new(&name).critical().live())?;
+    reporter.set_healthy();
+    let supervisor = Arc::new(Supervisor {
+        name,
+        timeout,
+        worker: Worker::new(),
+        shutdown: Arc::downgrade(shutdown),
+        all: Arc::clone(&shutdown.workers),
+        is_polled: AtomicBool::new(false),
+        result: SetOnce::new(),
+    });
+    let work = work(supervisor.worker.clone());
+    let task = AbortOnDropHandle::new(runtime.spawn(Arc::clone(&supervisor).run(work)));
+    let running = task.abort_handle();
+    let watch = {
+        let (supervisor, runtime, task) =
+            (Arc::clone(&supervisor), runtime.clone(), running.clone());
+        move || supervisor.watch(&runtime, &task)
+    };
+    let thread = Builder::new().name("worker-watchdog".to_owned());
+    thread.spawn(watch).map_err(Error::Watchdog)?;
+    let supervision = runtime.spawn(Arc::clone(&supervisor).supervise(task, reporter));
+    let mut supervision = AbortOnDropHandle::new(supervision);
+
+    let mut step = Step::new(supervisor.name.clone(), |cx| async move {
+        supervisor.worker.stop();
+        if cx
+            .token()
+            .run_until_cancelled(&mut supervision)
+            .await
+            .is_none()
+        {
+            cx.progress(IGNORED_STOP);
+        }
+        Ok(supervisor.result.wait().await.clone()?)
+    });
+    step.task = Some(running);
+    step.drains = Some(timeout);
+    shutdown.insert_step(PHASE, step);
+    Ok(())
+}
+
+impl Supervisor {
+    /// The worker's task.
+    async fn run(self: Arc<Self>, work: impl Future<Output: TaskOutput>) {
+        let work = || async { work.await.into_result().map_err(|it| error_chain(&*it)) };
+        let mut work = pin!(catch_panic(work));
+        let ended = poll_fn(|cx| {
+            self.is_polled.store(true, Ordering::Relaxed);
+            self.all.polled.fetch_add(1, Ordering::Relaxed);
+            let poll = work.as_mut().poll(cx);
+            self.all.polled.fetch_sub(1, Ordering::Relaxed);
+            self.is_polled.store(false, Ordering::Relaxed);
+            poll
+        });
+        let is_triggered = |it: Arc<Inner>| it.triggered.load(Ordering::Acquire);
+        match ended.await {
+            Ok(Ok(())) if self.shutdown.upgrade().is_none_or(is_triggered) => {
+                let _ = self.result.set(Ok(()));
+            }
+            Ok(Ok(())) => self.fail("returned before the shutdown"),
+            Ok(Err(error)) => self.fail(&format!("failed: {error}")),
+            Err(panic) => self.fail(&format!("panicked: {panic}")),
+        }
+    }
+
+    /// Waits until the worker ends or hangs, and begins the shutdown if it has failed.
+    async fn supervise(self: Arc<Self>, task: AbortOnDropHandle<()>, reporter: Reporter) {
+        let mut detector = HangDetector::new(self.timeout);
+        let result = loop {
+            match tokio::time::timeout(detector.tick(), self.result.wait()).await {
+                Ok(result) => break result,
+                Err(_) if detector.observe(self.worker.beats()) => self.fail_as_hung(),
+                Err(_) => {}
+            }
+        };
+        drop(task);
+        let (Err(failure), Some(shutdown)) = (result, self.shutdown.upgrade()) else {
+            return reporter.freeze();
+        };
+        shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
+        // The restart comes first, because a report writes to the log, which may block.
+        let restart = async {
+            tokio::select! {
+                biased;
+                _ = shutdown.begun.wait() => {}
+                () = await_permission(&shutdown, &self.name, failure) => {
+                    shutdown.begin(Reason::Worker(failure.clone()));
+                }
+            }
+        };
+        let report = async {
+            reporter.set_unhealthy(failure.clone());
+            reporter.freeze();
+        };
+        futures_util::future::join(restart, report).await;
+    }
+
+    /// The thread: detects a hang without the runtime, and ends the process if no step can run.
+    fn watch(&self, runtime: &Handle, task: &AbortHandle) {
+        let mut detector = HangDetector::new(self.timeout);
+        while !self.result.initialized() && !task.is_finished() {
+            thread::sleep(detector.tick());
+            // If another worker blocks the runtime, the failure is that worker's.
+            let may_be_starved = !self.is_polled.load(Ordering::Relaxed)
+                && self.all.polled.load(Ordering::Relaxed) > 0;
+            if detector.observe(self.worker.beats()) && !may_be_starved {
+                self.fail_as_hung();
+            }
+        }
+        let Some(Err(failure)) = self.result.get() else {
+            return;
+        };
+        loop {
+            let is_blocked = is_blocked(runtime);
+            let Some(shutdown) = self.shutdown.upgrade().filter(|_| !task.is_finished()) else {
+                return;
+            };
+            if is_blocked {
+                shutdown.begin(Reason::Worker(failure.clone()));
+                if let Some(progress) = shutdown.begun.get()
+                    && matches!(progress.reason, Reason::Worker(_))
+                {
+                    shutdown.exit_within(Duration::ZERO, progress);
+                }
+                return;
+            }
+        }
+    }
+
+    fn fail_as_hung(&self) {
+        self.all.has_hung.store(true, Ordering::Relaxed);
+        self.fail(&format!(
+            "is hung: no progress for {:?}; wait for work in `worker.idle(..)`, \
+             and call `worker.beat()` during a long job",
+            self.timeout
+        ));
+    }
+
+    fn fail(&self, how: &str) {
+        if let Some(shutdown) = self.shutdown.upgrade() {
+            let failure = shutdown
+                .health
+                .redact(&format!("worker `{}` {how}", self.name));
+            let _ = self.all.failure.set(Reason::Worker(failure.clone()));
+            let _ = self.result.set(Err(failure));
+        }
+    }
+}
+
+/// Whether `runtime` fails to run a new task. The task also wakes a parked thread, which takes over the timers and
+/// sockets from a blocked one.
+fn is_blocked(runtime: &Handle) -> bool {
+    let probe = runtime.spawn(async {});
+    (0..BLOCKED_TICKS).all(|_| {
+        thread::sleep(BLOCKED_TICK);
+        !probe.is_finished()
+    })
+}

@@ -1,0 +1,63 @@
+//! What the shutdown contributes to its node.
+
+use async_trait::async_trait;
+use health_core::extension::Extension;
+use health_shutdown::Phase;
+
+use crate::journal::{Journal, running};
+use crate::secs;
+
+#[tokio::test(start_paused = true)]
+async fn the_node_shows_the_shutdown_without_further_wiring() {
+    let (health, shutdown) = running();
+    let shutdown = shutdown.install().unwrap();
+    let metric = |name: &str| {
+        let mut metrics = health.extension_metrics().into_iter();
+        let samples = metrics.find(|it| it.name == name).unwrap().samples;
+        samples.iter().map(|it| it.value).collect::<Vec<_>>()
+    };
+    shutdown
+        .add_step(Phase::Flush, Journal::new().takes("queue", 2))
+        .unwrap();
+    assert_eq!(metric("health_shutdown_steps_left"), [0.0]);
+    assert_eq!(metric("health_shutdown_vetoes_total"), [0.0]);
+    assert_eq!(health.extension_json("shutdown"), None);
+    assert!(health.extension_sections().is_empty());
+
+    shutdown.request("a test");
+    let during = async {
+        tokio::time::sleep(secs(6)).await;
+        assert_eq!(health.extension_state().shutdown_phase, Some(Phase::Flush));
+        assert_eq!(metric("health_shutdown_steps_left"), [1.0]);
+        assert_eq!(metric("health_shutdown_elapsed_seconds"), [6.0]);
+        assert_eq!(metric("health_shutdown_phase")[4..7], [0.0, 1.0, 0.0]);
+        let json = health.extension_json("shutdown").unwrap();
+        assert_eq!(json["phase"], "flush");
+        assert_eq!(json["steps"][0]["name"], "queue");
+        let rows = &health.extension_sections()["shutdown"].rows;
+        assert!(rows.iter().any(|row| row.name == "queue"));
+    };
+    let _ = tokio::join!(shutdown.run(), during);
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_extensions_stop_last_and_cannot_overrun_the_deadline() {
+    struct Hangs(Journal);
+
+    #[async_trait]
+    impl Extension for Hangs {
+        async fn stop(&self) {
+            self.0.note("stop");
+            std::future::pending::<()>().await;
+        }
+    }
+
+    let (health, shutdown) = running();
+    let shutdown = shutdown.deadline(secs(2)).install().unwrap();
+    let journal = Journal::new();
+    health.attach("hangs", Hangs(journal.clone())).unwrap();
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    journal.note("end");
+    assert_eq!(journal.lines(), ["0.4 stop", "2.0 end"]);
+}

@@ -1,0 +1,51 @@
+//! When servers stop, and how long their requests may take.
+
+use health_shutdown::{Phase, StepResult, StopSignal};
+use tokio::time::{sleep, timeout};
+
+use crate::journal::{Journal, running};
+use crate::secs;
+
+#[tokio::test(start_paused = true)]
+async fn a_request_may_use_the_deadline_with_or_without_later_steps() {
+    for has_step in [false, true] {
+        for (request, code, running_then) in [(15, 0, &[][..]), (99, 124, &["server"])] {
+            let shutdown = running().1.install().unwrap();
+            if has_step {
+                shutdown
+                    .add_step(Phase::Flush, Journal::new().takes("queue", 2))
+                    .unwrap();
+            }
+            shutdown.request("a test");
+            let server = |stop: StopSignal| async move {
+                stop.await;
+                sleep(secs(request)).await;
+            };
+            let report = shutdown.serve(server).await;
+            assert_eq!(report.exit_code(), code, "{report}");
+            assert_eq!(report.still_running, running_then);
+            let flushed = report.steps.get(1).and_then(|step| step.result);
+            assert_eq!(flushed, has_step.then_some(StepResult::Done));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn servers_and_streams_stop_after_the_drain_delay_or_when_the_run_is_cancelled() {
+    for (init, run, expected) in [(0, 99, "5.0 stop"), (9, 99, "9.0 stop"), (0, 1, "1.0 stop")] {
+        let (health, shutdown) = running();
+        let shutdown = shutdown.install().unwrap();
+        let journal = Journal::new();
+        let notes = journal.clone();
+        shutdown.request("a test");
+        sleep(secs(init)).await;
+        let serve = shutdown.serve(|stop| async move {
+            stop.await;
+            health.streams_closed().await;
+            notes.note("stop");
+        });
+        let _ = timeout(secs(run), serve).await;
+        assert_eq!(shutdown.run().await.exit_code(), 0);
+        assert_eq!(journal.lines(), [expected]);
+    }
+}

@@ -1,0 +1,102 @@
+//! Workers that work, wait, fail and stop.
+
+use std::future::pending;
+
+use health_core::{Health, Probe};
+use health_shutdown::Worker;
+use tokio::time::{sleep, timeout};
+
+use crate::critical::{VetoingExtension, policy};
+use crate::journal::{in_process, running};
+use crate::secs;
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_worker_gives_exit_code_70() {
+    for how in ["is hung", "panicked", "failed", "returned"] {
+        let (health, shutdown) = running();
+        // Without a policy no guard is asked.
+        health.attach("guard", VetoingExtension).unwrap();
+        let shutdown = shutdown.install().unwrap();
+        let work = |worker: Worker| async move {
+            // A cancelled wait is over.
+            let _ = timeout(secs(1), worker.idle(pending::<()>())).await;
+            match how {
+                "is hung" => pending().await,
+                "panicked" => panic!("a test"),
+                "failed" => Err("a test"),
+                _ => Ok(()),
+            }
+        };
+        shutdown.spawn_worker("ingest", secs(20), work).unwrap();
+        let report = shutdown.run().await;
+        assert_eq!((report.exit_code(), shutdown.vetoes()), (70, 0), "{report}");
+        let expected = format!("worker `ingest` {how}");
+        assert!(report.reason.detail().starts_with(&expected), "{report}");
+        assert_eq!(report.steps[0].elapsed, Some(secs(0)), "no wait for it");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_that_wait_or_beat_are_healthy_and_may_return_during_the_shutdown() {
+    let health = Health::new();
+    let shutdown = in_process(&health).install().unwrap();
+    let waits = |worker: Worker| async move {
+        assert_eq!(worker.idle(pending::<()>()).await, None);
+    };
+    let beats = |worker: Worker| async move {
+        while !worker.is_stopping() {
+            sleep(secs(19)).await;
+            worker.beat();
+        }
+    };
+    let announced = shutdown.announced();
+    let early = |worker: Worker| async move { drop(worker.idle(announced).await) };
+    shutdown.spawn_worker("waits", secs(20), waits).unwrap();
+    shutdown.spawn_worker("beats", secs(20), beats).unwrap();
+    shutdown.spawn_worker("early", secs(20), early).unwrap();
+    health.start().unwrap();
+    sleep(secs(950)).await;
+    assert!(health.verdict(Probe::Ready).passing);
+    shutdown.request("a test");
+    let report = shutdown.run().await;
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_ignores_the_stop_is_aborted_with_advice() {
+    let shutdown = running().1.install().unwrap();
+    let work = |worker: Worker| async move {
+        loop {
+            worker.beat();
+            sleep(secs(1)).await;
+        }
+    };
+    shutdown.spawn_worker("ingest", secs(10), work).unwrap();
+    shutdown.request("a test");
+    let report = shutdown.run().await;
+    assert_eq!(report.exit_code(), 71, "{report}");
+    assert!(report.to_string().contains("is_stopping"), "{report}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_veto_only_delays_the_exit() {
+    for (policy, is_requested) in [
+        (policy(), false),
+        (policy(), true),
+        (policy().dry_run(), false),
+    ] {
+        let (health, shutdown) = running();
+        let shutdown = shutdown.on_critical_failure(policy).install().unwrap();
+        health.attach("guard", VetoingExtension).unwrap();
+        shutdown
+            .spawn_worker("ingest", secs(20), |_| async {})
+            .unwrap();
+        sleep(secs(29)).await;
+        assert!(!shutdown.is_announced() && !health.verdict(Probe::Live).passing);
+        if is_requested {
+            shutdown.request("the orchestrator");
+        }
+        timeout(secs(2), shutdown.announced()).await.unwrap();
+        assert_eq!(shutdown.run().await.exit_code(), 70);
+    }
+}
