@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use health_core::{CheckStatus, model::Budget};
+use health_core::{
+    CheckStatus,
+    model::{Budget, KeptReady},
+};
 
 use crate::member::{Member, count};
-
-/// Why a member stays ready at first.
-pub(crate) const UNDECIDED: &str = "stays ready while the other members run the same check";
 
 /// The members at one moment.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ pub(crate) enum Decision {
     /// This member becomes unready.
     BecomeUnready,
     /// This member stays ready, or becomes ready again, for this reason.
-    StayReady(String),
+    StayReady(KeptReady),
 }
 
 /// The failures of this member, and when they were first published in each source.
@@ -95,7 +95,7 @@ fn passes_elsewhere(check: &str, snapshot: &Snapshot) -> bool {
 
 /// Returns the reason to stay ready as an error. All members that reach each other decide alike:
 /// within the budget all failing members become unready; beyond it all stay ready.
-fn may_become_unready(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), String> {
+fn may_become_unready(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), KeptReady> {
     let present = || snapshot.members.iter().filter(|member| member.is_present());
     let others = || present().filter(|member| member.id != snapshot.me.id);
     let fails = |member: &&Member| member.critical.iter().any(|name| name == check);
@@ -108,20 +108,15 @@ fn may_become_unready(check: &str, budget: Budget, snapshot: &Snapshot) -> Resul
     let (members, failing) = (count(running()), count(running().filter(fails)));
     let allowed = budget.of(members);
     if others().count() == 0 {
-        let needs_address =
-            snapshot.source == SnapshotSource::Peers && snapshot.me.address.is_none();
-        let remedy = if needs_address {
-            "; set `ClusterBuilder::address` on each"
-        } else {
-            ""
-        };
-        Err(format!("no other member can be reached{remedy}"))
+        Err(KeptReady::Isolated)
     } else if failing > allowed {
-        Err(format!(
-            "{failing} of {members} members fail this check, and at most {allowed} may be unready"
-        ))
+        Err(KeptReady::OverBudget {
+            unavailable: failing,
+            members,
+            allowed,
+        })
     } else if !others().any(|member| member.ready && member.critical.is_empty()) {
-        Err("no other member is healthy".to_owned())
+        Err(KeptReady::NoHealthyMember)
     } else {
         Ok(())
     }
@@ -164,47 +159,67 @@ mod tests {
             (
                 30,
                 "a:db b:db c",
-                Err("2 of 3 members fail this check, and at most 1 may be unready"),
+                Err(KeptReady::OverBudget {
+                    unavailable: 2,
+                    members: 3,
+                    allowed: 1,
+                }),
             ),
             (30, "a:db b:db c d", Ok(())),
             (
                 100,
                 "a:db b:db c:db",
-                Err("3 of 3 members fail this check, and at most 2 may be unready"),
+                Err(KeptReady::OverBudget {
+                    unavailable: 3,
+                    members: 3,
+                    allowed: 2,
+                }),
             ),
             (
                 0,
                 "a:db b c",
-                Err("1 of 3 members fail this check, and at most 0 may be unready"),
+                Err(KeptReady::OverBudget {
+                    unavailable: 1,
+                    members: 3,
+                    allowed: 0,
+                }),
             ),
-            (30, "a:db", Err("no other member can be reached")),
-            (30, "a:db b:- c:-", Err("no other member can be reached")),
+            (30, "a:db", Err(KeptReady::Isolated)),
+            (30, "a:db b:- c:-", Err(KeptReady::Isolated)),
             // A silent member does not count as failing.
             (30, "a:db b:- c", Ok(())),
             // Failures of another check do not count, but one member has to stay ready.
             (30, "a:db b:queue c", Ok(())),
-            (30, "a:db b:queue", Err("no other member is healthy")),
-            (30, "a:db b:out", Err("no other member is healthy")),
+            (30, "a:db b:queue", Err(KeptReady::NoHealthyMember)),
+            (30, "a:db b:out", Err(KeptReady::NoHealthyMember)),
             // A deployment does not enlarge the budget.
             (
                 30,
                 "a:db b:db c d:new",
-                Err("2 of 3 members fail this check, and at most 1 may be unready"),
+                Err(KeptReady::OverBudget {
+                    unavailable: 2,
+                    members: 3,
+                    allowed: 1,
+                }),
             ),
             // `c` was restarted a moment ago: its old record is still there.
             (
                 30,
                 "a:db b:db c c",
-                Err("2 of 3 members fail this check, and at most 1 may be unready"),
+                Err(KeptReady::OverBudget {
+                    unavailable: 2,
+                    members: 3,
+                    allowed: 1,
+                }),
             ),
             (30, "a:db b:db b:db c d", Ok(())),
         ] {
-            let found = may_become_unready("db", Budget::percent(percent), &snapshot(0, members));
-            assert_eq!(
-                found,
-                expected.map_err(str::to_owned),
-                "{percent} % of {members}"
+            let found = may_become_unready(
+                "db",
+                Budget::new(f64::from(percent) / 100.0),
+                &snapshot(0, members),
             );
+            assert_eq!(found, expected, "{percent} % of {members}");
         }
     }
 
@@ -212,8 +227,13 @@ mod tests {
     fn a_failure_is_published_before_the_member_becomes_unready() {
         use Decision::{BecomeUnready, StayReady, Wait};
         let mut failures = PublishedFailures::new(SECOND);
-        let stay =
-            || StayReady("2 of 3 members fail this check, and at most 1 may be unready".to_owned());
+        let stay = || {
+            StayReady(KeptReady::OverBudget {
+                unavailable: 2,
+                members: 3,
+                allowed: 1,
+            })
+        };
         for (at, members, expected) in [
             // The failure began after the member had published its health.
             (0, "a b c", Wait),
@@ -222,24 +242,24 @@ mod tests {
             (3, "a:db b:db c", stay()),
             (4, "a:db b c", BecomeUnready),
         ] {
-            let found = failures.decide("db", true, Budget::percent(30), &snapshot(at, members));
+            let found = failures.decide("db", true, Budget::new(0.3), &snapshot(at, members));
             assert_eq!(found, expected, "{at}: {members}");
         }
         let mut from_peers = snapshot(5, "a:db b:- c:-");
         from_peers.source = SnapshotSource::Peers;
-        let next = failures.decide("db", true, Budget::percent(30), &from_peers);
+        let next = failures.decide("db", true, Budget::new(0.3), &from_peers);
         assert_eq!(next, Wait, "each source has its own grace period");
-        let next = failures.decide("db", true, Budget::percent(30), &snapshot(6, "a:db b c"));
+        let next = failures.decide("db", true, Budget::new(0.3), &snapshot(6, "a:db b c"));
         assert_eq!(next, BecomeUnready, "the failure is still in the store");
         from_peers.begin = SECOND * 7;
         from_peers.members = snapshot(7, "a:db b c").members;
-        let next = failures.decide("db", true, Budget::percent(30), &from_peers);
+        let next = failures.decide("db", true, Budget::new(0.3), &from_peers);
         assert_eq!(
             next, BecomeUnready,
             "a flaky store does not delay the decision"
         );
         failures.end("db");
-        let next = failures.decide("db", true, Budget::percent(30), &snapshot(20, "a:db b c"));
+        let next = failures.decide("db", true, Budget::new(0.3), &snapshot(20, "a:db b c"));
         assert_eq!(next, Wait, "another failure");
     }
 
@@ -248,7 +268,7 @@ mod tests {
         let mut failures = PublishedFailures::new(Duration::ZERO);
         for (members, is_unready) in [("a:db b:db c:db d e", true), ("a:db b:db c:db", false)] {
             let snapshot = snapshot(0, members);
-            let found = failures.decide("db", false, Budget::percent(30), &snapshot);
+            let found = failures.decide("db", false, Budget::new(0.3), &snapshot);
             assert_eq!(
                 found == Decision::BecomeUnready,
                 is_unready,

@@ -8,15 +8,14 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use health_core::{
-    EventKind, Health, ReporterSpec, Subscription, extension::SectionSpec, model::Lifecycle,
-};
+use health_core::{EventKind, Health, ReporterSpec, Subscription, model::Lifecycle};
 use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::cluster::{Cluster, Inner};
 use crate::election::MemberId;
 use crate::exchange::{self, next_matching};
+use crate::extension::ClusterExtension;
 use crate::leadership::TermPublisher;
 use crate::membership::{ElectionCommand, Membership};
 use crate::store::Store;
@@ -157,19 +156,7 @@ impl ClusterBuilder {
         let health = self.health;
         let heartbeat = self.lease * 2 + Duration::from_secs(5);
         let reporter = health.reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
-        let section = SectionSpec::new(NAME)
-            .title("Cluster")
-            .max_age(self.interval * 5);
         let handle = Arc::new(OnceLock::<Weak<Inner>>::new());
-        let section = section.json({
-            let handle = Arc::clone(&handle);
-            move || {
-                let inner = handle.get().and_then(Weak::upgrade);
-                let state = inner.map(|inner| inner.state());
-                serde_json::to_value(state).unwrap_or_default()
-            }
-        });
-        let section = health.section(section)?;
         let me = member_id(self.name, &health);
         let membership = Membership::new(me, self.lease, self.interval, store);
         let membership = Arc::new(membership);
@@ -198,13 +185,14 @@ impl ClusterBuilder {
         });
         let weak = Arc::downgrade(&inner);
         let _ = handle.set(weak.clone());
+        inner.health.attach(NAME, ClusterExtension(weak.clone()))?;
         let run = async move {
             let [changes, checks, lifecycle] = events;
             let guard = MembershipGuard(weak.clone());
             let others = async {
                 tokio::join!(
                     prepare,
-                    exchange::run(&weak, section, changes),
+                    exchange::run(&weak, changes),
                     exchange::keep_ready(&weak, checks),
                     hand_over(&weak, lifecycle)
                 );

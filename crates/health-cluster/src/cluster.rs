@@ -4,11 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use health_core::{
-    CheckStatus, Health, Status,
-    extension::{Field, Guard, Row},
-    model::Budget,
-};
+use health_core::{Health, Status, model::Budget};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -20,7 +16,6 @@ use crate::incident::Incident;
 use crate::leadership::Leadership;
 use crate::member::Member;
 use crate::membership::{ElectionCommand, Membership};
-use crate::restart::RestartGuard;
 use crate::store::Store;
 
 /// The maximum number of figures that a member publishes.
@@ -185,7 +180,7 @@ impl Cluster {
     /// # use health_cluster::Cluster;
     /// # use health_core::{Health, check_fn};
     /// # fn example(health: &Health, cluster: &Cluster) -> Result<(), health_core::Error> {
-    /// health.register(check_fn("db", |_| async {}).critical().within(cluster.budget(30)))?;
+    /// health.register(check_fn("db", |_| async {}).critical().within(cluster.budget(0.3)))?;
     /// # Ok(()) }
     /// ```
     ///
@@ -203,18 +198,8 @@ impl Cluster {
     ///
     /// The budget holds among members that see each other. If an unready member is cut off, the others stop counting it
     /// after 5 intervals. It may need several more to become ready again, and meanwhile the budget can be exceeded.
-    ///
-    /// A budget works only with the default [aggregation](health_core::Aggregation).
-    pub fn budget(&self, percent: u8) -> Budget {
-        Budget::percent(percent)
-    }
-
-    /// A guard for `CriticalPolicy` of `health-shutdown`: after critical failures at most the budget of the failing
-    /// check restarts at the same time; without a budget, one member. The next one may restart when the previous one
-    /// is ready again, or after 10 minutes. While the store does not answer, the members that reach each other restart in
-    /// the order of their names. Members need names that survive a restart.
-    pub fn restart_guard(&self) -> impl Guard + use<> {
-        RestartGuard(Arc::downgrade(&self.inner))
+    pub fn budget(&self, share: f64) -> Budget {
+        Budget::new(share)
     }
 
     /// The cluster as this member sees it. `health-http` serves it at `/health/cluster`, and the page shows it.
@@ -235,6 +220,7 @@ impl fmt::Debug for Cluster {
 impl Drop for Inner {
     fn drop(&mut self) {
         clear_keep_ready(&self.health);
+        self.health.detach("cluster");
     }
 }
 
@@ -306,54 +292,5 @@ impl Inner {
                 source,
             })
         }
-    }
-
-    /// A row for each incident, and one for each member.
-    pub(crate) fn rows(&self) -> Vec<Row> {
-        let ClusterState {
-            leader,
-            members,
-            incidents,
-            ..
-        } = self.state();
-        let incidents = incidents.into_iter().map(|incident| {
-            let count = incident.members.len();
-            let message = format!("fails on {count} of {} members", incident.of);
-            Row::new(format!("check {}", incident.check))
-                .status(CheckStatus::Unhealthy)
-                .message(message)
-        });
-        let members = members.into_iter().map(|member| {
-            let role = if leader.as_ref() == Some(&member.id) {
-                "leader"
-            } else {
-                "member"
-            };
-            let message = match member.failing.as_slice() {
-                [] => String::new(),
-                failing => format!("{} not healthy", failing.join(", ")),
-            };
-            let seen = match member.seen {
-                Some(seen) => Field::Seconds(seen.as_secs_f64()),
-                None => Field::Text("never".to_owned()),
-            };
-            let lag = member
-                .lag
-                .map(|lag| ("lag".to_owned(), Field::Seconds(lag)));
-            let phase = member
-                .phase
-                .map(|phase| ("phase".to_owned(), Field::Text(phase)));
-            let figures = member.figures.into_iter();
-            let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
-            let row = Row::new(member.id)
-                .status(member.status)
-                .message(message)
-                .field("role", Field::Text(role.to_owned()))
-                .field("version", Field::Text(member.version))
-                .field("seen", seen);
-            let others = lag.into_iter().chain(phase).chain(figures);
-            others.fold(row, |row, (name, field)| row.field(name, field))
-        });
-        incidents.chain(members).collect()
     }
 }

@@ -4,20 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
-use health_core::{
-    CheckState, EventKind, Health, Subscription,
-    extension::Section,
-    integration,
-    model::{Budget, Cause},
-};
+use health_core::model::{Budget, Cause, KeptReady};
+use health_core::{CheckState, EventKind, Health, Subscription, integration};
 use tokio::time::{sleep, timeout};
 
-use crate::budget::{Decision, PublishedFailures, Snapshot, UNDECIDED};
+use crate::budget::{Decision, PublishedFailures, Snapshot};
 use crate::cluster::Inner;
 use crate::member::{fails, is_critical};
 
 /// Exchanges the health of the members once per interval, and soon after this node has changed.
-pub(crate) async fn run(cluster: &Weak<Inner>, section: Section, mut events: Subscription) {
+pub(crate) async fn run(cluster: &Weak<Inner>, mut events: Subscription) {
     let Some(interval) = cluster.upgrade().map(|inner| inner.membership.interval) else {
         return;
     };
@@ -33,7 +29,6 @@ pub(crate) async fn run(cluster: &Weak<Inner>, section: Section, mut events: Sub
             inner.membership.observe_incidents(&snapshot.members);
             budgets.apply(&inner.health, &snapshot)
         });
-        section.push(inner.rows());
         drop(inner);
         sleep(interval / 4).await;
         if !is_undecided {
@@ -48,9 +43,9 @@ pub(crate) async fn run(cluster: &Weak<Inner>, section: Section, mut events: Sub
 pub(crate) async fn keep_ready(cluster: &Weak<Inner>, mut events: Subscription) {
     while let Some(inner) = cluster.upgrade() {
         for (check, _) in checks(&inner.health) {
-            let is_undecided = check.kept_ready.as_deref() == Some(UNDECIDED);
+            let is_undecided = check.kept_ready == Some(KeptReady::Undecided);
             if !is_undecided && check.cause != Cause::Pending && !fails(&check) {
-                integration::keep_ready(&inner.health, check.name(), Some(UNDECIDED));
+                integration::keep_ready(&inner.health, check.name(), Some(KeptReady::Undecided));
             }
         }
         drop(inner);
@@ -130,16 +125,15 @@ impl Budgets {
                 }
                 // The node logs that readiness fails.
                 Decision::BecomeUnready => None,
-                Decision::StayReady(reason) => Some(format!("stays ready: {reason}")),
+                Decision::StayReady(reason) => Some(reason),
             };
             let is_new = check
                 .kept_ready
-                .as_deref()
-                .is_none_or(|reason| reason == UNDECIDED);
+                .is_none_or(|reason| reason == KeptReady::Undecided);
             if let Some(reason) = kept_ready.as_ref().filter(|_| is_new) {
                 tracing::warn!(check = name, "the check fails, but this member {reason}");
             }
-            integration::keep_ready(health, name, kept_ready.as_deref());
+            integration::keep_ready(health, name, kept_ready);
         }
         is_undecided
     }

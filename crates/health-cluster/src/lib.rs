@@ -7,7 +7,7 @@
 //!   [`Cluster::members`], and `/health/cluster` of `health-http`.
 //! - **A shared outage does not make all replicas unready.** If one replica loses its database, it becomes unready.
 //!   If all lose it, they stay ready: [`Cluster::budget`]. Envoy calls this a panic threshold.
-//! - **Replicas restart one after the other** after critical failures: [`Cluster::restart_guard`].
+//! - **Replicas restart one after the other** after critical failures.
 //!
 //! ```
 //! use health_cluster::{Cluster, MemoryStore};
@@ -50,7 +50,6 @@
 //!
 //! # Features
 //!
-//! - `prometheus`: `ClusterCollector`, the metrics of the cluster.
 //! - `dns`: `Cluster::expect_srv`, which reads the names of the members from SRV records.
 
 mod budget;
@@ -59,14 +58,13 @@ mod clock;
 mod cluster;
 mod election;
 mod exchange;
+mod extension;
 mod fleet;
 mod incident;
 mod leadership;
 mod member;
 mod membership;
 mod memory;
-#[cfg(feature = "prometheus")]
-mod metrics;
 mod peers;
 mod restart;
 #[cfg(test)]
@@ -80,6 +78,4 @@ pub use cluster::{Cluster, ClusterState};
 pub use incident::Incident;
 pub use member::Member;
 pub use memory::MemoryStore;
-#[cfg(feature = "prometheus")]
-pub use metrics::ClusterCollector;
 pub use store::{Record, Records, Store, StoreError, Version};

@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{
-    CheckState, CheckStatus, Health, Impact, Probe, Status,
-    extension::{Field, SectionState},
-    model::Cause,
-};
+use health_core::model::{Cause, Phase};
+use health_core::{CheckState, CheckStatus, Health, Impact, Probe, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::election::MemberId;
@@ -41,11 +38,10 @@ pub struct Member {
     /// Where the member serves `/health/cluster`: see
     /// [`ClusterBuilder::address`](crate::ClusterBuilder::address).
     pub address: Option<String>,
-    /// The greatest replication lag that the member monitors, in seconds; needs
-    /// `LagMonitor::section` of `health-lag`.
+    /// The greatest replication lag that the member monitors, in seconds.
     pub lag: Option<f64>,
-    /// The phase of its shutdown; needs `ShutdownBuilder::section` of `health-shutdown`, and a plan.
-    pub phase: Option<String>,
+    /// The phase of its shutdown.
+    pub phase: Option<Phase>,
     /// Figures of the application: see [`Cluster::set_figure`](crate::Cluster::set_figure).
     pub figures: BTreeMap<String, f64>,
     /// The time since the last update from the member, in seconds in JSON; `None` if it has never
@@ -71,8 +67,7 @@ impl Member {
         // The others see a shared outage before the thresholds of its members are reached.
         let failed = |check: &CheckState| fails(check) || check.raw == Some(Status::Unhealthy);
         let critical = checks().filter(|check| failed(check) && is_critical(check));
-        let sections = health.sections();
-        let section = |name| sections.iter().find(|section| section.spec.name == name);
+        let state = health.extension_state();
         Self {
             id: id.name,
             incarnation: id.incarnation,
@@ -82,8 +77,8 @@ impl Member {
             critical: critical.map(name).collect(),
             version: report.version.to_string(),
             address: None,
-            lag: section("lag").and_then(|section| lag(section)),
-            phase: section("shutdown").and_then(|section| phase(section)),
+            lag: state.lag.map(|lag| lag.as_secs_f64()),
+            phase: state.shutdown_phase,
             figures: BTreeMap::new(),
             seen: Some(Duration::ZERO),
         }
@@ -132,24 +127,6 @@ pub(crate) fn fails(check: &CheckState) -> bool {
 /// Whether a failure of the check makes the node unready, unless a budget keeps it ready.
 pub(crate) fn is_critical(check: &CheckState) -> bool {
     check.spec.impact_for(Probe::Ready) == Some(Impact::Critical)
-}
-
-/// The greatest lag in the section of `health-lag`.
-fn lag(section: &SectionState) -> Option<f64> {
-    let fields = section.rows.iter().flat_map(|row| &row.fields);
-    let lags = fields.filter_map(|named| match named.field {
-        Field::Seconds(lag) if named.name == "lag" && lag.is_finite() => Some(lag),
-        _ => None,
-    });
-    lags.reduce(f64::max)
-}
-
-/// The current phase in the section of `health-shutdown`.
-fn phase(section: &SectionState) -> Option<String> {
-    let mut rows = section.rows.iter();
-    let row = rows
-        .find(|row| row.status == Some(CheckStatus::Stopping) && row.name.starts_with("phase "))?;
-    row.name.strip_prefix("phase ").map(str::to_owned)
 }
 
 /// Parses a status. A status that only a later release has becomes `Unknown`.

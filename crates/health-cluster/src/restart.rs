@@ -133,13 +133,13 @@ mod tests {
             (None, "b", Err(waits)),
             (None, "d", Ok("a")),
             (None, "a", Ok("a")),
-            (Some(40), "b", Ok("a b")),
+            (Some(0.4), "b", Ok("a b")),
             (
-                Some(40),
+                Some(0.4),
                 "b c",
                 Err("2 of 5 members are restarting; at most 2 may restart at a time"),
             ),
-            (Some(0), "", Ok("a")),
+            (Some(0.0), "", Ok("a")),
             // The member has a new name, or is not back yet.
             (
                 None,
@@ -148,7 +148,7 @@ mod tests {
             ),
         ] {
             let names = restarting.split_whitespace().map(str::to_owned).collect();
-            let found = reserve("a", "db", names, &members, budget.map(Budget::percent));
+            let found = reserve("a", "db", names, &members, budget.map(Budget::new));
             let found = found.map(|names| names.into_iter().collect::<Vec<_>>().join(" "));
             let expected = expected.map(str::to_owned).map_err(str::to_owned);
             assert_eq!(found, expected, "{budget:?} {restarting}");

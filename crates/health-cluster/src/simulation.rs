@@ -251,12 +251,12 @@ async fn simulate_failures(seed: u64) -> u64 {
         let cluster = Cluster::join(&health, store).await.unwrap();
         let spec = ReporterSpec::new("db")
             .critical()
-            .within(cluster.budget(30));
+            .within(cluster.budget(0.3));
         let db = health.reporter(spec).unwrap();
         db.set_healthy();
         replicas.push((health, cluster, db));
     }
-    let allowed = Budget::percent(30).of(replicas.len());
+    let allowed = Budget::new(0.3).of(replicas.len());
     let mut failing = vec![false; replicas.len()];
     let mut out_of_service = 0;
     let mut out = |is_steady: bool, failing: &[bool]| {

@@ -42,7 +42,7 @@ const NOT_SERIALIZABLE: &str = "SQLSTATE 40001";
 /// # async fn run_scheduler(_epoch: u64) {}
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
 /// cluster.while_leader(|epoch| run_scheduler(epoch));
-/// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(30)))?;
+/// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
 /// # Ok(()) }
 /// ```
 ///

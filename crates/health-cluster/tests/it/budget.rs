@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
-use health_core::extension::{CriticalFailure, Guard};
+use health_core::extension::CriticalFailure;
 use health_core::{
     CheckStatus, Health, Probe, Probes, Reporter, ReporterSpec, check_fn, check_fn_with_state,
 };
@@ -37,7 +37,7 @@ impl Replica {
         });
         let check = check.critical().interval(Duration::from_secs(30));
         health
-            .register(check.within(cluster.budget(percent)))
+            .register(check.within(cluster.budget(f64::from(percent) / 100.0)))
             .unwrap();
         sleep(Duration::from_secs(1)).await;
         Self {
@@ -88,8 +88,7 @@ async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
         CheckStatus::Unhealthy,
         "the check still fails"
     );
-    let reason =
-        "check failed; stays ready: 3 of 3 members fail this check, and at most 1 may be unready";
+    let reason = "check failed; stays ready: 3 of 3 members fail this check or are unavailable, and at most 1 may be unready";
     assert_eq!(check.reason(), reason);
     let state = serde_json::to_value(a.cluster.state()).unwrap();
     assert_eq!(state["incidents"][0]["check"], "db");
@@ -127,9 +126,7 @@ async fn an_isolated_replica_stays_ready() {
     assert_eq!(ready(&replicas), [true, true, true]);
     let reason = a.health.check("db").unwrap().reason().into_owned();
     assert!(
-        reason.ends_with(
-            "stays ready: no other member can be reached; set `ClusterBuilder::address` on each"
-        ),
+        reason.ends_with("stays ready: no other member can be reached"),
         "{reason}"
     );
     store.set(Fault::None);
@@ -169,7 +166,7 @@ async fn a_replica_that_starts_in_an_outage_joins_the_others() {
     let health = node("d");
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
-    health.register(check.within(cluster.budget(30))).unwrap();
+    health.register(check.within(cluster.budget(0.3))).unwrap();
     health.run_now("db").await.unwrap();
     assert!(
         !health.verdict(Probe::Ready).passing,
@@ -198,7 +195,9 @@ async fn replicas_restart_one_after_the_other() {
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let permit = async |replica: &Replica| {
-        let permitted = replica.cluster.restart_guard().permit(&failure("db")).await;
+        let permitted = replica.health.extension_guards()[0]
+            .permit(&failure("db"))
+            .await;
         permitted.map_err(|veto| veto.to_string())
     };
     let [a, b, c] = &replicas;
@@ -268,9 +267,8 @@ async fn each_failing_check_is_decided_on() {
     let critical = |name: String| ReporterSpec::new(name).critical();
     // More than the 16 checks that `Member::failing` lists.
     let specs = (0..20).map(|number| critical(format!("part-{number}")));
-    let live = critical("loop".to_owned()).probes(Probes::NONE.with(Probe::Live));
-    let parts = specs.chain([live]).map(|spec| {
-        let part = a.health.reporter(spec.within(a.cluster.budget(30)));
+    let parts = specs.map(|spec| {
+        let part = a.health.reporter(spec.within(a.cluster.budget(0.3)));
         part.unwrap()
     });
     let parts: Vec<_> = parts.collect();
@@ -306,7 +304,7 @@ async fn a_check_that_is_replaced_in_an_outage_does_not_take_the_member_out() {
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let [a, ..] = &replicas;
     let check = check_fn("db", |_| async { false }).critical();
-    let check = check.within(a.cluster.budget(30));
+    let check = check.within(a.cluster.budget(0.3));
     a.health.replace(check).unwrap();
     assert!(a.is_ready());
     a.health.run_now("db").await.unwrap();
@@ -322,9 +320,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
         let live = replica.health.reporter(live).unwrap();
         live.set_unhealthy("stuck");
         sleep(DECISION_TIME).await;
-        let permitted = replica
-            .cluster
-            .restart_guard()
+        let permitted = replica.health.extension_guards()[0]
             .permit(&failure("loop"))
             .await;
         (live, permitted.is_ok())

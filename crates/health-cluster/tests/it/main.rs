@@ -9,7 +9,6 @@
 mod budget;
 mod faulty_store;
 mod memory;
-#[cfg(feature = "prometheus")]
 mod metrics;
 mod peers;
 mod refusal;
@@ -35,6 +34,12 @@ async fn join(name: &str, store: &MemoryStore) -> (Health, Cluster) {
     let health = node(name);
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
     (health, cluster)
+}
+
+/// Stops a node without leaving the cluster.
+async fn crash(health: &Health) {
+    health.detach("cluster");
+    health.stop().await;
 }
 
 async fn wait_for_leadership(cluster: &Cluster) -> u64 {
@@ -146,13 +151,13 @@ async fn members_show_their_health_until_they_are_gone() {
     );
 
     assert_eq!(
-        node.sections()[0].rows[1].message,
+        node.extension_sections()["cluster"].rows[1].message,
         "db not healthy",
         "the page shows it too"
     );
 
     // `b` crashes.
-    failing.stop().await;
+    crate::crash(&failing).await;
     sleep(Duration::from_mins(1)).await;
     let healthy = ("a".to_owned(), CheckStatus::Healthy, true);
     let silent = ("b".to_owned(), CheckStatus::Unknown, false);
@@ -165,7 +170,7 @@ async fn members_show_their_health_until_they_are_gone() {
     assert_eq!(list(&cluster), [healthy.clone(), back]);
     restarted.begin_shutdown();
     sleep(Duration::from_secs(1)).await;
-    restarted.stop().await;
+    crate::crash(&restarted).await;
     sleep(Duration::from_secs(10)).await;
     assert_eq!(list(&cluster), [healthy]);
     assert_eq!(

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use health_cluster::Cluster;
-use health_core::extension::{CriticalFailure, Guard};
+use health_core::extension::CriticalFailure;
 use health_core::{Health, Probe, Reporter, ReporterSpec};
 use health_testkit::harness::eventually;
 use health_testkit::log::Log;
@@ -39,7 +39,7 @@ impl Replica {
             .unwrap();
         served.send_replace(Some(cluster.clone()));
         let db = ReporterSpec::new("db").critical();
-        let db = health.reporter(db.within(cluster.budget(30))).unwrap();
+        let db = health.reporter(db.within(cluster.budget(0.3))).unwrap();
         db.set_healthy();
         Self {
             health,
@@ -83,7 +83,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
         lasted: Duration::ZERO,
         message: String::new(),
     };
-    let permitted = a.cluster.restart_guard().permit(&failure).await;
+    let permitted = a.health.extension_guards()[0].permit(&failure).await;
     assert!(permitted.is_ok(), "{permitted:?}");
     b.db.set_unhealthy("connection refused");
     c.db.set_unhealthy("connection refused");

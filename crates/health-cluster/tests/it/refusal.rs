@@ -15,7 +15,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         (Fault::RefusesDeletes, "no route"),
         (
             Fault::RefusesWrites,
-            "no route; stays ready: no other member can be reached; set `ClusterBuilder::address` on each",
+            "no route; stays ready: no other member can be reached",
         ),
     ] {
         let store = FaultyStore::default();
@@ -26,10 +26,10 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         }
         let [leader, crashed, _] = &nodes;
         let db = ReporterSpec::new("db").critical();
-        let db = leader.reporter(db.within(clusters[0].budget(30))).unwrap();
+        let db = leader.reporter(db.within(clusters[0].budget(0.3))).unwrap();
         db.set_healthy();
         store.set(fault);
-        crashed.stop().await;
+        crate::crash(crashed).await;
         // After this time the leader deletes the record of the crashed member.
         sleep(Duration::from_mins(11)).await;
         db.set_unhealthy("no route");

@@ -15,7 +15,6 @@ use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes,
 use crate::sanitize::Sanitized;
 
 use super::effect::LogLine;
-use super::runs::{Run, TIMEOUT_GRACE};
 use super::transition_log::{Change, TransitionLog};
 
 /// Identifies one registration: a number from 0. A later one of the same name has another key.
@@ -25,6 +24,18 @@ pub(crate) struct Key(pub(super) u64);
 /// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter then gets another
 /// heartbeat period.
 const SUSPENSION: Duration = Duration::from_millis(250);
+
+/// If a check blocks its thread, the engine reports the timeout this long after the deadline.
+pub(super) const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
+
+/// A run in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Run {
+    pub(super) began: Moment,
+    pub(super) deadline: Moment,
+    /// Its result does not count any more.
+    pub(super) abandoned: bool,
+}
 
 /// The heartbeat of a reporter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,27 +13,15 @@ use crate::model::status::{Cause, CheckStatus, Lifecycle, Status};
 use crate::sanitize::Sanitized;
 
 use super::effect::Effect;
-use super::entry::{Entry, Key, Validity};
+use super::entry::{Entry, Key, Run, TIMEOUT_GRACE, Validity};
 use super::schedule;
 use super::{Engine, update_timer};
-
-/// If a check blocks its thread, the engine reports the timeout this long after the deadline.
-pub(super) const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
 /// The next result of a check. The sender is dropped if none will come.
 #[derive(Debug)]
 pub(crate) struct NextResult {
     pub(crate) receiver: oneshot::Receiver<Arc<CheckState>>,
     pub(crate) timeout: Duration,
-}
-
-/// A run in progress.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Run {
-    began: Moment,
-    pub(super) deadline: Moment,
-    /// Its result does not count any more.
-    pub(super) abandoned: bool,
 }
 
 /// What the task of a check does next.

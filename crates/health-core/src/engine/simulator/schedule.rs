@@ -339,6 +339,8 @@ impl Schedule {
             if ending.is_some() {
                 check.valid_until = Some(Moment::NEVER);
             }
+        } else if check.enabled && check.valid_until.is_none() {
+            check.record_result(self.now);
         } else if check.enabled && check.valid_until.is_some_and(|at| at != Moment::NEVER) {
             check.extend_validity(self.now);
         }

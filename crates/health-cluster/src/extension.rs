@@ -1,0 +1,120 @@
+//! Attaches a member to its node: JSON, metrics, a section of the page, and the restart guard.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use health_core::CheckStatus;
+use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
+use serde_json::Value;
+
+use crate::cluster::{Cluster, ClusterState, Inner};
+use crate::restart::RestartGuard;
+
+pub(crate) struct ClusterExtension(pub(crate) Weak<Inner>);
+
+#[async_trait]
+impl Extension for ClusterExtension {
+    fn state(&self, state: &mut ExtensionState) {
+        state.in_cluster = true;
+    }
+
+    fn json(&self) -> Option<Value> {
+        serde_json::to_value(self.0.upgrade()?.state()).ok()
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        self.0
+            .upgrade()
+            .map_or_else(Vec::new, |inner| metrics(&inner.state(), inner.is_leader()))
+    }
+
+    fn section(&self) -> Option<Section> {
+        Some(Section::new("Cluster", rows(self.0.upgrade()?.state())))
+    }
+
+    fn guard(&self) -> Option<Arc<dyn Guard>> {
+        Some(Arc::new(RestartGuard(self.0.clone())))
+    }
+
+    async fn stop(&self) {
+        if let Some(inner) = self.0.upgrade() {
+            Cluster { inner }.leave().await;
+        }
+    }
+}
+
+#[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
+    let mut statuses = BTreeMap::new();
+    for member in &state.members {
+        *statuses.entry([member.status.as_str()]).or_default() += 1.0;
+    }
+    let ready = state.members.iter().filter(|member| member.ready).count();
+    let incidents = state
+        .incidents
+        .iter()
+        .map(|it| ([&it.check], it.members.len() as f64));
+    vec![
+        Metric::gauge("health_cluster_members", "Members by status.").series(["status"], statuses),
+        Metric::gauge("health_cluster_ready_members", "Members that are ready.")
+            .value(ready as f64),
+        Metric::gauge("health_cluster_is_leader", "1 on the member that leads.").value(is_leader),
+        Metric::gauge("health_cluster_epoch", "The epoch of the leader.")
+            .value(state.epoch.unwrap_or_default() as f64),
+        Metric::gauge(
+            "health_cluster_incident_members",
+            "Members on which a check fails.",
+        )
+        .series(["check"], incidents),
+    ]
+}
+
+/// A row for each incident, and one for each member.
+fn rows(state: ClusterState) -> Vec<Row> {
+    let ClusterState {
+        leader,
+        members,
+        incidents,
+        ..
+    } = state;
+    let incidents = incidents.into_iter().map(|incident| {
+        let count = incident.members.len();
+        let message = format!("fails on {count} of {} members", incident.of);
+        Row::new(format!("check {}", incident.check))
+            .status(CheckStatus::Unhealthy)
+            .message(message)
+    });
+    let members = members.into_iter().map(|member| {
+        let role = if leader.as_ref() == Some(&member.id) {
+            "leader"
+        } else {
+            "member"
+        };
+        let message = match member.failing.as_slice() {
+            [] => String::new(),
+            failing => format!("{} not healthy", failing.join(", ")),
+        };
+        let seen = match member.seen {
+            Some(seen) => Field::Seconds(seen.as_secs_f64()),
+            None => Field::Text("never".to_owned()),
+        };
+        let lag = member
+            .lag
+            .map(|lag| ("lag".to_owned(), Field::Seconds(lag)));
+        let phase = member
+            .phase
+            .map(|phase| ("phase".to_owned(), Field::Text(phase.to_string())));
+        let figures = member.figures.into_iter();
+        let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
+        let row = Row::new(member.id)
+            .status(member.status)
+            .message(message)
+            .field("role", Field::Text(role.to_owned()))
+            .field("version", Field::Text(member.version))
+            .field("seen", seen);
+        let others = lag.into_iter().chain(phase).chain(figures);
+        others.fold(row, |row, (name, field)| row.field(name, field))
+    });
+    incidents.chain(members).collect()
+}
