@@ -41,8 +41,8 @@ pub(crate) fn spawn<S>(
 ) where
     S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
 {
-    let stop = StopSignal(Box::pin(shutdown.intake_closed.clone().cancelled_owned()));
-    let server = server(stop).into_future();
+    let signal = StopSignal(Box::pin(shutdown.intake_closed.clone().cancelled_owned()));
+    let server = server(signal).into_future();
     let reason = Reason::Requested(format!("the server `{name}` ended"));
     let handle = Arc::downgrade(shutdown);
     let task = AbortOnDropHandle::new(runtime.spawn(async move {

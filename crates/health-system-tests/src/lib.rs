@@ -7,3 +7,7 @@ pub mod axum {}
 #[doc = include_str!("../../../docs/metrics.md")]
 #[cfg(doctest)]
 pub mod metrics {}
+
+#[doc = include_str!("../../../docs/shutdown.md")]
+#[cfg(doctest)]
+pub mod shutdown {}
