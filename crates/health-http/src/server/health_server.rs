@@ -203,10 +203,11 @@ impl HealthServerBuilder {
         let details = self.build_service(admin_service);
         #[cfg(feature = "prometheus")]
         self.service.registries.clear();
+        self.service.access.probes_only = true;
         HealthServer {
             admin: Some(Server::new(admin, details.clone(), self.limits.clone())),
             details,
-            ..self.service(HealthServiceBuilder::probes_only).on(probes)
+            ..self.on(probes)
         }
     }
 
