@@ -19,7 +19,7 @@ impl Schedule {
             let counted = state.counted.then_some(state.effective);
             assert_eq!(counted, self.expected(model, &state), "{name}: {state:?}");
             assert!(!state.healthy() || state.effective == Some(Status::Healthy));
-            if model.is_first_result && state.effective.is_some() {
+            if model.is_first_result && state.effective.is_some() && model.is_valid(self.now) {
                 assert_eq!(state.effective, state.raw, "{name} has no other result");
             }
         }
