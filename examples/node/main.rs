@@ -67,7 +67,6 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         health.register(check)?;
     }
     monitor_lag(flags, &health)?;
-    worker::start(&health)?;
 
     #[cfg(feature = "grpc")]
     if let Some(address) = flags.grpc {
@@ -80,6 +79,7 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         })?;
     }
     let server = bind(flags, &health)?.serve()?;
+    worker::start(&health)?;
     print(addresses(&server));
     shutdown.add_step(
         Phase::Final,

@@ -244,7 +244,7 @@ impl End {
     /// The result of a step in the report.
     pub(crate) fn step(&self, name: &str) -> String {
         let report = self.json();
-        let steps = report["components"].as_array().unwrap();
+        let steps = report["steps"].as_array().unwrap();
         let found = steps.iter().find(|step| step["name"] == name);
         found.unwrap_or_else(|| panic!("{name}: {self:?}"))["ending"].to_string()
     }

@@ -100,7 +100,7 @@ fn promtool_finds_no_fault_with_the_text() {
         "health_lag_seconds{follower=\"..\"} 0",
         "health_lag_level{follower=\"silent\"} 0",
         "health_shutdown_phase{phase=\"flush\"} 1",
-        "health_shutdown_components_left 1",
+        "health_shutdown_steps_left 1",
         "jobs_total{of=\"a} 1 # EOF\\n\\\"\\\\{le=\\\"1\\\"}\r\u{2028}é\"} 2.5",
     ] {
         // Not `lines`, which removes a carriage return.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use health_core::{
-    CheckStatus, ReporterSpec,
+    CheckStatus, check_fn,
     extension::{Extension, Field, Row, Section, Series},
 };
 use health_shutdown::{Phase, Shutdown, Step, StepContext};
@@ -56,8 +56,12 @@ fn lag() -> Rows {
 #[test]
 fn rows_and_charts() {
     let served = Served::new(|service| service);
-    // Without a report its status is unknown.
-    let _silent = served.health.reporter(ReporterSpec::new("worker")).unwrap();
+    // A check without a result is unknown.
+    let check = check_fn("slow", |_| std::future::pending::<bool>());
+    served
+        .health
+        .register(check.interval(LONG).timeout(LONG))
+        .unwrap();
     browse(async |browser| {
         served.health.attach("lag", lag()).unwrap();
         browser.open_page(&served.address).await;
