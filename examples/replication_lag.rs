@@ -24,6 +24,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .critical(Duration::from_secs(30))
         .build()?;
     let standby = lag.follower("standby")?;
+    standby.push(Sample::new(0, 0))?;
     health.start()?;
 
     let shutdown = Shutdown::new(&health)?;
@@ -40,10 +41,10 @@ async fn replicate(worker: Worker, standby: Follower) -> Result<(), SampleError>
     let (mut written, mut applied) = (0, 0);
     let pause = Duration::from_secs(1);
     while worker.idle(tokio::time::sleep(pause)).await.is_some() {
-        standby.push(Sample::new(written, applied))?;
         let rate = if written < 6_000 { 40 } else { 300 };
         written += 100;
         applied = written.min(applied + rate);
+        standby.push(Sample::new(written, applied))?;
     }
     Ok(())
 }
