@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{env, fs};
 
 use crate::driver::Shared;
 use crate::health::Health;
@@ -17,14 +18,14 @@ pub const MAX_IDENTITY: usize = 256;
 #[derive(Default)]
 #[must_use = "call `build`"]
 pub struct HealthBuilder {
-    node_id: String,
+    node_id: Option<String>,
     version: String,
     redaction: Redaction,
     maintenance_file: Option<PathBuf>,
 }
 
 impl Health {
-    /// A node without a name.
+    /// A node with the default options.
     pub fn new() -> Self {
         Self::builder().build()
     }
@@ -42,10 +43,12 @@ impl Default for Health {
 }
 
 impl HealthBuilder {
-    /// The node's name in reports; empty by default. Like a message it is redacted, put on one line
+    /// The node's name in reports and in a cluster. The default is the host name, which in a pod is the pod's name.
+    ///
+    /// Like a message it is redacted, put on one line
     /// and cut, with `…`, at [`MAX_IDENTITY`] bytes.
     pub fn node_id(mut self, node_id: impl Into<String>) -> Self {
-        self.node_id = node_id.into();
+        self.node_id = Some(node_id.into());
         self
     }
 
@@ -84,10 +87,11 @@ impl HealthBuilder {
 
     /// Builds the node, which is not started yet.
     pub fn build(self) -> Health {
-        let [node_id, version] = [self.node_id, self.version].map(|text| {
-            let shown = sanitize_line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
-            Arc::from(&*shown)
-        });
+        let [node_id, version] =
+            [self.node_id.unwrap_or_else(host_name), self.version].map(|text| {
+                let shown = sanitize_line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
+                Arc::from(&*shown)
+            });
         let identity = Identity { node_id, version };
         let shared = Shared::new(identity, self.redaction);
         let health = Health::from_shared(Arc::new(shared));
@@ -96,6 +100,14 @@ impl HealthBuilder {
         }
         health
     }
+}
+
+/// The host name from the environment or, on Linux, from the kernel; otherwise empty.
+fn host_name() -> String {
+    let name = env::var("HOSTNAME")
+        .or_else(|_| env::var("COMPUTERNAME"))
+        .or_else(|_| fs::read_to_string("/proc/sys/kernel/hostname"));
+    name.unwrap_or_default().trim().to_owned()
 }
 
 #[cfg(test)]
