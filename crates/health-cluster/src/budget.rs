@@ -1,278 +1,190 @@
 //! Decides whether a failing critical check makes this member unready. Pure.
+//!
+//! A member publishes its failure first, and reads the others afterwards. So of several members that fail, the last
+//! one to decide sees them all.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use health_core::model::{Budget, KeptReady};
 
-use health_core::{
-    CheckStatus,
-    model::{Budget, KeptReady},
-};
+use crate::member::Fitness;
+use crate::roster::{Observed, Source};
 
-use crate::member::{Member, count};
-
-/// The members at one moment.
-#[derive(Clone, Debug)]
-pub(crate) struct Snapshot {
-    /// When the exchange began.
-    pub(crate) begin: Duration,
-    /// What this member published before it read the others.
-    pub(crate) me: Member,
-    /// All members that were read, including this one.
-    pub(crate) members: Vec<Member>,
-    pub(crate) source: SnapshotSource,
+/// A check with a budget that fails on this member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Failure<'a> {
+    pub(crate) check: &'a str,
+    pub(crate) budget: Budget,
+    /// Whether the check has ever passed in this process.
+    pub(crate) has_passed: bool,
+    /// The decision so far; `None` is unready.
+    pub(crate) kept_ready: Option<KeptReady>,
 }
 
-/// Where the members were read. A failure that was published in one source is not known in the
-/// other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SnapshotSource {
-    Store,
-    /// Each member was queried directly.
-    Peers,
-}
-
-/// The effect of a failing check on readiness.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Decision {
-    /// The other members need more time to read the failure and run the same check.
-    Wait,
-    /// This member becomes unready.
-    BecomeUnready,
-    /// This member stays ready, or becomes ready again, for this reason.
-    StayReady(KeptReady),
-}
-
-/// The failures of this member, and when they were first published in each source.
-#[derive(Debug)]
-pub(crate) struct PublishedFailures {
-    /// How long the other members have to run the same check and publish the result.
-    grace_period: Duration,
-    published: BTreeMap<(SnapshotSource, String), Duration>,
-}
-
-impl PublishedFailures {
-    pub(crate) fn new(grace_period: Duration) -> Self {
-        Self {
-            grace_period,
-            published: BTreeMap::new(),
-        }
-    }
-
-    /// Forgets the failure of a check that passes again.
-    pub(crate) fn end(&mut self, check: &str) {
-        self.published.retain(|(_, name), _| name != check);
-    }
-
-    /// Decides on a failing check. `has_passed` is whether the check has passed on this member
-    /// before.
+impl Failure<'_> {
+    /// Why the member stays ready, or `None` if it is unready. Without a `source` the member sees no other one.
     pub(crate) fn decide(
-        &mut self,
-        check: &str,
-        has_passed: bool,
-        budget: Budget,
-        snapshot: &Snapshot,
-    ) -> Decision {
-        if !snapshot.me.critical.iter().any(|name| name == check) {
-            return Decision::Wait;
+        &self,
+        source: Option<Source>,
+        others: &[Observed<'_>],
+    ) -> Option<KeptReady> {
+        let Some(source) = source else {
+            return match self.kept_ready {
+                Some(KeptReady::Undecided) => Some(KeptReady::Isolated),
+                decided => decided,
+            };
+        };
+        if !self.has_passed && !self.is_shared_outage(others) {
+            return None;
         }
-        let published = self.published.entry((snapshot.source, check.to_owned()));
-        if snapshot.begin < *published.or_insert(snapshot.begin) + self.grace_period {
-            return Decision::Wait;
-        }
-        match may_become_unready(check, budget, snapshot) {
-            Ok(()) => Decision::BecomeUnready,
-            // Otherwise a faulty deployment would replace the members that work.
-            Err(_) if !has_passed && passes_elsewhere(check, snapshot) => Decision::BecomeUnready,
-            Err(reason) => Decision::StayReady(reason),
+        let is_ready = self.kept_ready.is_some();
+        // Leaving the service needs fresh evidence. Staying out of it does not.
+        let is_seen = |other: &Observed<'_>| {
+            if is_ready {
+                other.is_fresh
+            } else {
+                !other.is_silent
+            }
+        };
+        let is_unavailable = |other: &Observed<'_>| {
+            other.member.fails(self.check)
+                || other.member.maintenance.is_some()
+                || other.is_silent && !other.member.ready
+        };
+        // Only the store can show that the cluster has shrunk.
+        let counts_all = !is_ready && source == Source::Peers;
+        // Members that start or stop do not count, so a deployment does not enlarge the budget.
+        let running = || others.iter().filter(|other| other.member.is_running());
+        let members = 1 + running()
+            .filter(|it| counts_all || is_seen(it) || is_unavailable(it))
+            .count();
+        let unavailable = 1 + running().filter(|it| is_unavailable(it)).count();
+        let allowed = self.budget.of(members);
+        if !others.iter().any(is_seen) {
+            Some(KeptReady::Isolated)
+        } else if unavailable > allowed {
+            Some(KeptReady::OverBudget {
+                unavailable,
+                members,
+                allowed,
+            })
+        } else if !others
+            .iter()
+            .any(|it| is_seen(it) && it.member.fitness() == Fitness::Ready)
+        {
+            Some(KeptReady::NoHealthyMember)
+        } else {
+            None
         }
     }
-}
 
-fn passes_elsewhere(check: &str, snapshot: &Snapshot) -> bool {
-    let mut members = snapshot.members.iter();
-    members.any(|member| member.ready && !member.critical.iter().any(|name| name == check))
-}
-
-/// Returns the reason to stay ready as an error. All members that reach each other decide alike:
-/// within the budget all failing members become unready; beyond it all stay ready.
-fn may_become_unready(check: &str, budget: Budget, snapshot: &Snapshot) -> Result<(), KeptReady> {
-    let present = || snapshot.members.iter().filter(|member| member.is_present());
-    let others = || present().filter(|member| member.id != snapshot.me.id);
-    let fails = |member: &&Member| member.critical.iter().any(|name| name == check);
-    // Members that start or stop do not count, so a deployment does not enlarge the budget.
-    let is_running = |member: &&Member| {
-        use CheckStatus::{Starting, Stopping};
-        !matches!(member.status, Starting | Stopping)
-    };
-    let running = || present().filter(is_running);
-    let (members, failing) = (count(running()), count(running().filter(fails)));
-    let allowed = budget.of(members);
-    if others().count() == 0 {
-        Err(KeptReady::Isolated)
-    } else if failing > allowed {
-        Err(KeptReady::OverBudget {
-            unavailable: failing,
-            members,
-            allowed,
-        })
-    } else if !others().any(|member| member.ready && member.critical.is_empty()) {
-        Err(KeptReady::NoHealthyMember)
-    } else {
-        Ok(())
+    /// Whether the members in service fail the check too. Otherwise a check that has never passed indicates a faulty
+    /// deployment, which must not replace the members that work.
+    fn is_shared_outage(&self, others: &[Observed<'_>]) -> bool {
+        let serving = || {
+            others
+                .iter()
+                .filter(|other| !other.is_silent && other.member.ready)
+        };
+        let has_evidence = self.kept_ready.is_some() || serving().any(|other| other.is_fresh);
+        has_evidence && serving().all(|other| other.member.fails(self.check))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::roster::parse;
+    use KeptReady::{Isolated, NoHealthyMember, Undecided};
 
-    const SECOND: Duration = Duration::from_secs(1);
+    const FAILURE: fn() -> Failure<'static> = || Failure {
+        check: "db",
+        budget: Budget::new(0.3),
+        has_passed: true,
+        kept_ready: Some(Undecided),
+    };
 
-    /// `a:db` fails the check `db`, `a:-` is silent, `a:out` is not ready, `a:new` is starting.
-    fn snapshot(at: u32, members: &str) -> Snapshot {
-        let members = members.split(' ').map(|text| {
-            let (name, state) = text.split_once(':').unwrap_or((text, ""));
-            let mut member = Member::missing(name.to_owned());
-            (member.status, member.ready) = match state {
-                "-" => (CheckStatus::Unknown, false),
-                "new" => (CheckStatus::Starting, false),
-                _ => (CheckStatus::Healthy, state != "out"),
-            };
-            if !["", "-", "out", "new"].contains(&state) {
-                member.critical.push(state.to_owned());
-            }
-            member
-        });
-        let members: Vec<_> = members.collect();
-        Snapshot {
-            begin: SECOND * at,
-            me: members[0].clone(),
+    fn over(unavailable: usize, members: usize, allowed: usize) -> KeptReady {
+        KeptReady::OverBudget {
+            unavailable,
             members,
-            source: SnapshotSource::Store,
+            allowed,
         }
     }
 
     #[test]
     fn a_member_becomes_unready_only_within_the_budget() {
-        for (percent, members, expected) in [
-            (30, "a:db b c", Ok(())),
-            (
-                30,
-                "a:db b:db c",
-                Err(KeptReady::OverBudget {
-                    unavailable: 2,
-                    members: 3,
-                    allowed: 1,
-                }),
-            ),
-            (30, "a:db b:db c d", Ok(())),
-            (
-                100,
-                "a:db b:db c:db",
-                Err(KeptReady::OverBudget {
-                    unavailable: 3,
-                    members: 3,
-                    allowed: 2,
-                }),
-            ),
-            (
-                0,
-                "a:db b c",
-                Err(KeptReady::OverBudget {
-                    unavailable: 1,
-                    members: 3,
-                    allowed: 0,
-                }),
-            ),
-            (30, "a:db", Err(KeptReady::Isolated)),
-            (30, "a:db b:- c:-", Err(KeptReady::Isolated)),
-            // A silent member does not count as failing.
-            (30, "a:db b:- c", Ok(())),
+        for (others, expected) in [
+            ("b c", None),
+            ("b:db c", Some(over(2, 3, 1))),
+            ("b:db c d", None),
+            ("", Some(Isolated)),
+            ("b:- c:old", Some(Isolated)),
+            ("b:- c", None),
+            ("b:-,out c", Some(over(2, 3, 1))),
+            ("b:maint c", Some(over(2, 3, 1))),
             // Failures of another check do not count, but one member has to stay ready.
-            (30, "a:db b:queue c", Ok(())),
-            (30, "a:db b:queue", Err(KeptReady::NoHealthyMember)),
-            (30, "a:db b:out", Err(KeptReady::NoHealthyMember)),
-            // A deployment does not enlarge the budget.
-            (
-                30,
-                "a:db b:db c d:new",
-                Err(KeptReady::OverBudget {
-                    unavailable: 2,
-                    members: 3,
-                    allowed: 1,
-                }),
-            ),
-            // `c` was restarted a moment ago: its old record is still there.
-            (
-                30,
-                "a:db b:db c c",
-                Err(KeptReady::OverBudget {
-                    unavailable: 2,
-                    members: 3,
-                    allowed: 1,
-                }),
-            ),
-            (30, "a:db b:db b:db c d", Ok(())),
+            ("b:queue c", None),
+            ("b:queue", Some(NoHealthyMember)),
+            ("b:out", Some(NoHealthyMember)),
+            ("b:db c d:new", Some(over(2, 3, 1))),
         ] {
-            let found = may_become_unready(
-                "db",
-                Budget::new(f64::from(percent) / 100.0),
-                &snapshot(0, members),
-            );
-            assert_eq!(found, expected, "{percent} % of {members}");
-        }
-    }
-
-    #[test]
-    fn a_failure_is_published_before_the_member_becomes_unready() {
-        use Decision::{BecomeUnready, StayReady, Wait};
-        let mut failures = PublishedFailures::new(SECOND);
-        let stay = || {
-            StayReady(KeptReady::OverBudget {
-                unavailable: 2,
-                members: 3,
-                allowed: 1,
-            })
-        };
-        for (at, members, expected) in [
-            // The failure began after the member had published its health.
-            (0, "a b c", Wait),
-            (1, "a:db b c", Wait),
-            (2, "a:db b c", BecomeUnready),
-            (3, "a:db b:db c", stay()),
-            (4, "a:db b c", BecomeUnready),
-        ] {
-            let found = failures.decide("db", true, Budget::new(0.3), &snapshot(at, members));
-            assert_eq!(found, expected, "{at}: {members}");
-        }
-        let mut from_peers = snapshot(5, "a:db b:- c:-");
-        from_peers.source = SnapshotSource::Peers;
-        let next = failures.decide("db", true, Budget::new(0.3), &from_peers);
-        assert_eq!(next, Wait, "each source has its own grace period");
-        let next = failures.decide("db", true, Budget::new(0.3), &snapshot(6, "a:db b c"));
-        assert_eq!(next, BecomeUnready, "the failure is still in the store");
-        from_peers.begin = SECOND * 7;
-        from_peers.members = snapshot(7, "a:db b c").members;
-        let next = failures.decide("db", true, Budget::new(0.3), &from_peers);
-        assert_eq!(
-            next, BecomeUnready,
-            "a flaky store does not delay the decision"
-        );
-        failures.end("db");
-        let next = failures.decide("db", true, Budget::new(0.3), &snapshot(20, "a:db b c"));
-        assert_eq!(next, Wait, "another failure");
-    }
-
-    #[test]
-    fn a_check_that_has_only_passed_elsewhere_makes_the_member_unready() {
-        let mut failures = PublishedFailures::new(Duration::ZERO);
-        for (members, is_unready) in [("a:db b:db c:db d e", true), ("a:db b:db c:db", false)] {
-            let snapshot = snapshot(0, members);
-            let found = failures.decide("db", false, Budget::new(0.3), &snapshot);
             assert_eq!(
-                found == Decision::BecomeUnready,
-                is_unready,
-                "{members}: {found:?}"
+                FAILURE().decide(Some(Source::Store), &parse(others)),
+                expected,
+                "{others}"
+            );
+        }
+    }
+
+    #[test]
+    fn losing_sight_changes_no_decision() {
+        for (kept_ready, source, others, expected) in [
+            (None, None, "b c", None),
+            (Some(over(2, 3, 1)), None, "b c", Some(over(2, 3, 1))),
+            (Some(Undecided), None, "b c", Some(Isolated)),
+            (None, Some(Source::Peers), "b:db,out c d:-", None),
+            (
+                Some(over(2, 3, 1)),
+                Some(Source::Peers),
+                "b:db,- c",
+                Some(over(2, 3, 1)),
+            ),
+            // These are evidence.
+            (None, Some(Source::Peers), "b:db c", Some(over(2, 3, 1))),
+            (None, Some(Source::Store), "b:- c:-", Some(Isolated)),
+        ] {
+            let failure = Failure {
+                kept_ready,
+                ..FAILURE()
+            };
+            assert_eq!(
+                failure.decide(source, &parse(others)),
+                expected,
+                "{kept_ready:?} {others}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_check_that_never_passed_needs_evidence_of_a_shared_outage() {
+        let failure = Failure {
+            has_passed: false,
+            kept_ready: None,
+            ..FAILURE()
+        };
+        assert_eq!(failure.decide(None, &[]), None);
+        for (others, is_ready) in [
+            ("", false),
+            ("b:db c:db d", false),
+            ("b:db,out c:db,out", false),
+            ("b:db,old", false),
+            ("b:db c:db", true),
+        ] {
+            assert_eq!(
+                failure
+                    .decide(Some(Source::Store), &parse(others))
+                    .is_some(),
+                is_ready,
+                "{others}"
             );
         }
     }

@@ -1,253 +1,291 @@
-//! The options of a membership, and the tasks that it starts.
+//! The options of a member.
 
-use std::fmt;
 use std::future::ready;
 use std::hash::{BuildHasher, RandomState};
-use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fmt, io};
 
-use health_core::{EventKind, Health, ReporterSpec, Subscription, model::Lifecycle};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use health_core::integration::{WeakHealth, redaction};
+use health_core::{Health, ReporterSpec};
 use thiserror::Error;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use crate::cluster::{Cluster, Inner};
-use crate::election::MemberId;
-use crate::exchange::{self, next_matching};
+use crate::client::StoreClient;
+use crate::clock::Clock;
+use crate::cluster::Cluster;
+use crate::driver::{Driver, Heartbeats};
 use crate::extension::ClusterExtension;
-use crate::leadership::TermPublisher;
-use crate::membership::{ElectionCommand, Membership};
-use crate::store::Store;
+use crate::leadership::{JobOutput, TermPublisher};
+use crate::member::MemberId;
+use crate::peers::{self, PeerTls};
+use crate::shared::{ElectionCommand, NAME, Shared, State};
+use crate::store::{Store, Timings};
 
-/// The name of the check and of the section.
-const NAME: &str = "cluster";
 /// A call to the store times out after a quarter of the lease, so the lease needs a minimum.
 const MIN_LEASE: Duration = Duration::from_millis(100);
+/// The longest lease, and the longest interval.
+const MAX_PERIOD: Duration = Duration::from_hours(1);
 
-/// The options of a membership.
+/// The options of a member. Its name is the [node id](health_core::HealthBuilder::node_id).
 #[must_use = "call `join`"]
 pub struct ClusterBuilder {
     health: Health,
-    name: String,
-    address: Option<String>,
-    lease: Duration,
-    interval: Duration,
-    on_acquired: Box<dyn FnMut(u64) -> PrepareFuture + Send>,
+    peers: Option<String>,
+    advertise: Option<String>,
+    lease: Option<Duration>,
+    interval: Option<Duration>,
+    prefers_ready: bool,
+    on_acquired: Box<dyn FnMut(u64) -> Preparation + Send>,
 }
 
-type PrepareFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Preparation = BoxFuture<'static, Result<(), String>>;
 
 /// Why a node cannot join.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// The lease is shorter than 100 ms.
-    #[error("a lease of {0:?} is too short; the minimum is {MIN_LEASE:?}")]
+    /// The lease is out of range.
+    #[error("the lease is {0:?}; choose one from {MIN_LEASE:?} to {MAX_PERIOD:?}")]
     Lease(Duration),
-    /// The interval is zero.
-    #[error("the interval is zero; choose a few seconds")]
-    Interval,
-    /// Other members cannot reach this one at `0.0.0.0` or `[::]`.
-    #[error("others cannot reach this member at {0}; give its own address")]
+    /// The interval is out of range.
+    #[error("the interval is {0:?}; choose a positive one of at most {MAX_PERIOD:?}")]
+    Interval(Duration),
+    /// The advertised address is not `HOST:PORT`, or other members cannot connect to it.
+    #[error("other members cannot connect to {0:?}; advertise this member's HOST:PORT")]
     Address(String),
-    /// There is a check or a section named `cluster`, probably because the node has joined already.
+    /// An address is advertised without a listener.
+    #[error("`advertise` has no effect without a listener; add `peers`")]
+    NoListener,
+    /// The peer listener cannot start.
+    #[error("cannot listen for peers on {0}: {1}")]
+    Listen(String, #[source] io::Error),
+    /// There is a check or an extension named `cluster`, probably because the node has joined already.
     #[error(transparent)]
     Health(#[from] health_core::Error),
+}
+
+impl Cluster {
+    /// Joins the cluster in `store`, with the default options.
+    ///
+    /// # Errors
+    ///
+    /// The node has joined a cluster already.
+    pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
+        Self::builder(health).join(store).await
+    }
+
+    /// Returns a builder for a member with other options.
+    pub fn builder(health: &Health) -> ClusterBuilder {
+        ClusterBuilder {
+            health: health.clone(),
+            peers: None,
+            advertise: None,
+            lease: None,
+            interval: None,
+            prefers_ready: true,
+            on_acquired: Box::new(|_| ready(Ok(())).boxed()),
+        }
+    }
+}
+
+impl ClusterBuilder {
+    /// Listens for the other members on `address`, such as `[::]:7800`. While the store is down, the members keep
+    /// their [budgets](Cluster::budget) by querying each other there.
+    ///
+    /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in the
+    /// store. So a process that has never reached the store has no peers.
+    pub fn peers(mut self, address: impl Into<String>) -> Self {
+        self.peers = Some(address.into());
+        self
+    }
+
+    /// Where the other members reach the [listener](Self::peers), as `HOST:PORT`.
+    ///
+    /// The default is the listener's address. If that is `[::]` or `0.0.0.0`, the host is the environment variable
+    /// `POD_IP`, or else the address of the first network interface.
+    pub fn advertise(mut self, address: impl Into<String>) -> Self {
+        self.advertise = Some(address.into());
+        self
+    }
+
+    /// Runs `prepare` with the epoch whenever the member is elected, for example to load the former leader's state.
+    /// Until it succeeds, [`Cluster::is_leader`] is `false` and [`Cluster::while_leader`] waits. It is dropped, and
+    /// it fails, like any other job.
+    pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
+    where
+        P: Future<Output: JobOutput> + Send + 'static,
+    {
+        self.on_acquired =
+            Box::new(move |epoch| prepare(epoch).map(|output| output.into_result()).boxed());
+        self
+    }
+
+    /// Whether ready members are preferred as the leader; `true` by default.
+    ///
+    /// An unready leader then hands over, but only to a ready member with a fresh heartbeat in the store. An unready
+    /// member takes a lease that has been vacant for two lease periods, so the cluster always gets a leader.
+    pub fn prefer_ready_leader(mut self, prefer: bool) -> Self {
+        self.prefers_ready = prefer;
+        self
+    }
+
+    /// How long a leader may act without a renewal. A leader that was killed is replaced after about that time. The
+    /// store supplies the [default](Timings), usually 3 s.
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.lease = Some(lease);
+        self
+    }
+
+    /// How often a member publishes its health. After five intervals without a heartbeat a member is silent, so all
+    /// members need a similar interval. The store supplies the [default](Timings), usually 1 s.
+    pub fn interval(mut self, interval: Duration) -> Self {
+        self.interval = Some(interval);
+        self
+    }
+
+    /// Joins the cluster in `store`. Waits for the first exchange of heartbeats, so that
+    /// [`members`](Cluster::members) is complete. Cancel safe: the node has not joined then.
+    ///
+    /// # Errors
+    ///
+    /// An option is invalid, the listener cannot start, or the node has joined already. A store that fails is not an
+    /// error: each call times out after an interval, and the check `cluster` reports the cause.
+    pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
+        let (mut listener, mut endpoint) = (None, None);
+        if let Some(address) = &self.peers {
+            let failed = |error| JoinError::Listen(address.clone(), error);
+            let socket = peers::bind(address).await.map_err(failed)?;
+            let tls = PeerTls::generate()
+                .map_err(io::Error::other)
+                .map_err(failed)?;
+            let advertised = match self.advertise.clone() {
+                Some(address) if is_connectable(&address) => address,
+                Some(address) => return Err(JoinError::Address(address)),
+                None => peers::default_address(socket.local_addr().map_err(failed)?).to_string(),
+            };
+            endpoint = Some((advertised, tls.fingerprint.clone()));
+            listener = Some((socket, tls));
+        } else if self.advertise.is_some() {
+            return Err(JoinError::NoListener);
+        }
+        // The keys of `RandomState` are random in each process.
+        let incarnation = RandomState::new().hash_one(std::process::id());
+        let (cluster, mut driver) = self.assemble(store, Clock::new(), incarnation, endpoint)?;
+        if let Some((socket, tls)) = listener {
+            driver.transport = Some(Box::new(tls.clone()));
+            driver
+                .tasks
+                .push(peers::serve(socket, tls, cluster.shared.clone()).boxed());
+        }
+        driver.heartbeats.exchange(&cluster.shared, true).await;
+        cluster
+            .health
+            .attach(NAME, ClusterExtension(Arc::clone(&cluster.shared)))?;
+        cluster.health.spawn(driver.run());
+        Ok(cluster)
+    }
+
+    /// Creates the handle and the driver. The arguments are everything that the simulation replaces.
+    pub(crate) fn assemble(
+        self,
+        store: impl Store,
+        clock: Clock,
+        incarnation: u64,
+        endpoint: Option<(String, String)>,
+    ) -> Result<(Cluster, Driver), JoinError> {
+        let timings = self.timings(store.timings())?;
+        let health = self.health;
+        let heartbeat = timings.lease * 3 + Duration::from_secs(5);
+        let reporter = health.reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
+        let incarnation = format!("{incarnation:016x}");
+        let name = match &*health.report().node_id {
+            "" => incarnation.clone(),
+            name => name.to_owned(),
+        };
+        let me = MemberId { name, incarnation };
+        let clock = Arc::new(clock);
+        let terms = TermPublisher::new(Arc::clone(&clock));
+        let (sender, commands) = watch::channel(ElectionCommand::StepDown);
+        let shared = Arc::new(Shared {
+            health: WeakHealth::new(&health),
+            redaction: redaction(&health),
+            state: Mutex::new(State::new(me.clone(), timings)),
+            me,
+            timings,
+            prefers_ready: self.prefers_ready,
+            endpoint,
+            store: StoreClient::new(Box::new(store), Arc::clone(&clock)),
+            clock,
+            lease: terms.leadership(),
+            commands: sender,
+            wake_election: Notify::new(),
+            wake_heartbeats: Notify::new(),
+        });
+        let (leadership, prepare) = terms.prepared(self.on_acquired, {
+            let shared = Arc::clone(&shared);
+            move |event| shared.observe_job(event)
+        });
+        let driver = Driver {
+            shared: Arc::clone(&shared),
+            terms,
+            commands,
+            reporter,
+            events: health.subscribe(),
+            heartbeats: Heartbeats::default(),
+            transport: None,
+            tasks: vec![prepare.boxed()],
+        };
+        Ok((
+            Cluster {
+                health,
+                shared,
+                leadership,
+            },
+            driver,
+        ))
+    }
+
+    fn timings(&self, defaults: Timings) -> Result<Timings, JoinError> {
+        let lease = self.lease.unwrap_or(defaults.lease);
+        let interval = self.interval.unwrap_or(defaults.interval);
+        if !(MIN_LEASE..=MAX_PERIOD).contains(&lease) {
+            return Err(JoinError::Lease(lease));
+        }
+        if interval.is_zero() || interval > MAX_PERIOD {
+            return Err(JoinError::Interval(interval));
+        }
+        Ok(Timings {
+            lease,
+            interval,
+            ..defaults
+        })
+    }
 }
 
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClusterBuilder")
-            .field("name", &self.name)
-            .field("address", &self.address)
+            .field("peers", &self.peers)
             .field("lease", &self.lease)
             .field("interval", &self.interval)
             .finish_non_exhaustive()
     }
 }
 
-impl ClusterBuilder {
-    pub(crate) fn new(health: Health) -> Self {
-        Self {
-            health,
-            name: String::new(),
-            address: None,
-            lease: Duration::from_secs(3),
-            interval: Duration::from_secs(1),
-            on_acquired: Box::new(|_| Box::pin(ready(()))),
-        }
-    }
-
-    /// The name of this member; by default the id of the node, or a random one if it has none.
-    pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = name.into();
-        self
-    }
-
-    /// Where the other members can reach this one, as `HOST:PORT`; not `0.0.0.0`. While the store
-    /// does not answer, they query `/health/cluster`, without a token. `HealthService` and
-    /// `HealthServer` of `health-http` serve that path; `axum::router`, which has no details, does
-    /// not.
-    pub fn address(mut self, address: impl Into<String>) -> Self {
-        self.address = Some(address.into());
-        self
-    }
-
-    /// Runs `prepare` with the epoch whenever the member is elected, and before it leads:
-    /// [`Cluster::is_leader`] is `false` and [`Cluster::while_leader`] waits until it has
-    /// completed. Use it to load the state of the former leader, for example. Like the work of a
-    /// leader it is dropped when the lease ends.
-    pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
-    where
-        P: Future<Output = ()> + Send + 'static,
-    {
-        self.on_acquired = Box::new(move |epoch| Box::pin(prepare(epoch)));
-        self
-    }
-
-    /// How long a leader may act without a renewal; 3 s by default. A leader that was killed is replaced
-    /// after about that time. The first member after the leader reads the store up to 64 times within a lease, the next one
-    /// up to 16 times. A cluster of 100 should have a lease of 10 s or more.
-    pub fn lease(mut self, lease: Duration) -> Self {
-        self.lease = lease;
-        self
-    }
-
-    /// How often a member publishes its health; 1 s by default. After five intervals without an
-    /// update a member is shown as unknown. All members should use the same interval; for 100
-    /// members 5 s is enough.
-    pub fn interval(mut self, interval: Duration) -> Self {
-        self.interval = interval;
-        self
-    }
-
-    /// Joins the cluster in `store`. Waits for the first exchange, so that
-    /// [`members`](Cluster::members) is complete. Each call to the store times out after an
-    /// interval, so a node also starts while its store is down.
-    pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
-        let health = self.health.clone();
-        let (cluster, run) = self.prepare(Box::new(store))?;
-        // The check `cluster` reports a store that keeps failing.
-        let _ = cluster.inner.exchange().await;
-        health.spawn(run);
-        Ok(cluster)
-    }
-
-    /// Returns the handle, and the future that runs the membership.
-    pub(crate) fn prepare(
-        self,
-        store: Box<dyn Store>,
-    ) -> Result<(Cluster, impl Future<Output = ()> + Send + use<>), JoinError> {
-        if self.lease < MIN_LEASE {
-            return Err(JoinError::Lease(self.lease));
-        }
-        if self.interval.is_zero() {
-            return Err(JoinError::Interval);
-        }
-        let is_unspecified = |address: &SocketAddr| address.ip().is_unspecified();
-        if let Some(address) = &self.address
-            && address
-                .parse()
-                .is_ok_and(|address| is_unspecified(&address))
-        {
-            return Err(JoinError::Address(address.clone()));
-        }
-        let health = self.health;
-        let heartbeat = self.lease * 2 + Duration::from_secs(5);
-        let reporter = health.reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
-        let handle = Arc::new(OnceLock::<Weak<Inner>>::new());
-        let me = member_id(self.name, &health);
-        let membership = Membership::new(me, self.lease, self.interval, store);
-        let membership = Arc::new(membership);
-        let terms = TermPublisher::new(Arc::clone(&membership.clock));
-        let (commands, command_receiver) = watch::channel(ElectionCommand::StepDown);
-        let (ended, membership_ended) = watch::channel(());
-        let events = [health.subscribe(), health.subscribe(), health.subscribe()];
-        // Holds no sender, because the election ends when the last sender is dropped.
-        let step_down = {
-            let handle = Arc::clone(&handle);
-            move || {
-                if let Some(inner) = handle.get().and_then(Weak::upgrade) {
-                    inner.send_command(ElectionCommand::StepDown);
-                }
-            }
-        };
-        let (leadership, prepare) = terms.prepared(self.on_acquired, step_down);
-        let inner = Arc::new(Inner {
-            health,
-            membership: Arc::clone(&membership),
-            leadership,
-            commands,
-            membership_ended,
-            address: self.address,
-            figures: Mutex::default(),
-        });
-        let weak = Arc::downgrade(&inner);
-        let _ = handle.set(weak.clone());
-        inner.health.attach(NAME, ClusterExtension(weak.clone()))?;
-        let run = async move {
-            let [changes, checks, lifecycle] = events;
-            let guard = MembershipGuard(weak.clone());
-            let others = async {
-                tokio::join!(
-                    prepare,
-                    exchange::run(&weak, changes),
-                    exchange::keep_ready(&weak, checks),
-                    hand_over(&weak, lifecycle)
-                );
-                std::future::pending::<()>().await;
-            };
-            tokio::select! {
-                () = membership.elect(&terms, command_receiver, reporter) => {}
-                () = others => {}
-            }
-            // If this fails, the record stays and the other members list this member as unknown.
-            let _ = membership.leave().await;
-            drop(guard);
-            drop(ended);
-        };
-        Ok((Cluster { inner }, run))
-    }
-}
-
-/// Forgets the leader and stops applying budgets when the membership ends, even by a panic.
-struct MembershipGuard(Weak<Inner>);
-
-impl Drop for MembershipGuard {
-    fn drop(&mut self) {
-        if let Some(inner) = self.0.upgrade() {
-            inner.membership.forget_leader();
-            exchange::clear_keep_ready(&inner.health);
-        }
-    }
-}
-
-/// The name that was chosen, or else the id of the node, or else a random one.
-fn member_id(name: String, health: &Health) -> MemberId {
-    // The keys of `RandomState` are random in each process.
-    let incarnation = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
-    let names = [name, health.report().node_id.to_string()];
-    let name = names.into_iter().find(|name| !name.is_empty());
-    MemberId {
-        name: name.unwrap_or_else(|| incarnation.clone()),
-        incarnation,
-    }
-}
-
-/// Steps down permanently when the node begins its shutdown.
-async fn hand_over(cluster: &Weak<Inner>, mut events: Subscription) {
-    loop {
-        let Some(inner) = cluster.upgrade() else {
-            return;
-        };
-        if inner.health.lifecycle() >= Lifecycle::Stopping {
-            return inner.send_command(ElectionCommand::Retire);
-        }
-        drop(inner);
-        let is_lifecycle = |kind: &EventKind| matches!(kind, EventKind::Lifecycle { .. });
-        if next_matching(&mut events, is_lifecycle).await.is_none() {
-            return;
-        }
-    }
+fn is_connectable(address: &str) -> bool {
+    let Some((host, port)) = address.rsplit_once(':') else {
+        return false;
+    };
+    let is_wildcard = host
+        .trim_matches(['[', ']'])
+        .parse()
+        .is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    !host.is_empty()
+        && !host.contains('/')
+        && !is_wildcard
+        && port.parse().is_ok_and(|port: u16| port != 0)
 }

@@ -14,6 +14,8 @@ pub(crate) struct Clock {
     origin: Instant,
     /// The longest suspension that was measured, in nanoseconds.
     suspended: AtomicU64,
+    /// Whether to read the clocks of the system too. A simulation has only that of tokio.
+    is_real: bool,
 }
 
 impl Clock {
@@ -21,12 +23,39 @@ impl Clock {
         Self {
             origin: instant(),
             suspended: AtomicU64::new(0),
+            is_real: true,
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn simulated(origin: Instant) -> Self {
+        Self {
+            origin,
+            is_real: false,
+            ..Self::new()
+        }
+    }
+
+    /// Unix time in milliseconds. No lease depends on it.
+    pub(crate) fn unix_ms(&self) -> u64 {
+        let time = if self.is_real {
+            wall()
+                .duration_since(SystemTime::UNIX_EPOCH)
+                .unwrap_or_default()
+        } else {
+            self.now()
+        };
+        u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// The time since some moment before this clock was made.
     pub(crate) fn now(&self) -> Duration {
-        let measured = u64::try_from(suspended().as_nanos()).unwrap_or(u64::MAX);
+        let measured = if self.is_real {
+            suspended()
+        } else {
+            Duration::ZERO
+        };
+        let measured = u64::try_from(measured.as_nanos()).unwrap_or(u64::MAX);
         let before = self.suspended.fetch_max(measured, Ordering::Relaxed);
         let suspended = Duration::from_nanos(before.max(measured));
         instant().saturating_duration_since(self.origin) + suspended
@@ -41,7 +70,7 @@ impl Clock {
     }
 }
 
-/// The wall clock, for display only.
+/// The wall clock.
 pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }

@@ -1,83 +1,39 @@
 //! The handle on the membership of a node.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use health_core::{Health, Status, model::Budget};
-use serde::Serialize;
+use health_core::Health;
+use health_core::model::Budget;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
-use crate::budget::{Snapshot, SnapshotSource};
-use crate::builder::{ClusterBuilder, JoinError};
-use crate::exchange::clear_keep_ready;
-use crate::incident::Incident;
-use crate::leadership::Leadership;
+use crate::leadership::{JobOutput, Leadership};
 use crate::member::Member;
-use crate::membership::{ElectionCommand, Membership};
-use crate::store::Store;
+use crate::shared::{ClusterState, ElectionCommand, Shared};
 
 /// The maximum number of figures that a member publishes.
 const MAX_FIGURES: usize = 8;
 
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
 ///
-/// Keep it for as long as the service runs: when the last clone is dropped, the node leaves the cluster. The
-/// election runs from [`Health::start`] on. When the node begins its shutdown, another member takes over.
+/// The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), also if this handle is dropped.
+/// When the node begins its shutdown, another member takes over.
 ///
-/// The check `cluster` fails while the store does not answer, and if the election itself has ended. It is
-/// not critical: without its store a cluster has no leader, but its nodes stay ready.
+/// The check `cluster` is unhealthy while the store fails or no member leads. It is degraded while a peer is
+/// unreachable, a job keeps failing, or the leader keeps changing. The check is not critical.
 #[derive(Clone)]
-#[must_use = "dropping the last handle leaves the cluster"]
 pub struct Cluster {
-    pub(crate) inner: Arc<Inner>,
-}
-
-pub(crate) struct Inner {
     pub(crate) health: Health,
-    pub(crate) membership: Arc<Membership>,
+    pub(crate) shared: Arc<Shared>,
+    /// The terms of this member, each from the end of its preparation.
     pub(crate) leadership: Leadership,
-    pub(crate) commands: watch::Sender<ElectionCommand>,
-    /// Closed when this member has left.
-    pub(crate) membership_ended: watch::Receiver<()>,
-    pub(crate) address: Option<String>,
-    pub(crate) figures: Mutex<BTreeMap<String, f64>>,
-}
-
-/// The cluster as one member sees it.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct ClusterState {
-    /// The name of this member.
-    pub id: String,
-    /// The name of the leader, if there is one.
-    pub leader: Option<String>,
-    /// The epoch of the leader.
-    pub epoch: Option<u64>,
-    /// Unhealthy while the store does not answer. `members` may then be out of date.
-    pub store: Status,
-    /// All members by name, this one included.
-    pub members: Vec<Member>,
-    /// The checks that fail on several members.
-    pub incidents: Vec<Incident>,
 }
 
 impl Cluster {
-    /// Joins the cluster in `store`, with the default options: see [`ClusterBuilder::join`].
-    pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
-        Self::builder(health).join(store).await
-    }
-
-    /// Returns a builder for a membership with other options.
-    pub fn builder(health: &Health) -> ClusterBuilder {
-        ClusterBuilder::new(health.clone())
-    }
-
     /// Runs `work` in the background whenever this member leads, with its epoch. Returns at once.
     ///
-    /// The future is dropped at an await before the lease ends, so it must not block its thread. If it
-    /// panics, another member takes over, after about a lease. If it completes, the member goes on leading.
+    /// The future is dropped at an await before the lease ends, so it must not block its thread. If it returns
+    /// an error or panics, another member takes over after about a lease. If it succeeds, the member keeps leading.
     ///
     /// ```
     /// # async fn example(cluster: health_cluster::Cluster) {
@@ -91,24 +47,21 @@ impl Cluster {
     /// ```
     pub fn while_leader<W>(&self, work: impl FnMut(u64) -> W + Send + 'static)
     where
-        W: Future<Output = ()> + Send + 'static,
+        W: Future<Output: JobOutput> + Send + 'static,
     {
-        self.inner.health.spawn(self.lead(work));
+        self.health.spawn(self.lead(work));
     }
 
     /// The future that the task of [`while_leader`](Self::while_leader) runs.
     pub(crate) fn lead<F, W>(&self, work: F) -> impl Future<Output = ()> + Send + use<F, W>
     where
         F: FnMut(u64) -> W + Send + 'static,
-        W: Future<Output = ()> + Send + 'static,
+        W: Future<Output: JobOutput> + Send + 'static,
     {
-        let inner = Arc::downgrade(&self.inner);
-        let step_down = move || {
-            if let Some(inner) = inner.upgrade() {
-                inner.send_command(ElectionCommand::StepDown);
-            }
-        };
-        self.inner.leadership.clone().run(work, step_down)
+        let shared = Arc::clone(&self.shared);
+        self.leadership
+            .clone()
+            .run(work, move |event| shared.observe_job(event))
     }
 
     /// Whether this member leads at this moment, by its own clock.
@@ -119,52 +72,47 @@ impl Cluster {
     /// The epoch, while this member leads. Pass it along with each write, so that the database can refuse
     /// those of former leaders.
     pub fn epoch(&self) -> Option<u64> {
-        self.inner.leadership.epoch()
+        self.leadership.epoch()
     }
 
     /// Changes whenever this member begins or ceases to lead. It may report the end a moment late;
     /// [`epoch`](Self::epoch) does not.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
-        self.inner.leadership.watch()
+        self.leadership.watch()
     }
 
     /// Lets another member lead: stops the work of the leader, then gives up the lease. This member does not
     /// lead again within a lease.
     pub fn step_down(&self) {
-        self.inner.send_command(ElectionCommand::StepDown);
+        self.shared.send(ElectionCommand::StepDown);
     }
 
     /// Ends the membership: stops the work of the leader, hands over, and removes this member from the list.
     /// Waits until that is done, at most for a lease.
     ///
-    /// A node hands over anyway when it begins its shutdown. Call this if the process may end right after, so
-    /// that the others need not wait for the end of the lease.
+    /// [`Health::stop`] does this too, and so does a graceful shutdown. Cancel safe: the member leaves all the same.
     pub async fn leave(&self) {
-        self.inner.send_command(ElectionCommand::Leave);
-        // The task drops its end of the channel.
-        let mut ended = self.inner.membership_ended.clone();
-        let left = async { while ended.changed().await.is_ok() {} };
-        let _ = timeout(self.inner.membership.lease, left).await;
+        self.shared.leave().await;
     }
 
     /// All members by name, this one included. A member that crashed is `unknown` and not ready; it is
     /// listed for 10 minutes, or until it is back.
     pub fn members(&self) -> Vec<Member> {
-        self.inner.members()
+        self.state().members
     }
 
     /// Replaces the names of the expected members. An expected member that has never joined is
     /// listed as `unknown`.
     pub fn expect_members(&self, names: impl IntoIterator<Item = impl Into<String>>) {
         let names = names.into_iter().map(Into::into).collect();
-        self.inner.membership.expect(names);
+        self.shared.lock().roster.expected = names;
     }
 
     /// Publishes a figure of the application, such as the length of a queue, with the health of this member. At
     /// most 8 are kept. A value that is not finite removes the figure.
     pub fn set_figure(&self, name: impl Into<String>, value: f64) {
-        let mut figures = self.inner.figures();
-        let name = name.into();
+        let name = self.health.redact(&name.into());
+        let figures = &mut self.shared.lock().figures;
         if !value.is_finite() {
             figures.remove(&name);
         } else if figures.len() < MAX_FIGURES || figures.contains_key(&name) {
@@ -173,7 +121,7 @@ impl Cluster {
     }
 
     /// For [`Registration::within`](health_core::Registration::within): a critical check makes this node unready only
-    /// if at most this share of the members fails the same check. The share is rounded up, and one member always
+    /// if at most this share (0 to 1) of the members fails the same check. The share is rounded up, and one member always
     /// stays ready.
     ///
     /// ```
@@ -184,113 +132,37 @@ impl Cluster {
     /// # Ok(()) }
     /// ```
     ///
-    /// When the check fails, the member publishes that, and waits for one and a half
-    /// [intervals](ClusterBuilder::interval). Meanwhile the others run the same check. If more fail than the budget
-    /// allows, all stay ready, and those that are unready become ready again. The report, the page and the log show the
-    /// true state of the check, and why the node stays ready.
+    /// When the check fails, the member publishes the failure and waits while the others run the same check: for 1.5
+    /// [intervals](crate::ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
+    /// unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance are
+    /// unavailable, and so is a silent member that was last seen unready, for 10 minutes.
     ///
-    /// A check that has never passed on this member makes it unready as long as it passes on another one. So a faulty
-    /// deployment does not replace the members that work.
+    /// - A member on which the check has never passed is ready only if it sees that all members in service fail too. So a
+    ///   faulty deployment does not replace the members that work.
+    /// - A member that sees neither the store nor a [peer](crate::ClusterBuilder::peers) keeps its last decision.
     ///
-    /// **If the check tests the database that also holds the cluster, set the
-    /// [address](ClusterBuilder::address) of each member.** While the database is down, the members
-    /// query each other there. A member that reaches no other one stays ready.
+    /// # Guarantee
     ///
-    /// The budget holds among members that see each other. If an unready member is cut off, the others stop counting it
-    /// after 5 intervals. It may need several more to become ready again, and meanwhile the budget can be exceeded.
+    /// Among members that have reached the store or each other for 5 intervals and a lease, the check keeps at most the
+    /// budget unready. Members that are cut off, or on which the check has never passed, come in addition.
+    ///
+    /// Without the store a member queries 12 peers. In a larger cluster the budget then applies to each such sample of 13,
+    /// rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit some failing members stay ready.
     pub fn budget(&self, share: f64) -> Budget {
         Budget::new(share)
     }
 
     /// The cluster as this member sees it. `health-http` serves it at `/health/cluster`, and the page shows it.
     pub fn state(&self) -> ClusterState {
-        self.inner.state()
+        self.shared.cluster_state()
     }
 }
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
-            .field("id", &self.inner.membership.me.name)
+            .field("id", &self.shared.me.name)
             .field("epoch", &self.epoch())
             .finish_non_exhaustive()
-    }
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        clear_keep_ready(&self.health);
-        self.health.detach("cluster");
-    }
-}
-
-impl Inner {
-    pub(crate) fn is_leader(&self) -> bool {
-        self.leadership.epoch().is_some()
-    }
-
-    pub(crate) fn send_command(&self, command: ElectionCommand) {
-        self.commands
-            .send_modify(|latest| *latest = command.max(*latest));
-    }
-
-    fn figures(&self) -> MutexGuard<'_, BTreeMap<String, f64>> {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// This member at this moment.
-    pub(crate) fn member(&self) -> Member {
-        Member {
-            address: self.address.clone(),
-            figures: self.figures().clone(),
-            ..Member::new(&self.health, self.membership.me.clone())
-        }
-    }
-
-    fn members(&self) -> Vec<Member> {
-        self.membership.members(self.member())
-    }
-
-    pub(crate) fn state(&self) -> ClusterState {
-        let membership = &self.membership;
-        let (leader, epoch) = membership.leader().unzip();
-        let members = self.members();
-        ClusterState {
-            id: membership.me.name.clone(),
-            leader,
-            epoch,
-            store: if membership.is_store_available() {
-                Status::Healthy
-            } else {
-                Status::Unhealthy
-            },
-            incidents: membership.incidents(&members),
-            members,
-        }
-    }
-
-    /// Publishes the health of this node, and reads that of the others. If the store does not
-    /// answer, queries the members directly. Returns `None` while neither answers, until this
-    /// member counts as isolated.
-    pub(crate) fn exchange(&self) -> impl Future<Output = Option<Snapshot>> + Send + use<> {
-        let (me, leads) = (self.member(), self.is_leader());
-        let membership = Arc::clone(&self.membership);
-        async move {
-            let begin = membership.clock.now();
-            let (members, source) = match membership.exchange(&me, leads).await {
-                Ok(()) => (membership.members(me.clone()), SnapshotSource::Store),
-                Err(error) => {
-                    tracing::debug!(%error, "cannot exchange the health of the members");
-                    let members = membership.query_peers(me.clone()).await;
-                    (members?, SnapshotSource::Peers)
-                }
-            };
-            Some(Snapshot {
-                begin,
-                me,
-                members,
-                source,
-            })
-        }
     }
 }

@@ -9,17 +9,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::member::MemberId;
 use crate::store::Version;
-
-/// The key of the record.
-pub(crate) const KEY: &str = "leader";
-
-/// A process that is a member. After a restart it has another incarnation.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct MemberId {
-    pub(crate) name: String,
-    pub(crate) incarnation: String,
-}
 
 /// The content of the leader record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +23,21 @@ pub(crate) struct Claim {
     pub(crate) beat: u64,
     /// How long the record must stay unchanged before another member may replace it.
     pub(crate) lease_ms: u64,
+    /// The revision of the leader's summary, while the leader keeps one up to date.
+    pub(crate) summary: Option<u64>,
+}
+
+/// What the election needs to know about the rest of the member.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Candidacy {
+    /// Whether to leave a vacant lease to fitter members, for two lease periods.
+    pub(crate) defers: bool,
+    /// The highest epoch in the heartbeats of the members.
+    pub(crate) epoch: u64,
+    /// Unix time in milliseconds: the epoch of a new record.
+    pub(crate) unix_ms: u64,
+    /// See [`Claim::summary`].
+    pub(crate) summary: Option<u64>,
 }
 
 /// An input of the state machine.
@@ -88,6 +94,13 @@ pub(crate) struct Election {
     /// The highest beat that was seen or sent.
     beat: u64,
     stepped_down_until: Duration,
+    /// Since when this member could have taken the lease.
+    vacant_since: Option<Duration>,
+    /// Since when the store lacks the latest epoch, as after a deletion or a restore.
+    lost_since: Option<Duration>,
+    /// The longest lease that was seen.
+    longest_lease: Duration,
+    pub(crate) candidacy: Candidacy,
 }
 
 impl Election {
@@ -102,6 +115,10 @@ impl Election {
             epoch: 0,
             beat: 0,
             stepped_down_until: Duration::ZERO,
+            vacant_since: None,
+            lost_since: None,
+            longest_lease: lease,
+            candidacy: Candidacy::default(),
         }
     }
 
@@ -111,8 +128,8 @@ impl Election {
             .filter(|term| now < term.until && now >= self.stepped_down_until)
     }
 
-    /// The member that leads, as far as is known, and its epoch.
-    pub(crate) fn leader(&self, now: Duration) -> Option<(&MemberId, u64)> {
+    /// The claim of the member that leads, as far as is known, and when the claim expires.
+    pub(crate) fn leader(&self, now: Duration) -> Option<(&Claim, Duration)> {
         let (_, claim, since) = self.record.as_ref()?;
         let leader = claim.leader.as_ref()?;
         let leads = if *leader == self.me {
@@ -120,7 +137,7 @@ impl Election {
         } else {
             now < *since + claim.lease()
         };
-        leads.then_some((leader, claim.epoch))
+        leads.then_some((claim, *since + claim.lease()))
     }
 
     pub(crate) fn step(&mut self, event: ElectionEvent, now: Duration) -> ElectionAction {
@@ -131,6 +148,7 @@ impl Election {
             ElectionEvent::Due => self.read(now),
             ElectionEvent::Read(record) => {
                 self.observe(record, now);
+                self.update_vacancy(now);
                 self.write(now)
             }
             ElectionEvent::Written(version) => {
@@ -178,31 +196,51 @@ impl Election {
         self.called = now;
         self.beat = claim.beat;
         self.sent = Some((claim.clone(), now));
-        ElectionAction::Write(self.record.as_ref().map(|(version, ..)| *version), claim)
+        ElectionAction::Write(
+            self.record.as_ref().map(|(version, ..)| version.clone()),
+            claim,
+        )
     }
 
     fn next_claim(&self, now: Duration) -> Option<Claim> {
-        let may_campaign = now >= self.stepped_down_until;
         let claim = |epoch, leads: bool| Claim {
             epoch,
             leader: leads.then(|| self.me.clone()),
             beat: self.beat + 1,
             lease_ms: u64::try_from(self.lease.as_millis()).unwrap_or(u64::MAX),
+            summary: None,
         };
-        let next_term = || may_campaign.then(|| claim(self.epoch + 1, true));
-        let Some((_, current, since)) = &self.record else {
-            return next_term();
-        };
-        match &current.leader {
-            None => next_term(),
-            Some(leader) if *leader == self.me => match self.term(now) {
-                Some(term) => Some(claim(term.epoch, true)),
-                None if may_campaign => next_term(),
-                None => Some(claim(current.epoch, false)),
-            },
-            Some(_) if now >= *since + current.lease() => next_term(),
-            Some(_) => None,
+        if let Some(term) = self.term(now) {
+            return Some(Claim {
+                summary: self.candidacy.summary,
+                ..claim(term.epoch, true)
+            });
         }
+        let delay = self.lease * if self.candidacy.defers { 2 } else { 0 };
+        if now >= self.stepped_down_until
+            && self.vacant_since.is_some_and(|since| now >= since + delay)
+        {
+            // A lost record may have had epochs that this member never saw.
+            let is_new = self.record.is_none() || self.lost_since.is_some();
+            let seed = if is_new { self.candidacy.unix_ms } else { 0 };
+            return Some(claim(seed.max(self.epoch + 1), true));
+        }
+        // Releases a lease that this member no longer uses.
+        let (_, current, _) = self.record.as_ref()?;
+        (current.leader.as_ref() == Some(&self.me)).then(|| claim(current.epoch, false))
+    }
+
+    /// Decides after a read whether the lease is vacant.
+    fn update_vacancy(&mut self, now: Duration) {
+        self.epoch = self.epoch.max(self.candidacy.epoch);
+        let is_lost = self.record.as_ref().map_or(0, |(_, claim, _)| claim.epoch) < self.epoch;
+        self.lost_since = is_lost.then(|| self.lost_since.unwrap_or(now));
+        // The holder of a lost lease may not have noticed the loss yet.
+        let is_vacant = self.leader(now).is_none()
+            && self
+                .lost_since
+                .is_none_or(|since| now >= since + self.longest_lease);
+        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
     }
 
     fn observe(&mut self, record: Option<(Version, Claim)>, now: Duration) {
@@ -210,7 +248,7 @@ impl Election {
         if let Some((version, _)) = &record
             && claim == self.sent.as_ref().map(|(sent, _)| sent)
         {
-            return self.confirm(*version, now);
+            return self.confirm(version.clone(), now);
         }
         self.sent = None;
         if claim.and_then(|claim| claim.leader.as_ref()) != Some(&self.me) {
@@ -220,12 +258,16 @@ impl Election {
             self.record = None;
             return;
         };
-        self.epoch = self.epoch.max(claim.epoch);
+        if claim.epoch > self.epoch {
+            // A whole term may have passed between two reads.
+            (self.epoch, self.vacant_since) = (claim.epoch, None);
+        }
         self.beat = self.beat.max(claim.beat);
+        self.longest_lease = self.longest_lease.max(claim.lease());
         if self
             .record
             .as_ref()
-            .is_none_or(|(known, ..)| *known != version)
+            .is_none_or(|(known, before, _)| *known != version || *before != claim)
         {
             self.record = Some((version, claim, now));
         }
@@ -253,6 +295,7 @@ impl Election {
         }
         self.epoch = self.epoch.max(claim.epoch);
         self.record = Some((version, claim, now));
+        (self.vacant_since, self.lost_since) = (None, None);
     }
 }
 
@@ -286,8 +329,9 @@ mod tests {
             leader: leader.map(id),
             beat: version,
             lease_ms: LEASE,
+            summary: None,
         };
-        ElectionEvent::Read(Some((Version(version), claim)))
+        ElectionEvent::Read(Some((Version::new(version), claim)))
     }
 
     fn text(action: &ElectionAction) -> String {
@@ -295,7 +339,7 @@ mod tests {
             ElectionAction::Wait(until) => format!("wait {}", until.as_millis()),
             ElectionAction::Read => "read".to_owned(),
             ElectionAction::Write(expected, claim) => {
-                let expected = expected.map_or(0, |version| version.0);
+                let expected = expected.as_ref().map_or("0", Version::as_str);
                 let leader = claim.leader.as_ref().map_or("none", |leader| &leader.name);
                 format!(
                     "{expected} -> {leader} {}, beat {}",
@@ -307,7 +351,12 @@ mod tests {
 
     /// Member `a` sees events at times, and each leads to an action. Returns its epoch if it leads at the end.
     fn play(steps: &[(u64, ElectionEvent, &str)]) -> Option<u64> {
+        play_as(Candidacy::default(), steps)
+    }
+
+    fn play_as(candidacy: Candidacy, steps: &[(u64, ElectionEvent, &str)]) -> Option<u64> {
         let mut election = Election::new(id("a"), ms(LEASE));
+        election.candidacy = candidacy;
         let mut last = Duration::ZERO;
         for (at, event, expected) in steps {
             last = ms(*at);
@@ -331,7 +380,7 @@ mod tests {
             (1860, record(8, Some("b"), 4), "wait 1910"),
             (1910, Due, "read"),
             (1911, record(8, Some("b"), 4), "8 -> a 5, beat 9"),
-            (1912, Written(Version(9)), "wait 2161"),
+            (1912, Written(Version::new(9)), "wait 2161"),
         ]);
         assert_eq!(epoch, Some(5));
         // Another member was faster.
@@ -347,12 +396,64 @@ mod tests {
         play(&[(0, Due, "read"), (1, first, "3 -> a 7, beat 4")]);
     }
 
+    #[test]
+    fn a_lost_lease_is_waited_out_and_the_next_epoch_is_higher() {
+        use ElectionEvent::Read;
+        for (unix_ms, lost, expected) in [
+            (9000, Read(None), "0 -> a 9000, beat 8"),
+            // The clock was set back.
+            (3, Read(None), "0 -> a 5, beat 8"),
+            // A backup was restored.
+            (9000, record(2, None, 1), "2 -> a 9000, beat 8"),
+        ] {
+            play_as(
+                Candidacy {
+                    unix_ms,
+                    ..Candidacy::default()
+                },
+                &[
+                    (0, record(7, Some("b"), 4), "wait 250"),
+                    (250, lost.clone(), "wait 500"),
+                    (1000, lost.clone(), "wait 1250"),
+                    (1250, lost, expected),
+                ],
+            );
+        }
+        // A new member knows from the heartbeats that there was a lease.
+        play_as(
+            Candidacy {
+                epoch: 4,
+                ..Candidacy::default()
+            },
+            &[
+                (0, Read(None), "wait 250"),
+                (1000, Read(None), "0 -> a 5, beat 1"),
+            ],
+        );
+    }
+
+    #[test]
+    fn an_unready_member_takes_a_lease_that_is_vacant_for_two_periods() {
+        let vacant = || record(3, None, 6);
+        play_as(
+            Candidacy {
+                defers: true,
+                ..Candidacy::default()
+            },
+            &[
+                (0, vacant(), "wait 250"),
+                (1999, vacant(), "wait 2249"),
+                (2000, vacant(), "3 -> a 7, beat 4"),
+            ],
+        );
+    }
+
     /// The start of a leader: its renewals are due at 250, 500 and so on, and its term ends at 900.
     fn leader() -> [(u64, ElectionEvent, &'static str); 3] {
         [
             (0, ElectionEvent::Due, "read"),
             (0, ElectionEvent::Read(None), "0 -> a 1, beat 1"),
-            (0, ElectionEvent::Written(Version(1)), "wait 250"),
+            (0, ElectionEvent::Written(Version::new(1)), "wait 250"),
         ]
     }
 
@@ -366,6 +467,7 @@ mod tests {
                 leader,
                 beat,
                 lease_ms: LEASE,
+                summary: None,
             }
         };
         let lost = [
@@ -377,17 +479,29 @@ mod tests {
         for (next, epoch) in [
             // The write was applied.
             (
-                vec![(899, Read(Some((Version(2), sent(2)))), "2 -> a 1, beat 3")],
+                vec![(
+                    899,
+                    Read(Some((Version::new(2), sent(2)))),
+                    "2 -> a 1, beat 3",
+                )],
                 Some(1),
             ),
             // The write may still be applied later, so the next one has another beat.
             (
-                vec![(899, Read(Some((Version(1), sent(1)))), "1 -> a 1, beat 3")],
+                vec![(
+                    899,
+                    Read(Some((Version::new(1), sent(1)))),
+                    "1 -> a 1, beat 3",
+                )],
                 Some(1),
             ),
             // The term has expired: a new term begins with the next epoch.
             (
-                vec![(900, Read(Some((Version(1), sent(1)))), "1 -> a 2, beat 3")],
+                vec![(
+                    900,
+                    Read(Some((Version::new(1), sent(1)))),
+                    "1 -> a 2, beat 3",
+                )],
                 None,
             ),
             // Two calls in a row may hang.
@@ -395,8 +509,12 @@ mod tests {
                 vec![
                     (750, Failed, "wait 750"),
                     (750, Due, "read"),
-                    (760, Read(Some((Version(1), sent(1)))), "1 -> a 1, beat 3"),
-                    (899, Written(Version(2)), "wait 1010"),
+                    (
+                        760,
+                        Read(Some((Version::new(1), sent(1)))),
+                        "1 -> a 1, beat 3",
+                    ),
+                    (899, Written(Version::new(2)), "wait 1010"),
                 ],
                 Some(1),
             ),
@@ -412,7 +530,7 @@ mod tests {
         use ElectionEvent::{Due, StepDown, Written};
         let end = [
             (300, StepDown, "1 -> none 1, beat 2"),
-            (310, Written(Version(2)), "wait 550"),
+            (310, Written(Version::new(2)), "wait 550"),
             (550, Due, "read"),
             (560, record(2, None, 1), "wait 810"),
             (1300, Due, "read"),

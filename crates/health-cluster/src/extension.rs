@@ -1,17 +1,16 @@
 //! Attaches a member to its node: JSON, metrics, a section of the page, and the restart guard.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use health_core::CheckStatus;
 use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
 use serde_json::Value;
 
-use crate::cluster::{Cluster, ClusterState, Inner};
-use crate::restart::RestartGuard;
+use crate::shared::{ClusterState, Shared};
 
-pub(crate) struct ClusterExtension(pub(crate) Weak<Inner>);
+pub(crate) struct ClusterExtension(pub(crate) Arc<Shared>);
 
 #[async_trait]
 impl Extension for ClusterExtension {
@@ -20,27 +19,23 @@ impl Extension for ClusterExtension {
     }
 
     fn json(&self) -> Option<Value> {
-        serde_json::to_value(self.0.upgrade()?.state()).ok()
+        serde_json::to_value(self.0.cluster_state()).ok()
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        self.0
-            .upgrade()
-            .map_or_else(Vec::new, |inner| metrics(&inner.state(), inner.is_leader()))
+        metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some())
     }
 
     fn section(&self) -> Option<Section> {
-        Some(Section::new("Cluster", rows(self.0.upgrade()?.state())))
+        Some(Section::new("Cluster", rows(self.0.cluster_state())))
     }
 
     fn guard(&self) -> Option<Arc<dyn Guard>> {
-        Some(Arc::new(RestartGuard(self.0.clone())))
+        Some(self.0.clone())
     }
 
     async fn stop(&self) {
-        if let Some(inner) = self.0.upgrade() {
-            Cluster { inner }.leave().await;
-        }
+        self.0.leave().await;
     }
 }
 
@@ -105,15 +100,26 @@ fn rows(state: ClusterState) -> Vec<Row> {
         let phase = member
             .phase
             .map(|phase| ("phase".to_owned(), Field::Text(phase.to_string())));
+        let maintenance = member
+            .maintenance
+            .map(|reason| ("maintenance".to_owned(), Field::Text(reason)));
         let figures = member.figures.into_iter();
         let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
         let row = Row::new(member.id)
             .status(member.status)
             .message(message)
             .field("role", Field::Text(role.to_owned()))
+            .field(
+                "ready",
+                Field::Text(if member.ready { "yes" } else { "no" }.to_owned()),
+            )
             .field("version", Field::Text(member.version))
             .field("seen", seen);
-        let others = lag.into_iter().chain(phase).chain(figures);
+        let others = lag
+            .into_iter()
+            .chain(phase)
+            .chain(maintenance)
+            .chain(figures);
         others.fold(row, |row, (name, field)| row.field(name, field))
     });
     incidents.chain(members).collect()

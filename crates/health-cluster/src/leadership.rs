@@ -1,17 +1,62 @@
 //! Runs work while this member leads, and stops it before the lease ends.
 
+use std::error::Error;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, error_chain};
 use tokio::sync::{RwLock, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::clock::Clock;
 use crate::election::Term;
+
+/// What the job of a leader returns: `()`, or a `Result` with any error.
+pub trait JobOutput {
+    #[doc(hidden)]
+    fn into_result(self) -> Result<(), String>;
+}
+
+impl JobOutput for () {
+    fn into_result(self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+impl<T, E: Into<Box<dyn Error + Send + Sync>>> JobOutput for Result<T, E> {
+    fn into_result(self) -> Result<(), String> {
+        self.map(drop).map_err(|error| error_chain(&*error.into()))
+    }
+}
+
+impl JobOutput for Never {
+    fn into_result(self) -> Result<(), String> {
+        self
+    }
+}
+
+/// The type of an endless loop, which stable Rust can name only as a return type.
+type Never = <fn() -> ! as Function>::Output;
+
+#[allow(unreachable_pub, reason = "a public impl names it")]
+pub trait Function {
+    type Output;
+}
+
+impl<T> Function for fn() -> T {
+    type Output = T;
+}
+
+/// What happened to a job.
+pub(crate) enum JobEvent {
+    /// The job returned an error or panicked, with this text.
+    Failed(String),
+    /// The pause after a failure is over, and another member should lead.
+    StepDown,
+}
 
 /// Publishes the terms of this member. Dropping it ends the term.
 #[derive(Debug)]
@@ -77,12 +122,12 @@ impl TermPublisher {
     pub(crate) fn prepared<F, P, D>(
         &self,
         mut prepare: F,
-        on_panic: D,
+        notify: D,
     ) -> (Leadership, impl Future<Output = ()> + use<F, P, D>)
     where
         F: FnMut(u64) -> P,
-        P: Future<Output = ()>,
-        D: Fn(),
+        P: Future<Output = Result<(), String>>,
+        D: Fn(JobEvent),
     {
         let (sender, epoch) = watch::channel(None);
         let lease = Arc::clone(&self.leadership.lease);
@@ -90,13 +135,13 @@ impl TermPublisher {
             move |epoch| {
                 let (prepare, sender) = (prepare(epoch), sender.clone());
                 async move {
-                    prepare.await;
+                    prepare.await?;
                     sender.send_replace(Some(epoch));
                     let _end = TermGuard(sender);
-                    pending::<()>().await;
+                    pending::<Result<(), String>>().await
                 }
             },
-            on_panic,
+            notify,
         );
         (Leadership { epoch, lease }, run)
     }
@@ -143,32 +188,33 @@ impl Leadership {
             .saturating_sub(self.lease.clock.now())
     }
 
-    /// Runs `work` once in each term, and drops it before the term ends. Calls `on_panic` if it
-    /// panics.
-    pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, on_panic: impl Fn())
+    /// Runs `work` once in each term, and drops it before the term ends.
+    pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, notify: impl Fn(JobEvent))
     where
-        W: Future<Output = ()>,
+        W: Future<Output: JobOutput>,
     {
         while let Some(epoch) = self.next_term().await {
             let working = self.lease.working.read().await;
             let ended = self.clone().ended(epoch);
-            let work = async { work(epoch).await };
+            let work = async { work(epoch).await.into_result() };
             // Within `catch_panic`, as dropping the work may panic too.
             let result = catch_panic(|| async {
                 tokio::select! {
                     biased;
-                    () = ended => false,
-                    () = work => true,
+                    () = ended => Ok(false),
+                    result = work => result.map(|()| true),
                 }
             });
-            let result = result.await;
+            let result = result
+                .await
+                .unwrap_or_else(|panic| Err(format!("panicked: {panic}")));
             drop(working);
             if let Err(error) = &result {
-                tracing::error!(epoch, error, "the leader's work panicked; stepping down");
-                // Waits as long as a failover takes, so that work that always panics does not spin
+                notify(JobEvent::Failed(error.clone()));
+                // Waits as long as a failover takes, so that work that always fails does not spin
                 // through all members.
                 sleep(self.remaining(epoch)).await;
-                on_panic();
+                notify(JobEvent::StepDown);
             }
             if result != Ok(false) {
                 // `next_term` handles a closed channel.
@@ -197,6 +243,7 @@ impl Leadership {
         let mut noticed = pin!(async {
             loop {
                 tokio::select! {
+                    biased;
                     _ = epochs.wait_for(|now| *now != Some(epoch)) => return,
                     () = sleep(self.remaining(epoch)) => {
                         if self.remaining(epoch).is_zero() {
@@ -237,7 +284,7 @@ mod tests {
         };
         let run = timeout(
             Duration::from_millis(1500),
-            terms.leadership().run(work, || ()),
+            terms.leadership().run(work, drop),
         );
         let suspend = async {
             sleep(Duration::from_millis(500)).await;
@@ -258,10 +305,10 @@ mod tests {
         let begun = AtomicU64::new(0);
         let work = |epoch| {
             begun.store(epoch, Ordering::Relaxed);
-            pending()
+            pending::<()>()
         };
         let stepping_down = terms.leadership.lease.working.write().await;
-        let run = timeout(Duration::from_secs(1), terms.leadership().run(work, || ()));
+        let run = timeout(Duration::from_secs(1), terms.leadership().run(work, drop));
         let step_down = async {
             terms.publish(None);
             drop(stepping_down);

@@ -37,16 +37,36 @@
 //! UPDATE report SET total = $1, epoch = $2 WHERE id = $3 AND epoch <= $2
 //! ```
 //!
+//! The column must be a `bigint`: the first epoch is Unix time in milliseconds. So epochs keep growing after the
+//! store has lost its records. An epoch can still repeat or go back if no running member remembers the latest one,
+//! and either the clock was set back, or an older record returns by a restored backup or a failover. The fence then
+//! refuses all writes; delete the record `leader` to get a new epoch from the clock.
+//!
 //! If a job must never run twice, and cannot be fenced like this, use a transaction or a lock of the database.
-//! A database that replicates asynchronously can lose the latest epoch in a failover.
 //!
 //! To choose a leader among servers that store data of their own, use a consensus protocol such as Raft.
 //!
-//! # If the store does not answer
+//! # While the store is down
 //!
 //! The leader stops before its lease ends, and no other member takes over. The check `cluster` fails, so the nodes
-//! are degraded, but they stay ready. The members query each other
-//! for their health, if they have an [address](ClusterBuilder::address).
+//! are degraded, but they stay ready. Members with a [peer listener](ClusterBuilder::peers) query each other.
+//!
+//! # Restarts
+//!
+//! The cluster guards the `CriticalPolicy` of `health-shutdown`. At most the budget of the failing check restarts at a
+//! time; without a budget, one member. The next member may restart when the previous one has recovered or was replaced,
+//! or after 5 minutes. While the store is down, members restart in the order of their names, and a member that
+//! reaches none of its peers does not restart.
+//!
+//! # Metrics
+//!
+//! | gauge | meaning |
+//! |---|---|
+//! | `health_cluster_members{status}` | members by status; `unknown` are silent or have never joined |
+//! | `health_cluster_ready_members` | members that are ready |
+//! | `health_cluster_is_leader` | 1 on the member that holds the lease |
+//! | `health_cluster_epoch` | the epoch of the leader; 0 without one |
+//! | `health_cluster_incident_members{check}` | on how many members a check fails, if they are several |
 //!
 //! # Features
 //!
@@ -54,28 +74,32 @@
 
 mod budget;
 mod builder;
+mod client;
 mod clock;
 mod cluster;
+mod driver;
 mod election;
-mod exchange;
 mod extension;
-mod fleet;
 mod incident;
 mod leadership;
 mod member;
-mod membership;
 mod memory;
 mod peers;
 mod restart;
+mod roster;
+mod shared;
 #[cfg(test)]
 mod simulation;
 #[cfg(feature = "dns")]
 mod srv;
+mod stability;
 mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
-pub use cluster::{Cluster, ClusterState};
+pub use cluster::Cluster;
 pub use incident::Incident;
+pub use leadership::JobOutput;
 pub use member::Member;
 pub use memory::MemoryStore;
-pub use store::{Record, Records, Store, StoreError, Version};
+pub use shared::ClusterState;
+pub use store::{Record, Records, Store, StoreError, Timings, Version, keys};

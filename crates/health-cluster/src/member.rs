@@ -4,14 +4,50 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::model::{Cause, Phase};
+use health_core::model::{Cause, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, Probe, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::election::MemberId;
+use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.
 const MAX_FAILING: usize = 16;
+
+/// A process that is a member. After a restart it has another incarnation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct MemberId {
+    pub(crate) name: String,
+    pub(crate) incarnation: String,
+}
+
+impl MemberId {
+    /// The key of the member's heartbeat.
+    pub(crate) fn key(&self) -> String {
+        format!("{}{}/{}", keys::MEMBERS, self.name, self.incarnation)
+    }
+}
+
+/// What a member writes to the store, and sends to its peers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Heartbeat {
+    /// Increases with each heartbeat of a process, so it orders them whichever way they arrive.
+    pub(crate) beat: u64,
+    /// The highest epoch that the member has seen.
+    pub(crate) epoch: u64,
+    /// The SHA-256 of the member's certificate, in hexadecimal.
+    pub(crate) fingerprint: Option<String>,
+    pub(crate) member: Member,
+}
+
+/// How well a member could do the work of a leader, from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fitness {
+    Unready,
+    /// Ready, although a critical check fails.
+    KeptReady,
+    Ready,
+}
 
 /// The last known state of a member of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,6 +64,8 @@ pub struct Member {
     pub status: CheckStatus,
     /// Whether the member is ready. A silent member is not.
     pub ready: bool,
+    /// The reason for its maintenance, if it is in maintenance.
+    pub maintenance: Option<String>,
     /// The names of up to 16 failing checks.
     pub failing: Vec<String>,
     /// The critical checks whose latest result is a failure, even if a threshold is not reached
@@ -35,8 +73,7 @@ pub struct Member {
     pub critical: Vec<String>,
     /// The version of the service.
     pub version: String,
-    /// Where the member serves `/health/cluster`: see
-    /// [`ClusterBuilder::address`](crate::ClusterBuilder::address).
+    /// The address of its [peer listener](crate::ClusterBuilder::peers).
     pub address: Option<String>,
     /// The greatest replication lag that the member monitors, in seconds.
     pub lag: Option<f64>,
@@ -73,6 +110,10 @@ impl Member {
             incarnation: id.incarnation,
             status: status(report.status.as_str()),
             ready: health.verdict(Probe::Ready).passing,
+            maintenance: match &report.readiness_override {
+                Some(ReadinessOverride::Maintenance(reason)) => Some(reason.to_string()),
+                _ => None,
+            },
             failing: failing.map(name).take(MAX_FAILING).collect(),
             critical: critical.map(name).collect(),
             version: report.version.to_string(),
@@ -91,6 +132,7 @@ impl Member {
             incarnation: String::new(),
             status: CheckStatus::Unknown,
             ready: false,
+            maintenance: None,
             failing: Vec::new(),
             critical: Vec::new(),
             version: String::new(),
@@ -100,6 +142,34 @@ impl Member {
             figures: BTreeMap::new(),
             seen: None,
         }
+    }
+
+    pub(crate) fn member_id(&self) -> MemberId {
+        MemberId {
+            name: self.id.clone(),
+            incarnation: self.incarnation.clone(),
+        }
+    }
+
+    /// Whether the check `name` fails on this member.
+    pub(crate) fn fails(&self, name: &str) -> bool {
+        self.critical
+            .iter()
+            .chain(&self.failing)
+            .any(|check| check == name)
+    }
+
+    pub(crate) fn fitness(&self) -> Fitness {
+        match (self.ready, self.critical.is_empty()) {
+            (false, _) => Fitness::Unready,
+            (true, false) => Fitness::KeptReady,
+            (true, true) => Fitness::Ready,
+        }
+    }
+
+    /// Whether the member is neither starting nor stopping.
+    pub(crate) fn is_running(&self) -> bool {
+        !matches!(self.status, CheckStatus::Starting | CheckStatus::Stopping)
     }
 
     /// Whether the member runs, as far as is known.

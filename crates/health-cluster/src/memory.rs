@@ -1,6 +1,6 @@
 //! An in-memory store.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
@@ -21,37 +21,56 @@ impl MemoryStore {
     pub fn new() -> Self {
         Self::default()
     }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the records if that of `key` has the `expected` version.
+    fn compare(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+    ) -> Result<MutexGuard<'_, State>, StoreError> {
+        let state = self.lock();
+        let version = state.records.get(key).map(|record| &record.version);
+        (version == expected)
+            .then_some(state)
+            .ok_or(StoreError::Conflict)
+    }
 }
 
 #[async_trait]
 impl Store for MemoryStore {
-    async fn read(&self) -> Result<Records, StoreError> {
-        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(state.records.clone())
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        Ok(self.lock().records.get(key).cloned())
     }
 
-    async fn write(
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        let mut records = self.lock().records.clone();
+        records.retain(|key, _| key.starts_with(prefix));
+        Ok(records)
+    }
+
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
+        expected: Option<&Version>,
+        value: &[u8],
     ) -> Result<Version, StoreError> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.records.get(key).map(|record| record.version) != expected {
-            return Err(StoreError::Conflict);
-        }
+        let mut state = self.compare(key, expected)?;
         state.writes += 1;
-        let version = Version(state.writes);
-        match value {
-            Some(value) => {
-                let value = value.to_vec();
-                let record = Record { version, value };
-                state.records.insert(key.to_owned(), record);
-            }
-            None => {
-                state.records.remove(key);
-            }
-        }
+        let version = Version::new(state.writes);
+        let record = Record {
+            version: version.clone(),
+            value: value.to_vec(),
+        };
+        state.records.insert(key.to_owned(), record);
         Ok(version)
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        self.compare(key, Some(expected))?.records.remove(key);
+        Ok(())
     }
 }

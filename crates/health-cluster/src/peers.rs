@@ -1,131 +1,253 @@
-//! Queries the members directly, while the store does not answer.
+//! Exchanges heartbeats with other members directly: one line of JSON in each direction, over mutual TLS.
 
-use std::error::Error;
+mod tls;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::join_all;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, HOST};
-use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use serde::Deserialize;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use async_trait::async_trait;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsStream;
 
-use crate::election::MemberId;
-use crate::member::Member;
+use crate::member::{Heartbeat, MemberId};
+pub(crate) use tls::PeerTls;
 
-/// The path at which a member serves the state of the cluster, including its own.
-const PATH: &str = "/health/cluster";
-/// The maximum size of a response in bytes, enough for a few thousand members.
-const MAX_RESPONSE: usize = 4 << 20;
+/// The longest heartbeat, in bytes.
+const MAX_HEARTBEAT: u64 = 64 * 1024;
+/// The most connections that the listener keeps.
+const MAX_CONNECTIONS: usize = 128;
+/// The longest life of an accepted connection.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Queries all members concurrently. The result is `None` for a member that does not answer within
-/// `limit`.
-pub(crate) async fn query_all(
-    members: Vec<(MemberId, String)>,
-    limit: Duration,
-) -> Vec<(MemberId, Option<Member>)> {
-    let answers = members.into_iter().map(async |(id, address)| {
-        let answer = match timeout(limit, query(&address)).await {
-            // Another process may have taken over the address.
-            Ok(Ok(member)) => Some(member)
-                .filter(|member| member.id == id.name && member.incarnation == id.incarnation),
-            Ok(Err(error)) => {
-                tracing::debug!(member = id.name, address, error, "cannot query the member");
-                None
-            }
-            Err(_) => None,
-        };
-        (id, answer)
-    });
-    join_all(answers).await
+/// Reaches other members. The simulation replaces the network here.
+#[async_trait]
+pub(crate) trait Transport: Send + Sync {
+    /// Sends `me` to the member whose last heartbeat is `peer`, and returns its current heartbeat.
+    async fn exchange(&self, peer: &Heartbeat, me: &Heartbeat) -> io::Result<Heartbeat>;
 }
 
-/// The member that answers at `address`, as it describes itself.
-async fn query(address: &str) -> Result<Member, Box<dyn Error + Send + Sync>> {
-    #[derive(Deserialize)]
-    struct ClusterResponse {
-        id: String,
-        members: Vec<Member>,
+/// The member behind a listener.
+pub(crate) trait Responder: Send + Sync + 'static {
+    /// The member that has published this certificate in the store.
+    fn owner(&self, fingerprint: &str) -> Option<MemberId>;
+
+    /// Receives the heartbeat of a peer, and returns its own.
+    fn respond(&self, peer: Heartbeat) -> Heartbeat;
+}
+
+#[async_trait]
+impl Transport for PeerTls {
+    async fn exchange(&self, peer: &Heartbeat, me: &Heartbeat) -> io::Result<Heartbeat> {
+        let (Some(address), Some(fingerprint)) = (&peer.member.address, &peer.fingerprint) else {
+            return Err(io::Error::other("it has no peer listener"));
+        };
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let mut stream = self.connect(stream, fingerprint).await?;
+        send(&mut stream, me).await?;
+        receive(&mut stream, &peer.member.member_id()).await
     }
-    let stream = TcpStream::connect(address).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let request = Request::get(PATH)
-        .header(HOST, address)
-        .header(CONNECTION, "close")
-        .body(Empty::<Bytes>::new())?;
-    let answer = async move {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        if status != StatusCode::OK {
-            return Err(format!("{PATH} answers {status}").into());
+}
+
+/// Responds to the other members, until the future is dropped.
+pub(crate) async fn serve(listener: TcpListener, tls: PeerTls, member: Arc<dyn Responder>) {
+    let mut tasks = JoinSet::new();
+    let mut connections = VecDeque::<(IpAddr, AbortHandle)>::new();
+    loop {
+        let Ok((stream, client)) = listener.accept().await else {
+            // The process may be out of file descriptors.
+            sleep(Duration::from_millis(50)).await;
+            continue;
+        };
+        while tasks.try_join_next().is_some() {}
+        connections.retain(|(_, task)| !task.is_finished());
+        if connections.len() >= MAX_CONNECTIONS {
+            evict(&mut connections);
         }
-        let body = Limited::new(response.into_body(), MAX_RESPONSE).collect();
-        let answer: ClusterResponse = serde_json::from_slice(&body.await?.to_bytes())?;
-        let mut members = answer.members.into_iter();
-        let member = members.find(|member| member.id == answer.id);
-        member.ok_or_else(|| "the member does not list itself".into())
-    };
-    // The connection ends after the response. An error of the connection also fails the request.
-    let (answer, _) = tokio::join!(answer, connection);
-    answer
+        let respond = respond(stream, tls.clone(), Arc::clone(&member));
+        connections.push_back((client.ip(), tasks.spawn(timeout(TIMEOUT, respond))));
+    }
+}
+
+/// Closes the oldest connection of the address that has the most, so that a flood displaces only itself.
+fn evict(connections: &mut VecDeque<(IpAddr, AbortHandle)>) {
+    let mut counts = BTreeMap::<IpAddr, usize>::new();
+    for (address, _) in &*connections {
+        *counts.entry(*address).or_default() += 1;
+    }
+    let most = counts.values().max();
+    let oldest = connections
+        .iter()
+        .position(|(address, _)| counts.get(address) == most);
+    if let Some((_, task)) = oldest.and_then(|oldest| connections.remove(oldest)) {
+        task.abort();
+    }
+}
+
+async fn respond(stream: TcpStream, tls: PeerTls, member: Arc<dyn Responder>) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let (mut stream, id) = tls
+        .accept(stream, |fingerprint| member.owner(fingerprint))
+        .await?;
+    let peer = receive(&mut stream, &id).await?;
+    send(&mut stream, &member.respond(peer)).await
+}
+
+async fn send(stream: &mut TlsStream<TcpStream>, heartbeat: &Heartbeat) -> io::Result<()> {
+    let line = serde_json::to_string(heartbeat)? + "\n";
+    stream.write_all(line.as_bytes()).await?;
+    stream.flush().await
+}
+
+/// Reads the heartbeat of `sender`. A member describes only itself.
+async fn receive(stream: &mut TlsStream<TcpStream>, sender: &MemberId) -> io::Result<Heartbeat> {
+    let mut line = String::new();
+    BufReader::new(stream.take(MAX_HEARTBEAT))
+        .read_line(&mut line)
+        .await?;
+    let heartbeat: Heartbeat = serde_json::from_str(&line)?;
+    if heartbeat.member.member_id() != *sender {
+        return Err(io::Error::other("it describes another member"));
+    }
+    Ok(heartbeat)
+}
+
+/// Binds `address`. `[::]` falls back to `0.0.0.0` on a host without IPv6.
+pub(crate) async fn bind(address: &str) -> io::Result<TcpListener> {
+    match (
+        TcpListener::bind(address).await,
+        address.parse::<SocketAddr>(),
+    ) {
+        (Err(error), Ok(any))
+            if any.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse =>
+        {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, any.port())).await
+        }
+        (bound, _) => bound,
+    }
+}
+
+/// The address at which other members can reach a listener that is bound to `bound`.
+pub(crate) fn default_address(bound: SocketAddr) -> SocketAddr {
+    let pod = std::env::var("POD_IP").ok().and_then(|ip| ip.parse().ok());
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let usable = interfaces.filter(|it| !it.is_loopback() && !it.is_link_local());
+    SocketAddr::new(
+        choose_ip(bound.ip(), pod, usable.map(|it| it.ip())),
+        bound.port(),
+    )
+}
+
+fn choose_ip(
+    bound: IpAddr,
+    pod: Option<IpAddr>,
+    interfaces: impl Iterator<Item = IpAddr>,
+) -> IpAddr {
+    if !bound.is_unspecified() {
+        return bound;
+    }
+    let interface = interfaces
+        .filter(|ip| ip.is_ipv4() || bound.is_ipv6())
+        .min_by_key(IpAddr::is_ipv6);
+    pod.or(interface).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
-    use health_testkit::raw;
-
     use super::*;
+    use crate::member::Member;
 
-    const OK: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n";
+    /// A member that trusts one other.
+    struct Trusting {
+        me: Heartbeat,
+        peer: Heartbeat,
+    }
+
+    impl Responder for Trusting {
+        fn owner(&self, fingerprint: &str) -> Option<MemberId> {
+            (self.peer.fingerprint.as_deref() == Some(fingerprint))
+                .then(|| self.peer.member.member_id())
+        }
+
+        fn respond(&self, _: Heartbeat) -> Heartbeat {
+            self.me.clone()
+        }
+    }
 
     #[tokio::test]
-    async fn only_a_member_that_describes_itself_has_answered() {
-        let member = Member::missing("a".to_owned());
-        let restarted = Member {
-            incarnation: "2".to_owned(),
-            ..member.clone()
+    async fn only_members_get_a_response_even_while_strangers_fill_the_listener() {
+        let listener = bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let [(a_tls, a), (b_tls, b), (stranger_tls, stranger)] =
+            ["a", "b", "stranger"].map(|name| {
+                let tls = PeerTls::generate().unwrap();
+                let member = Member {
+                    address: Some(address.to_string()),
+                    ..Member::missing(name.to_owned())
+                };
+                let fingerprint = Some(tls.fingerprint.clone());
+                (
+                    tls,
+                    Heartbeat {
+                        fingerprint,
+                        member,
+                        ..Heartbeat::default()
+                    },
+                )
+            });
+        let mut server = JoinSet::new();
+        server.spawn(serve(
+            listener,
+            a_tls,
+            Arc::new(Trusting {
+                me: a.clone(),
+                peer: b.clone(),
+            }),
+        ));
+        let mut idle = Vec::new();
+        for _ in 0..2 * MAX_CONNECTIONS {
+            idle.push(TcpStream::connect(address).await.unwrap());
+        }
+
+        assert_eq!(b_tls.exchange(&a, &b).await.unwrap(), a);
+        assert_eq!(idle[0].try_read(&mut [0]).unwrap(), 0, "evicted");
+        assert!(
+            stranger_tls.exchange(&a, &b).await.is_err(),
+            "an unknown client"
+        );
+        assert!(
+            b_tls.exchange(&a, &stranger).await.is_err(),
+            "a member that describes another"
+        );
+        let dead = Heartbeat {
+            fingerprint: stranger.fingerprint,
+            ..a
         };
-        let [member, restarted] = [member, restarted].map(|it| serde_json::to_string(&it).unwrap());
-        let redirect = "HTTP/1.1 302 Found\r\nlocation: /\r\ncontent-length: 0\r\n\r\n";
-        let endless = raw::serve_http(|mut stream, _| {
-            let _ = stream.write_all(OK.as_bytes());
-            while stream.write_all(&[b' '; 1 << 12]).is_ok() {}
-        });
-        for (port, answers) in [
-            (
-                raw::serve_text(format!(r#"{OK}{{"id":"a","members":[{member}]}}"#)),
-                true,
-            ),
-            (
-                raw::serve_text(format!(r#"{OK}{{"id":"b","members":[{member}]}}"#)),
-                false,
-            ),
-            (
-                raw::serve_text(format!(r#"{OK}{{"id":"a","members":[{restarted}]}}"#)),
-                false,
-            ),
-            (raw::serve_text(format!("{OK}null")), false),
-            (raw::serve_text(redirect), false),
-            (raw::serve_text(""), false),
-            (endless, false),
+        assert!(
+            b_tls.exchange(&dead, &b).await.is_err(),
+            "another server at the address"
+        );
+    }
+
+    #[test]
+    fn the_default_address_is_that_of_the_pod() {
+        for (bound, pod, interfaces, expected) in [
+            ("127.0.0.2", "10.0.0.9", "10.0.0.1", "127.0.0.2"),
+            ("::", "10.0.0.9", "10.0.0.1", "10.0.0.9"),
+            ("::", "", "fd00::1 10.0.0.2 10.0.0.1", "10.0.0.2"),
+            ("::", "", "fd00::1", "fd00::1"),
+            ("0.0.0.0", "", "fd00::1", "127.0.0.1"),
         ] {
-            let id = MemberId {
-                name: "a".to_owned(),
-                incarnation: String::new(),
-            };
-            let address = format!("127.0.0.1:{port}");
-            let answer = query_all(vec![(id, address.clone())], Duration::from_secs(30)).await;
+            let interfaces = interfaces.split(' ').map(|ip| ip.parse().unwrap());
             assert_eq!(
-                answer[0].1.is_some(),
-                answers,
-                "{:?}",
-                query(&address).await
+                choose_ip(bound.parse().unwrap(), pod.parse().ok(), interfaces).to_string(),
+                expected
             );
         }
     }

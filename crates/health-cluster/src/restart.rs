@@ -1,183 +1,167 @@
-//! Keeps members from restarting together after critical failures.
+//! Decides whether a member may restart after a critical failure. Pure.
 
-use std::collections::BTreeSet;
-use std::sync::Weak;
+use std::collections::BTreeMap;
 
-use async_trait::async_trait;
-use health_core::CheckStatus;
-use health_core::extension::{CriticalFailure, Guard, Veto};
 use health_core::model::Budget;
+use serde::{Deserialize, Serialize};
 
-use crate::cluster::Inner;
-use crate::member::Member;
-use crate::store::StoreError;
+use crate::member::{Fitness, Member};
+use crate::roster::Observed;
 
-/// The key of the record with the names of the members that restart.
-pub(crate) const KEY: &str = "restarts";
-/// How often the record is read again if another member wrote first.
-const ATTEMPTS: usize = 5;
+/// A reservation expires after 5 minutes, so that a restart that does not help cannot block the other members.
+const EXPIRY_MS: u64 = 300_000;
 
-/// Vetoes the shutdown of a member while too many others restart.
-#[derive(Debug)]
-pub(crate) struct RestartGuard(pub(crate) Weak<Inner>);
+/// The members that restart, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Restarts(BTreeMap<String, Reservation>);
 
-#[async_trait]
-impl Guard for RestartGuard {
-    async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
-        let Some(inner) = self.0.upgrade() else {
-            return Ok(());
-        };
-        let check = inner.health.check(&failure.check);
-        let budget = check.and_then(|check| check.spec.budget);
-        for _ in 0..ATTEMPTS {
-            match inner
-                .membership
-                .reserve_restart(inner.member(), &failure.check, budget)
-                .await
-            {
-                Ok(permitted) => return permitted.map_err(Veto::new),
-                Err(StoreError::Conflict) => {}
-                Err(error) => {
-                    let me = inner.member();
-                    let answers = inner.membership.query_peers(me.clone()).await;
-                    if answers.is_none_or(|answers| answers.len() == 1) {
-                        return Err(Veto::new(format!("cannot see the other members: {error}")));
-                    }
-                    let members = inner.membership.members(me.clone());
-                    let permitted = reserve_without_store(&me.id, &failure.check, &members, budget);
-                    return permitted.map_err(Veto::new);
-                }
-            }
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Reservation {
+    check: String,
+    unix_ms: u64,
+    /// How many members were running.
+    members: usize,
+}
+
+/// A member that wants to restart.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RestartRequest<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) check: &'a str,
+    pub(crate) budget: Option<Budget>,
+}
+
+impl Restarts {
+    /// Reserves a restart, or returns the reason to wait.
+    pub(crate) fn reserve(
+        &mut self,
+        request: RestartRequest<'_>,
+        others: &[Observed<'_>],
+        unix_ms: u64,
+    ) -> Result<(), String> {
+        let running = || others.iter().filter(|other| !is_away(other));
+        let is_running =
+            |name: &str| name == request.name || running().any(|it| it.member.id == name);
+        let members = 1 + running().count();
+        let age = |reservation: &Reservation| reservation.unix_ms.abs_diff(unix_ms);
+        // An expired reservation gives the other members a turn of the same length.
+        let is_waiting = |other: &Observed<'_>| other.member.fails(request.check);
+        let own_age = self.0.get(request.name).map(age);
+        if own_age.is_some_and(|age| (EXPIRY_MS..2 * EXPIRY_MS).contains(&age))
+            && running().any(is_waiting)
+        {
+            return Err("the last restart did not help; other members restart first".to_owned());
         }
-        Err(Veto::new("other members are about to restart"))
+        self.0.retain(|name, reservation| {
+            let is_replaced = !is_running(name) && members >= reservation.members;
+            age(reservation) < EXPIRY_MS && !is_replaced
+        });
+        if self.0.contains_key(request.name) {
+            return Ok(());
+        }
+        let away = self.0.keys().filter(|name| !is_running(name)).count();
+        request.check_limit(self.0.len(), members + away)?;
+        let check = request.check.to_owned();
+        self.0.insert(
+            request.name.to_owned(),
+            Reservation {
+                check,
+                unix_ms,
+                members,
+            },
+        );
+        Ok(())
+    }
+
+    /// Ends the reservation of `me` if it has recovered. Returns whether it still has one.
+    pub(crate) fn release(&mut self, me: &Member) -> bool {
+        self.0.retain(|name, reservation| {
+            *name != me.id || me.fitness() != Fitness::Ready || me.fails(&reservation.check)
+        });
+        self.0.contains_key(&me.id)
     }
 }
 
-/// Adds `me` to the names of the members that restart because of `check`, or returns the reason to
-/// wait. A member counts as restarting until it is ready again, and neither `check` nor a critical
-/// one fails.
-pub(crate) fn reserve(
-    me: &str,
-    check: &str,
-    mut restarting: BTreeSet<String>,
-    members: &[Member],
-    budget: Option<Budget>,
-) -> Result<BTreeSet<String>, String> {
-    let is_back = |name: &String| {
-        let mut members = members.iter().filter(|member| member.id == *name);
-        // A check may count for liveness only, so that its member is still ready.
-        members.any(|member| {
-            member.ready
-                && member.critical.is_empty()
-                && !member.failing.iter().any(|it| it == check)
-        })
-    };
-    restarting.retain(|name| !is_back(name));
-    let others = restarting.iter().filter(|name| *name != me).count();
-    let present = members.iter().filter(|member| member.is_present());
-    let all: BTreeSet<_> = present
-        .map(|member| &member.id)
-        .chain(&restarting)
-        .collect();
-    // A restart may be the remedy, so one is always possible.
-    let allowed = budget.map_or(1, |budget| budget.of(all.len()).max(1));
-    if others >= allowed {
-        return Err(format!(
-            "{others} of {} members are restarting; at most {allowed} may restart at a time",
-            all.len()
-        ));
+impl RestartRequest<'_> {
+    /// Decides while the store is down. The members cannot agree on a list, so they restart in the order of their names.
+    pub(crate) fn decide_without_store(&self, others: &[Observed<'_>]) -> Result<(), String> {
+        let is_away = |other: &&Observed<'_>| is_away(other) || !other.is_fresh;
+        let mut running = others
+            .iter()
+            .filter(|other| !is_away(other))
+            .map(|other| other.member);
+        if let Some(first) = running.find(|other| *other.id < *self.name && other.fails(self.check))
+        {
+            return Err(format!("the member `{}` restarts first", first.id));
+        }
+        self.check_limit(others.iter().filter(is_away).count(), others.len() + 1)
     }
-    restarting.insert(me.to_owned());
-    Ok(restarting)
+
+    fn check_limit(&self, restarting: usize, members: usize) -> Result<(), String> {
+        // A restart may be the remedy, so one is always possible.
+        let allowed = self.budget.map_or(1, |budget| budget.of(members).max(1));
+        if restarting < allowed {
+            return Ok(());
+        }
+        Err(format!(
+            "{restarting} of {members} members are restarting; at most {allowed} may restart at a time"
+        ))
+    }
 }
 
-/// Like [`reserve`], while the store does not answer. The members cannot agree on a list, so those
-/// that fail restart in the order of their names.
-fn reserve_without_store(
-    me: &str,
-    check: &str,
-    members: &[Member],
-    budget: Option<Budget>,
-) -> Result<(), String> {
-    let is_away = |member: &&Member| {
-        let is_restarting = matches!(member.status, CheckStatus::Starting | CheckStatus::Stopping);
-        is_restarting || !member.is_present()
-    };
-    let fails = |member: &&Member| member.failing.iter().any(|name| name == check);
-    let mut before = members.iter().filter(|member| *member.id < *me);
-    if let Some(first) = before.find(|member| fails(member) && !is_away(member)) {
-        let first = &first.id;
-        return Err(format!("the member `{first}` restarts first"));
-    }
-    let away = members.iter().filter(is_away);
-    let away = away.map(|member| member.id.clone()).collect();
-    reserve(me, check, away, members, budget).map(drop)
+fn is_away(other: &Observed<'_>) -> bool {
+    other.is_silent || !other.member.is_running()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::roster::parse;
+
+    fn request(name: &str, share: Option<f64>) -> RestartRequest<'_> {
+        RestartRequest {
+            name,
+            check: "db",
+            budget: share.map(Budget::new),
+        }
+    }
 
     #[test]
-    fn members_restart_within_the_budget() {
-        let members = ["a", "b", "c", "d", "e"].map(|name| {
-            let mut member = Member::missing(name.to_owned());
-            member.status = health_core::CheckStatus::Healthy;
-            // `d` and `e` are healthy, the others have the critical failure.
-            member.ready = matches!(name, "d" | "e");
-            member
-        });
-        let waits = "1 of 5 members are restarting; at most 1 may restart at a time";
-        for (budget, restarting, expected) in [
-            (None, "", Ok("a")),
-            (None, "b", Err(waits)),
-            (None, "d", Ok("a")),
-            (None, "a", Ok("a")),
-            (Some(0.4), "b", Ok("a b")),
-            (
-                Some(0.4),
-                "b c",
-                Err("2 of 5 members are restarting; at most 2 may restart at a time"),
-            ),
-            (Some(0.0), "", Ok("a")),
-            // The member has a new name, or is not back yet.
-            (
-                None,
-                "old",
-                Err("1 of 6 members are restarting; at most 1 may restart at a time"),
-            ),
+    fn a_reservation_lasts_until_the_member_is_replaced_or_it_expires() {
+        let waits = Err("1 of 3 members are restarting; at most 1 may restart at a time");
+        let yields = Err("the last restart did not help; other members restart first");
+        // `b` has reserved a restart at time 0.
+        for (name, share, others, unix_ms, expected) in [
+            ("a", None, "b:db c", 1, waits),
+            ("a", None, "c", 1, waits),
+            ("a", None, "b:- c d:new", 1, waits),
+            ("a", Some(0.5), "b:db c", 1, Ok(())),
+            ("x", None, "y z", 1, Ok(())),
+            ("a", Some(0.0), "b:db c", EXPIRY_MS, Ok(())),
+            ("b", None, "a:db c", 1, Ok(())),
+            ("b", None, "a:db c", EXPIRY_MS, yields),
+            ("b", None, "a c", EXPIRY_MS, Ok(())),
         ] {
-            let names = restarting.split_whitespace().map(str::to_owned).collect();
-            let found = reserve("a", "db", names, &members, budget.map(Budget::new));
-            let found = found.map(|names| names.into_iter().collect::<Vec<_>>().join(" "));
-            let expected = expected.map(str::to_owned).map_err(str::to_owned);
-            assert_eq!(found, expected, "{budget:?} {restarting}");
+            let mut restarts = Restarts::default();
+            restarts
+                .reserve(request("b", None), &parse("a c"), 0)
+                .unwrap();
+            let found = restarts.reserve(request(name, share), &parse(others), unix_ms);
+            assert_eq!(found, expected.map_err(str::to_owned), "{name} {others}");
         }
     }
 
     #[test]
     fn without_the_store_the_first_that_fails_restarts() {
-        // `-` is silent, `db` fails.
-        for (members, permitted) in [
-            ("a b:db c", true),
-            ("a b:db c:db", true),
-            ("a:db b:db c", false),
-            ("a:- b:db c", false),
+        for (others, permitted) in [
+            ("", true),
+            ("a c", true),
+            ("a c:db", true),
+            ("a:db c", false),
+            ("a:old c", false),
         ] {
-            let members = members.split(' ').map(|text| {
-                let (name, state) = text.split_once(':').unwrap_or((text, ""));
-                let mut member = Member::missing(name.to_owned());
-                if state != "-" {
-                    member.status = CheckStatus::Healthy;
-                }
-                if state == "db" {
-                    member.failing.push(state.to_owned());
-                }
-                member
-            });
-            let members: Vec<_> = members.collect();
-            let found = reserve_without_store("b", "db", &members, None);
-            assert_eq!(found.is_ok(), permitted, "{members:?}: {found:?}");
+            let found = request("b", None).decide_without_store(&parse(others));
+            assert_eq!(found.is_ok(), permitted, "{others}: {found:?}");
         }
     }
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use hickory_resolver::{ResolverBuilder, TokioResolver, net::NetError, proto::rr::RData};
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Inner};
+use crate::cluster::Cluster;
+use crate::shared::Shared;
 
 /// How often the records are looked up.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -23,12 +24,12 @@ impl Cluster {
     /// # }
     /// ```
     pub fn expect_srv(&self, domain: impl Into<String>) {
-        let lookups = run(Arc::downgrade(&self.inner), domain.into());
-        self.inner.health.spawn(lookups);
+        let lookups = run(Arc::downgrade(&self.shared), domain.into());
+        self.health.spawn(lookups);
     }
 }
 
-async fn run(cluster: Weak<Inner>, domain: String) {
+async fn run(cluster: Weak<Shared>, domain: String) {
     let resolver = TokioResolver::builder_tokio().and_then(ResolverBuilder::build);
     let resolver = match resolver {
         Ok(resolver) => resolver,
@@ -40,8 +41,8 @@ async fn run(cluster: Weak<Inner>, domain: String) {
     let mut is_logged = false;
     while cluster.strong_count() > 0 {
         match (members(&resolver, &domain).await, cluster.upgrade()) {
-            (Ok(names), Some(inner)) => {
-                inner.membership.expect(names);
+            (Ok(names), Some(shared)) => {
+                shared.lock().roster.expected = names;
                 is_logged = false;
             }
             // The former list stays.

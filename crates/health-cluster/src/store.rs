@@ -1,12 +1,26 @@
-//! The store that the members share: small records with snapshot reads and compare-and-set.
+//! The store that the members share: small records with compare-and-set.
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use thiserror::Error;
 
-/// All records of a cluster by their keys.
+/// The keys that a cluster uses, for a store that treats them differently.
+pub mod keys {
+    /// The lease of the leader. Its JSON has `leader.name`, `epoch` and `lease_ms`.
+    pub const LEADER: &str = "leader";
+    /// The prefix of the heartbeats, followed by `NAME/INCARNATION`. A store need not write them durably.
+    pub const MEMBERS: &str = "member/";
+    /// The leader's summary of all heartbeats: about 400 bytes for each member.
+    pub const SUMMARY: &str = "summary";
+    /// The members that restart.
+    pub const RESTARTS: &str = "restarts";
+}
+
+/// Records by their full keys.
 pub type Records = BTreeMap<String, Record>;
 
 /// A value and its version.
@@ -14,61 +28,122 @@ pub type Records = BTreeMap<String, Record>;
 pub struct Record {
     /// The write that set the value.
     pub version: Version,
-    /// The value: at most a few hundred bytes.
+    /// The value.
     pub value: Vec<u8>,
 }
 
-/// Identifies a write. A store never reuses a version, even after the record was deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Version(pub u64);
-
-/// Why a call to a store failed.
-#[derive(Debug, Error)]
-pub enum StoreError {
-    /// The record is not as expected: another member wrote first. Nothing was written.
-    #[error("another member wrote first")]
-    Conflict,
-    /// The store cannot be used, or the answer was lost. A write may have been applied: read again
-    /// before deciding.
-    #[error("the store failed: {0}")]
-    Unavailable(#[source] Box<dyn Error + Send + Sync>),
-}
-
-/// A database in which a few hundred small records can be read together, and compared and set. Its
-/// operations must be linearizable.
+/// Identifies a write of a record. Only the store interprets it.
 ///
-/// A call is dropped at its timeout, at any await, and may then have been applied. The store sets
-/// no time to live: members see by their own clocks whether a record still changes.
-#[async_trait]
-pub trait Store: Send + Sync + 'static {
-    /// Reads all records of the cluster, as they were at one moment after the call began.
-    async fn read(&self) -> Result<Records, StoreError>;
+/// A write that changes the value gets a version that the key has never had, even if the record was deleted
+/// meanwhile. A write of the same value may keep the version.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Version(String);
 
-    /// Reads the record of `key`. Members call this often. By default it reads all records; override it if the
-    /// store can read one at less cost.
-    async fn read_one(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        Ok(self.read().await?.remove(key))
+impl Version {
+    /// A version from the store's own representation, such as a number.
+    pub fn new(version: impl std::fmt::Display) -> Self {
+        Self(version.to_string())
     }
 
-    /// Sets the record of `key` if its version is the `expected` one; with `None`, if there is none.
-    /// A `value` of `None` deletes the record. Returns the version of this write.
-    async fn write(
+    /// The store's own representation.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Why a call to a store failed. The `cluster` check shows the error's text; only the log shows its sources.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The record does not have the expected version. Nothing was written.
+    #[error("another member wrote first")]
+    Conflict,
+    /// The store cannot be reached, or the response was lost. A write may have been applied.
+    #[error(transparent)]
+    Unavailable(Box<dyn Error + Send + Sync>),
+    /// The call will fail until an operator acts, as with a wrong password or a missing permission. The member
+    /// backs off.
+    #[error(transparent)]
+    Refused(Box<dyn Error + Send + Sync>),
+}
+
+/// The default timings that suit a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timings {
+    /// See [`ClusterBuilder::lease`](crate::ClusterBuilder::lease); 3 s by default.
+    pub lease: Duration,
+    /// See [`ClusterBuilder::interval`](crate::ClusterBuilder::interval); 1 s by default.
+    pub interval: Duration,
+    /// The shortest time between two reads of the lease by the leader's successor; 40 ms by default.
+    pub min_read_interval: Duration,
+}
+
+impl Default for Timings {
+    fn default() -> Self {
+        Self {
+            lease: Duration::from_secs(3),
+            interval: Duration::from_secs(1),
+            min_read_interval: Duration::from_millis(40),
+        }
+    }
+}
+
+/// A database with linearizable reads and compare-and-set.
+///
+/// A member makes a few calls concurrently. It drops a call at its timeout, which can be as short as a quarter of the
+/// lease. A dropped call may have been applied, and must not keep resources of the server.
+///
+/// The store sets no time to live: members see by their own clocks whether a record still changes.
+#[async_trait]
+pub trait Store: Send + Sync + 'static {
+    /// Reads the record of `key`.
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError>;
+
+    /// Reads the records whose keys begin with `prefix`, as they were at one moment during the call. A cluster only
+    /// uses prefixes that end with `/`.
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError>;
+
+    /// Sets the record of `key` if it has the `expected` version; with `None`, if there is no such record.
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
+        expected: Option<&Version>,
+        value: &[u8],
     ) -> Result<Version, StoreError>;
 
-    /// Sets the record of `key` as [`write`](Self::write) does, then reads all records. Each member
-    /// calls this once per interval. By default it makes two calls; override it if the store can do
-    /// both in one.
-    async fn write_and_read(
+    /// Deletes the record of `key` if it has the `expected` version. A missing record is a conflict.
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError>;
+
+    /// The default timings of a cluster in this store.
+    fn timings(&self) -> Timings {
+        Timings::default()
+    }
+}
+
+#[async_trait]
+impl<S: Store + ?Sized> Store for Arc<S> {
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        (**self).get(key).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        (**self).list(prefix).await
+    }
+
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
+        expected: Option<&Version>,
         value: &[u8],
-    ) -> Result<Records, StoreError> {
-        self.write(key, expected, Some(value)).await?;
-        self.read().await
+    ) -> Result<Version, StoreError> {
+        (**self).put(key, expected, value).await
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        (**self).delete(key, expected).await
+    }
+
+    fn timings(&self) -> Timings {
+        (**self).timings()
     }
 }

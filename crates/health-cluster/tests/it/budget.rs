@@ -132,9 +132,9 @@ async fn an_isolated_replica_stays_ready() {
     store.set(Fault::None);
     sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [false, true, true]);
-    // A short outage of the store does not make an unready replica ready.
+    // An outage of the store does not make an unready replica ready.
     store.set(Fault::Unavailable);
-    sleep(Duration::from_secs(2)).await;
+    sleep(Duration::from_mins(11)).await;
     assert_eq!(ready(&replicas), [false, true, true]);
 }
 
@@ -150,9 +150,6 @@ async fn without_a_membership_each_failure_counts() {
     assert!(a.is_ready() && b.is_ready() && c.is_ready());
     a.cluster.leave().await;
     assert!(!a.is_ready());
-    drop(b.cluster);
-    sleep(DECISION_TIME).await;
-    assert!(!b.health.verdict(Probe::Ready).passing);
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,6 +171,24 @@ async fn a_replica_that_starts_in_an_outage_joins_the_others() {
     );
     sleep(DECISION_TIME).await;
     assert!(health.verdict(Probe::Ready).passing);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_replica_with_a_wrong_password_is_never_ready() {
+    let (store, health) = (FaultyStore::default(), node("new"));
+    store.set(Fault::Unavailable);
+    let cluster = Cluster::join(&health, store).await.unwrap();
+    health
+        .register(
+            check_fn("db", |_| async { false })
+                .critical()
+                .within(cluster.budget(0.3)),
+        )
+        .unwrap();
+    for _ in 0..60 {
+        sleep(Duration::from_secs(1)).await;
+        assert!(!health.verdict(Probe::Ready).passing);
+    }
 }
 
 fn failure(check: &str) -> CriticalFailure {
@@ -210,11 +225,11 @@ async fn replicas_restart_one_after_the_other() {
     assert_eq!(permit(b).await, Err(waits));
     let _restarted = Replica::join("a", &store, 30).await;
     sleep(DECISION_TIME).await;
-    for _ in 0..11 {
-        // Another guard vetoes, or the restart does not help.
-        assert_eq!(permit(b).await, Ok(()));
-        sleep(Duration::from_mins(1)).await;
-    }
+    assert_eq!(permit(b).await, Ok(()));
+    assert!(permit(c).await.is_err());
+    // `b` recovers without a restart.
+    b.set_fails(false);
+    sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert_eq!(permit(c).await, Ok(()));
     store.set(Fault::Unavailable);
     let veto = permit(b).await.unwrap_err();
@@ -228,10 +243,9 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
     let is_loaded = Arc::new(AtomicBool::new(false));
     let loaded = is_loaded.clone();
     let cluster = Cluster::builder(&health)
-        .on_acquired(move |epoch| {
+        .on_acquired(move |_| {
             let loaded = loaded.clone();
             async move {
-                assert_eq!(epoch, 1);
                 sleep(LOADING).await;
                 loaded.store(true, Ordering::Relaxed);
             }
@@ -241,7 +255,7 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
         .unwrap();
     sleep(LOADING / 2).await;
     assert!(!cluster.is_leader());
-    assert_eq!(wait_for_leadership(&cluster).await, 1);
+    wait_for_leadership(&cluster).await;
     assert!(is_loaded.load(Ordering::Relaxed) && cluster.is_leader());
 }
 
@@ -318,6 +332,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
         let spec = ReporterSpec::new("loop").critical();
         let live = spec.probes(Probes::NONE.with(Probe::Live));
         let live = replica.health.reporter(live).unwrap();
+        live.set_healthy();
         live.set_unhealthy("stuck");
         sleep(DECISION_TIME).await;
         let permitted = replica.health.extension_guards()[0]

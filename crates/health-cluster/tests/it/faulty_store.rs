@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use health_cluster::{MemoryStore, Records, Store, StoreError, Version};
+use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version};
 
 #[derive(Clone, Copy, Default)]
 pub(crate) enum Fault {
@@ -22,9 +22,33 @@ pub(crate) enum Fault {
 pub(crate) struct FaultyStore {
     pub(crate) records: MemoryStore,
     fault: Arc<Mutex<Fault>>,
+    calls: Arc<Mutex<Vec<&'static str>>>,
 }
 
 impl FaultyStore {
+    /// How often `verb` was called since the last count.
+    pub(crate) fn count(&self, verb: &str) -> usize {
+        self.calls
+            .lock()
+            .unwrap()
+            .drain(..)
+            .filter(|it| *it == verb)
+            .count()
+    }
+
+    fn call(&self, verb: &'static str) -> Result<&MemoryStore, StoreError> {
+        self.calls.lock().unwrap().push(verb);
+        let fault = *self.fault.lock().unwrap();
+        match (fault, verb) {
+            (Fault::Unavailable, _) => Err(StoreError::Unavailable("connection refused".into())),
+            (Fault::Panics, _) => panic!("a bug"),
+            (Fault::RefusesWrites, "put" | "delete") | (Fault::RefusesDeletes, "delete") => {
+                Err(StoreError::Refused("permission denied".into()))
+            }
+            _ => Ok(&self.records),
+        }
+    }
+
     pub(crate) fn set(&self, fault: Fault) {
         *self.fault.lock().unwrap() = fault;
     }
@@ -32,27 +56,24 @@ impl FaultyStore {
 
 #[async_trait]
 impl Store for FaultyStore {
-    async fn read(&self) -> Result<Records, StoreError> {
-        let fault = *self.fault.lock().unwrap();
-        match fault {
-            Fault::Unavailable => Err(StoreError::Unavailable("connection refused".into())),
-            Fault::Panics => panic!("a bug"),
-            _ => self.records.read().await,
-        }
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        self.call("get")?.get(key).await
     }
 
-    async fn write(
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.call("list")?.list(prefix).await
+    }
+
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
+        expected: Option<&Version>,
+        value: &[u8],
     ) -> Result<Version, StoreError> {
-        let fault = *self.fault.lock().unwrap();
-        match (fault, value) {
-            (Fault::Unavailable | Fault::RefusesWrites, _) | (Fault::RefusesDeletes, None) => {
-                Err(StoreError::Unavailable("permission denied".into()))
-            }
-            _ => self.records.write(key, expected, value).await,
-        }
+        self.call("put")?.put(key, expected, value).await
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        self.call("delete")?.delete(key, expected).await
     }
 }

@@ -8,6 +8,7 @@
 
 mod budget;
 mod faulty_store;
+mod leader;
 mod memory;
 mod metrics;
 mod peers;
@@ -62,15 +63,15 @@ fn list(cluster: &Cluster) -> Vec<(String, CheckStatus, bool)> {
 async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down() {
     let store = MemoryStore::new();
     let (_first_node, first) = join("a", &store).await;
-    assert_eq!(wait_for_leadership(&first).await, 1);
+    let base = wait_for_leadership(&first).await;
     let (second_node, second) = join("b", &store).await;
-    first.while_leader(|epoch| async move { assert_ne!(epoch, 1, "a bug") });
-    assert_eq!(wait_for_leadership(&second).await, 2);
+    first.while_leader(move |epoch| async move { assert_ne!(epoch, base, "a bug") });
+    assert_eq!(wait_for_leadership(&second).await, base + 1);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;
-    assert_eq!(second.epoch(), Some(2));
+    assert_eq!(second.epoch(), Some(base + 1));
     second_node.begin_shutdown();
-    assert_eq!(wait_for_leadership(&first).await, 3);
+    assert_eq!(wait_for_leadership(&first).await, base + 2);
     assert!(!second.is_leader());
     first.leave().await;
     assert!(!first.is_leader());
@@ -79,7 +80,7 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
         state["leader"].is_null(),
         "a member that has left knows no leader"
     );
-    let records = store.read().await.unwrap();
+    let records = store.list("").await.unwrap();
     assert_eq!(records.len(), 2, "the leader and the second member");
     sleep(LEASE * 2).await;
     assert_eq!(
@@ -89,7 +90,7 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
     );
     let (_third_node, third) = join("c", &store).await;
     let next = timeout(LEASE / 10, wait_for_leadership(&third)).await;
-    assert_eq!(next, Ok(4), "the lease was released");
+    assert_eq!(next, Ok(base + 3), "the lease was released");
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,15 +112,15 @@ async fn work_that_always_panics_runs_about_once_in_a_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_the_last_handle_hands_over_and_the_node_can_join_again() {
+async fn a_member_that_leaves_hands_over_and_can_join_again() {
     let store = MemoryStore::new();
     let (first_node, first) = join("a", &store).await;
-    assert_eq!(wait_for_leadership(&first).await, 1);
+    let base = wait_for_leadership(&first).await;
     let (_second_node, second) = join("b", &store).await;
-    drop(first);
+    first.leave().await;
     assert_eq!(
         timeout(LEASE / 2, wait_for_leadership(&second)).await,
-        Ok(2)
+        Ok(base + 1)
     );
     sleep(LEASE).await;
     assert!(Cluster::join(&first_node, store).await.is_ok());
@@ -138,7 +139,7 @@ async fn members_show_their_health_until_they_are_gone() {
     assert_eq!((&state["id"], &state["leader"]), (&"a".into(), &"a".into()));
     assert_eq!(
         (&state["epoch"], &state["store"]),
-        (&1.into(), &"healthy".into())
+        (&cluster.epoch().into(), &"healthy".into())
     );
     let member = &state["members"][1];
     assert_eq!(
@@ -174,7 +175,7 @@ async fn members_show_their_health_until_they_are_gone() {
     sleep(Duration::from_secs(10)).await;
     assert_eq!(list(&cluster), [healthy]);
     assert_eq!(
-        store.read().await.unwrap().len(),
+        store.list("").await.unwrap().len(),
         2,
         "the leader and one member"
     );
@@ -213,41 +214,42 @@ async fn without_the_store_members_stay_ready_without_a_leader() {
     let store = FaultyStore::default();
     let health = node("a");
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
-    wait_for_leadership(&cluster).await;
+    let base = wait_for_leadership(&cluster).await;
     store.set(Fault::Unavailable);
     sleep(LEASE).await;
     assert!(!cluster.is_leader());
     sleep(LEASE * 3).await;
     let check = health.check("cluster").unwrap();
     assert_eq!(check.status, CheckStatus::Unhealthy);
-    assert_eq!(
-        check.message,
-        "this member sees no leader: the store does not answer"
-    );
+    assert_eq!(check.message, "the store fails: connection refused");
     assert!(health.verdict(Probe::Ready).passing);
     assert!(
         cluster.members()[0].ready,
         "an outage of the store does not affect readiness"
     );
     store.set(Fault::None);
-    assert_eq!(wait_for_leadership(&cluster).await, 2);
+    assert_eq!(wait_for_leadership(&cluster).await, base + 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hundred_members_agree_on_one_leader() {
-    let store = MemoryStore::new();
+async fn in_a_large_cluster_only_the_leader_reads_all_heartbeats() {
+    let store = FaultyStore::default();
     let mut members = Vec::new();
     for number in 0..100 {
-        members.push(join(&format!("node-{number}"), &store).await);
+        let health = node(&format!("node-{number}"));
+        members.push((Cluster::join(&health, store.clone()).await.unwrap(), health));
     }
-    sleep(LEASE + Duration::from_secs(1)).await;
-    for (_, cluster) in &members {
+    sleep(LEASE).await;
+    store.count("list");
+    members[50].1.begin_maintenance("new disk");
+    sleep(LEASE).await;
+    assert!(store.count("list") <= 4, "one in each interval");
+    for (cluster, _) in &members {
         let state = cluster.state();
+        assert_eq!(state.leader.as_deref(), Some("node-0"));
         assert_eq!(
-            (state.leader.as_deref(), state.epoch),
-            (Some("node-0"), Some(1))
+            state.members.iter().filter(|member| member.ready).count(),
+            99
         );
-        let ready = state.members.iter().filter(|member| member.ready);
-        assert_eq!(ready.count(), 100);
     }
 }

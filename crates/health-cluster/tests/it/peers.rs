@@ -1,6 +1,5 @@
 //! Members that query each other, because their store does not answer.
 
-use std::io::Write;
 use std::time::Duration;
 
 use health_cluster::Cluster;
@@ -8,8 +7,6 @@ use health_core::extension::CriticalFailure;
 use health_core::{Health, Probe, Reporter, ReporterSpec};
 use health_testkit::harness::eventually;
 use health_testkit::log::Log;
-use health_testkit::raw;
-use tokio::sync::watch;
 use tracing::Level;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -24,20 +21,13 @@ struct Replica {
 impl Replica {
     async fn join(name: &str, store: &FaultyStore) -> Self {
         let health = node(name);
-        let (served, cluster) = watch::channel(None::<Cluster>);
-        let port = raw::serve_http(move |mut stream, _| {
-            let state = cluster.borrow().as_ref().map(Cluster::state);
-            let body = serde_json::to_string(&state).unwrap();
-            let _ = write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}");
-        });
         let cluster = Cluster::builder(&health)
-            .address(format!("127.0.0.1:{port}"))
+            .peers("127.0.0.1:0")
             .interval(Duration::from_millis(200))
             .lease(Duration::from_secs(1))
             .join(store.clone())
             .await
             .unwrap();
-        served.send_replace(Some(cluster.clone()));
         let db = ReporterSpec::new("db").critical();
         let db = health.reporter(db.within(cluster.budget(0.3))).unwrap();
         db.set_healthy();
@@ -91,4 +81,20 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     wait("all members to be ready", &all_are_ready).await;
     let is_logged = || !log.lines_with("`db` fails on 3 of 3 members").is_empty();
     wait("the incident", &is_logged).await;
+}
+
+#[tokio::test]
+async fn a_wrong_address_degrades_the_check_before_an_outage() {
+    let store = FaultyStore::default();
+    let a = Replica::join("a", &store).await;
+    let builder = Cluster::builder(&node("b"))
+        .interval(Duration::from_millis(200))
+        .peers("127.0.0.1:0")
+        .advertise("127.0.0.1:1");
+    let _b = builder.join(store).await.unwrap();
+    eventually("the check to name the peer", || {
+        let message = a.health.check("cluster").unwrap().message.clone();
+        Some(message).filter(|it| !it.starts_with("cannot reach the member `b` (127.0.0.1:1)"))
+    })
+    .await;
 }

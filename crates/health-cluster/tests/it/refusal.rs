@@ -37,3 +37,19 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         assert_eq!(leader.check("db").unwrap().reason(), reason);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_named_and_the_member_backs_off() {
+    let (store, health) = (FaultyStore::default(), node("a"));
+    store.set(Fault::RefusesWrites);
+    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(
+        health.check("cluster").unwrap().message,
+        "the store fails: permission denied"
+    );
+    assert!(store.count("put") <= 20);
+    store.set(Fault::None);
+    sleep(Duration::from_secs(15)).await;
+    assert!(cluster.is_leader() && health.check("cluster").unwrap().healthy());
+}

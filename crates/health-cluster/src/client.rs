@@ -1,0 +1,176 @@
+//! Calls the store with timeouts and backoff, and converts records from and to JSON.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use crate::clock::Clock;
+use crate::store::{Store, StoreError, Version};
+
+/// The pause after a refusal. It doubles with each further one.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How often [`StoreClient::update`] tries again after a conflict.
+const RETRIES: usize = 5;
+
+/// A verb and the first segment of a key. A store may refuse one kind of call and allow the others.
+type CallKind = (&'static str, String);
+
+pub(crate) struct StoreClient {
+    store: Box<dyn Store>,
+    clock: Arc<Clock>,
+    refusals: Mutex<BTreeMap<CallKind, Refusal>>,
+}
+
+struct Refusal {
+    message: String,
+    at: Duration,
+    backoff: Duration,
+}
+
+impl StoreClient {
+    pub(crate) fn new(store: Box<dyn Store>, clock: Arc<Clock>) -> Self {
+        Self {
+            store,
+            clock,
+            refusals: Mutex::default(),
+        }
+    }
+
+    /// The version of a record, even if its value is unreadable.
+    pub(crate) async fn version(
+        &self,
+        key: &str,
+        limit: Duration,
+    ) -> Result<Option<Version>, StoreError> {
+        let record = self.call("get", key, limit, self.store.get(key)).await?;
+        Ok(record.map(|record| record.version))
+    }
+
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        key: &str,
+        limit: Duration,
+    ) -> Result<Option<(Version, T)>, StoreError> {
+        let Some(record) = self.call("get", key, limit, self.store.get(key)).await? else {
+            return Ok(None);
+        };
+        let value = serde_json::from_slice(&record.value).map_err(|error| {
+            let message = format!("the record `{key}` is unreadable ({error}); delete it");
+            StoreError::Refused(message.into())
+        })?;
+        Ok(Some((record.version, value)))
+    }
+
+    /// Leaves out unreadable records.
+    pub(crate) async fn list<T: DeserializeOwned>(
+        &self,
+        prefix: &str,
+        limit: Duration,
+    ) -> Result<Vec<T>, StoreError> {
+        let records = self
+            .call("list", prefix, limit, self.store.list(prefix))
+            .await?;
+        Ok(records
+            .values()
+            .filter_map(|record| serde_json::from_slice(&record.value).ok())
+            .collect())
+    }
+
+    pub(crate) async fn put(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: &impl Serialize,
+        limit: Duration,
+    ) -> Result<Version, StoreError> {
+        let value = serde_json::to_vec(value).map_err(|error| StoreError::Refused(error.into()))?;
+        self.call("put", key, limit, self.store.put(key, expected, &value))
+            .await
+    }
+
+    /// Applies `change` to a record by compare-and-set, and returns its result. Writes only if the value has changed.
+    pub(crate) async fn update<T, R>(
+        &self,
+        key: &str,
+        limit: Duration,
+        mut change: impl FnMut(&mut T) -> R,
+    ) -> Result<R, StoreError>
+    where
+        T: Clone + Default + PartialEq + Serialize + DeserializeOwned,
+    {
+        for _ in 0..=RETRIES {
+            let (version, before) = self.get::<T>(key, limit).await?.unzip();
+            let before = before.unwrap_or_default();
+            let mut value = before.clone();
+            let result = change(&mut value);
+            if value == before {
+                return Ok(result);
+            }
+            match self.put(key, version.as_ref(), &value, limit).await {
+                Err(StoreError::Conflict) => {}
+                written => return written.map(|_| result),
+            }
+        }
+        Err(StoreError::Conflict)
+    }
+
+    /// Deletes a record, whatever its version.
+    pub(crate) async fn delete(&self, key: &str, limit: Duration) -> Result<(), StoreError> {
+        for _ in 0..=RETRIES {
+            let Some(version) = self.version(key, limit).await? else {
+                return Ok(());
+            };
+            match self
+                .call("delete", key, limit, self.store.delete(key, &version))
+                .await
+            {
+                Err(StoreError::Conflict) => {}
+                result => return result,
+            }
+        }
+        Err(StoreError::Conflict)
+    }
+
+    fn refusals(&self) -> MutexGuard<'_, BTreeMap<CallKind, Refusal>> {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn call<T>(
+        &self,
+        verb: &'static str,
+        key: &str,
+        limit: Duration,
+        call: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        let kind = (verb, key.split('/').next().unwrap_or(key).to_owned());
+        let backoff = match self.refusals().get(&kind) {
+            Some(refusal) if self.clock.now() < refusal.at + refusal.backoff => {
+                return Err(StoreError::Refused(refusal.message.clone().into()));
+            }
+            Some(refusal) => MAX_BACKOFF.min(refusal.backoff * 2),
+            None => MIN_BACKOFF,
+        };
+        let timed_out =
+            |_| StoreError::Unavailable(format!("no response within {limit:.0?}").into());
+        let result = timeout(limit, call).await.map_err(timed_out)?;
+        if let Err(StoreError::Refused(error)) = &result {
+            let (message, at) = (error.to_string(), self.clock.now());
+            self.refusals().insert(
+                kind,
+                Refusal {
+                    message,
+                    at,
+                    backoff,
+                },
+            );
+        } else {
+            self.refusals().remove(&kind);
+        }
+        result
+    }
+}

@@ -1,0 +1,189 @@
+//! The task of a member: it runs the election, exchanges heartbeats, and applies the budgets.
+
+mod budgets;
+mod campaign;
+mod check;
+pub(crate) mod guard;
+mod heartbeats;
+
+use std::sync::Arc;
+
+use futures_util::future::{BoxFuture, join_all};
+use health_core::model::Lifecycle;
+use health_core::{EventKind, Probe, Reporter, Subscription};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use crate::clock;
+use crate::incident::{Incident, IncidentChange};
+use crate::leadership::TermPublisher;
+use crate::peers::Transport;
+use crate::roster::Source;
+use crate::shared::{ElectionCommand, NAME, Shared};
+use budgets::Budgets;
+use check::ClusterCheck;
+pub(crate) use heartbeats::Heartbeats;
+
+pub(crate) struct Driver {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) terms: TermPublisher,
+    pub(crate) commands: watch::Receiver<ElectionCommand>,
+    pub(crate) reporter: Reporter,
+    pub(crate) events: Subscription,
+    pub(crate) heartbeats: Heartbeats,
+    pub(crate) transport: Option<Box<dyn Transport>>,
+    /// Further work that ends with the membership, such as the peer listener.
+    pub(crate) tasks: Vec<BoxFuture<'static, ()>>,
+}
+
+impl Driver {
+    /// Runs until the member has left.
+    pub(crate) async fn run(mut self) {
+        let shared = &*self.shared;
+        let budgets = Budgets::new(shared);
+        let _cleanup = Cleanup(shared);
+        let check = ClusterCheck::new(shared, self.reporter);
+        let others = async {
+            tokio::join!(
+                follow_node(shared, &budgets, self.events),
+                exchange_with_store(shared, &budgets, self.heartbeats),
+                exchange_with_peers(shared, &budgets, self.transport),
+                join_all(self.tasks),
+            )
+        };
+        tokio::select! {
+            biased;
+            () = campaign::run(shared, &self.terms, &mut self.commands, check) => {}
+            _ = others => {}
+        }
+        // If this fails, the other members list this one as unknown.
+        let _ = shared
+            .store
+            .delete(&shared.me.key(), shared.timings.interval)
+            .await;
+    }
+}
+
+/// Detaches the member from its node when the task ends, even by a panic.
+struct Cleanup<'a>(&'a Shared);
+
+impl Drop for Cleanup<'_> {
+    fn drop(&mut self) {
+        self.0.lock().leader = None;
+        if let Some(health) = self.0.health.upgrade() {
+            health.detach(NAME);
+        }
+    }
+}
+
+/// Reacts to the changes of this node.
+async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscription) {
+    budgets.arm();
+    loop {
+        let is_stopping = shared
+            .health
+            .upgrade()
+            .is_none_or(|it| it.lifecycle() >= Lifecycle::Stopping);
+        if is_stopping && *shared.commands.borrow() < ElectionCommand::Retire {
+            shared.send(ElectionCommand::Retire);
+        }
+        let Some(event) = events.next().await else {
+            return;
+        };
+        match &event.kind {
+            EventKind::Result { check } if check.confirmation.is_none() => continue,
+            EventKind::Probe {
+                probe: Probe::Ready,
+                ..
+            } => shared.wake_election.notify_one(),
+            _ => budgets.arm(),
+        }
+        shared.wake_heartbeats.notify_one();
+    }
+}
+
+/// Exchanges heartbeats through the store once per interval, and soon after a change.
+async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbeats: Heartbeats) {
+    let interval = shared.timings.interval;
+    loop {
+        let (me, source) = heartbeats
+            .exchange(shared, budgets.take_read_request())
+            .await;
+        if source.is_some() {
+            budgets.apply(&me, source);
+            guard::release_restart(shared, &me).await;
+        }
+        log_incidents(shared);
+        sleep(interval / 4).await;
+        let _ = timeout(interval * 3 / 4, shared.wake_heartbeats.notified()).await;
+    }
+}
+
+/// Exchanges heartbeats with a sample of the peers while the store fails, and with one peer now and then otherwise.
+async fn exchange_with_peers(
+    shared: &Shared,
+    budgets: &Budgets<'_>,
+    transport: Option<Box<dyn Transport>>,
+) {
+    let mut ticks = interval(shared.timings.interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    for round in 1.. {
+        ticks.tick().await;
+        let has_store = shared.lock().store_failure.is_none();
+        let me = shared.next_heartbeat();
+        let mut responses = Vec::new();
+        if let Some(transport) = &transport {
+            let peers = shared.lock().roster.peers_to_query(has_store, round);
+            let me = &me;
+            responses = join_all(peers.into_iter().map(|peer| async move {
+                let response =
+                    timeout(shared.timings.interval, transport.exchange(&peer, me)).await;
+                let response = response.unwrap_or_else(|elapsed| Err(elapsed.into()));
+                (
+                    peer.member.member_id(),
+                    response.map_err(|error| error.to_string()),
+                )
+            }))
+            .await;
+        }
+        let source = responses
+            .iter()
+            .any(|(_, response)| response.is_ok())
+            .then_some(Source::Peers);
+        let mut state = shared.lock();
+        state
+            .roster
+            .observe_responses(responses, has_store, shared.clock.now());
+        if !has_store && state.store_failure.is_some() {
+            state.source = source;
+            drop(state);
+            budgets.apply(&me.member, source);
+        }
+    }
+}
+
+/// The leader logs incidents, so each is logged once. Without a leader the first member does.
+fn log_incidents(shared: &Shared) {
+    let cluster = shared.cluster_state();
+    let first = cluster.members.iter().find(|member| member.is_present());
+    let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
+    let changes = shared.lock().incidents.observe(
+        &cluster.members,
+        is_logger,
+        shared.clock.now(),
+        clock::wall(),
+    );
+    for change in changes {
+        match change {
+            IncidentChange::Begun(Incident {
+                check, members, of, ..
+            }) => {
+                let (count, members) = (members.len(), members.join(", "));
+                tracing::warn!(check, members, "`{check}` fails on {count} of {of} members");
+            }
+            IncidentChange::Ended(check) => {
+                tracing::info!(check, "`{check}` does not fail on several members any more");
+            }
+        }
+    }
+}

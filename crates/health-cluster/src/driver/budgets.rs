@@ -1,0 +1,158 @@
+//! Applies the budgets of this node's checks.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use health_core::integration::keep_ready;
+use health_core::model::KeptReady;
+use health_core::{CheckState, Health, Status};
+
+use crate::budget::Failure;
+use crate::member::{Member, fails};
+use crate::roster::Source;
+use crate::shared::Shared;
+
+/// Dropping it lets each critical failure make the node unready again.
+pub(super) struct Budgets<'a> {
+    shared: &'a Shared,
+    checks: Mutex<BTreeMap<String, BudgetedCheck>>,
+    /// Whether a decision waits for a read of all heartbeats.
+    needs_read: AtomicBool,
+}
+
+#[derive(Default)]
+struct BudgetedCheck {
+    has_passed: bool,
+    /// When this member first told the others of its failure.
+    published: Option<Duration>,
+    /// On how many other members the check fails.
+    failing_elsewhere: usize,
+}
+
+impl<'a> Budgets<'a> {
+    pub(super) fn new(shared: &'a Shared) -> Self {
+        Self {
+            shared,
+            checks: Mutex::default(),
+            needs_read: AtomicBool::new(false),
+        }
+    }
+
+    fn checks(&self) -> MutexGuard<'_, BTreeMap<String, BudgetedCheck>> {
+        self.checks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn take_read_request(&self) -> bool {
+        self.needs_read.swap(false, Ordering::Relaxed)
+    }
+
+    /// Marks each passing check as undecided, so that its failure cannot make the node unready before a decision.
+    pub(super) fn arm(&self) {
+        let Some(health) = self.shared.health.upgrade() else {
+            return;
+        };
+        let (report, mut checks) = (health.report(), self.checks());
+        checks.retain(|name, _| report.check(name).is_some());
+        for check in report
+            .checks
+            .iter()
+            .filter(|check| check.spec.budget.is_some())
+        {
+            let tracked = checks.entry(check.name().to_owned()).or_default();
+            tracked.has_passed |= check.last_success.is_some();
+            if check
+                .effective
+                .is_some_and(|status| status != Status::Unhealthy)
+            {
+                tracked.published = None;
+                keep_ready(&health, check.name(), Some(KeptReady::Undecided));
+            }
+        }
+    }
+
+    /// Decides on each failing check. This member has published `me`, and then read the others from `source`.
+    pub(super) fn apply(&self, me: &Member, source: Option<Source>) {
+        let Some(health) = self.shared.health.upgrade() else {
+            return;
+        };
+        let (now, timings) = (self.shared.clock.now(), self.shared.timings);
+        // In this time the others see the failure, run the same check, and publish the result.
+        let grace = timings.interval * 3 / 2
+            + if source == Some(Source::Summary) {
+                timings.lease / 2
+            } else {
+                Duration::ZERO
+            };
+        for (name, tracked) in self.checks().iter_mut() {
+            let Some(check) = health.check(name) else {
+                continue;
+            };
+            let Some(budget) = check.spec.budget else {
+                continue;
+            };
+            let state = self.shared.lock();
+            let others = state.roster.observed(source.unwrap_or(Source::Peers), now);
+            let failure = Failure {
+                check: name,
+                budget,
+                has_passed: tracked.has_passed,
+                kept_ready: check.kept_ready,
+            };
+            let decision = failure.decide(source, &others);
+            let failing = others
+                .iter()
+                .filter(|it| !it.is_silent && it.member.fails(name))
+                .count();
+            drop(state);
+
+            let before = std::mem::replace(&mut tracked.failing_elsewhere, failing);
+            if !fails(&check) {
+                if failing > before {
+                    // Starts a run, so that a shared outage is detected soon.
+                    let _ = health.run_now(name).now_or_never();
+                }
+            } else if !me.fails(name) || now < *tracked.published.get_or_insert(now) + grace {
+                self.shared.wake_heartbeats.notify_one();
+            } else if decision.is_none()
+                && check.kept_ready.is_some()
+                && source == Some(Source::Summary)
+            {
+                // A summary may lack the latest failures.
+                self.needs_read.store(true, Ordering::Relaxed);
+                self.shared.wake_heartbeats.notify_one();
+            } else {
+                self.set(&health, &check, decision);
+            }
+        }
+    }
+
+    fn set(&self, health: &Health, check: &CheckState, decision: Option<KeptReady>) {
+        // The node itself logs that readiness fails.
+        if let (Some(reason), None | Some(KeptReady::Undecided)) = (decision, check.kept_ready) {
+            let remedy = match (reason, &self.shared.endpoint) {
+                (KeptReady::Isolated, None) => {
+                    "; without the store, members need `ClusterBuilder::peers`"
+                }
+                _ => "",
+            };
+            tracing::warn!(
+                check = check.name(),
+                "the check fails, but this member {reason}{remedy}"
+            );
+        }
+        keep_ready(health, check.name(), decision);
+    }
+}
+
+impl Drop for Budgets<'_> {
+    fn drop(&mut self) {
+        if let Some(health) = self.shared.health.upgrade() {
+            for name in self.checks().keys() {
+                keep_ready(&health, name, None);
+            }
+        }
+    }
+}

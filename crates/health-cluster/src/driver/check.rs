@@ -1,0 +1,86 @@
+//! Reports on the membership as the check `cluster`.
+
+use std::time::Duration;
+
+use health_core::{Outcome, Reporter};
+
+use crate::shared::{Shared, State, StoreFailure};
+use crate::store::StoreError;
+
+/// If the member's task ends, the check fails with it.
+pub(super) struct ClusterCheck<'a> {
+    shared: &'a Shared,
+    reporter: Reporter,
+    /// The failure of the election since a leader was last known.
+    failure: Option<StoreFailure>,
+    leader_known_at: Duration,
+    /// The last message and epoch, and when they were last confirmed.
+    reported: Option<(String, Option<u64>)>,
+    reported_at: Duration,
+}
+
+impl<'a> ClusterCheck<'a> {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+        let now = shared.clock.now();
+        Self {
+            shared,
+            reporter,
+            failure: None,
+            leader_known_at: now,
+            reported: None,
+            reported_at: now,
+        }
+    }
+
+    pub(super) fn observe_failure(&mut self, error: &StoreError) {
+        self.failure = Some(self.shared.store_failure(self.failure.as_ref(), error));
+    }
+
+    /// Reports each change, and sends a heartbeat once per lease.
+    pub(super) fn report(&mut self) {
+        let (state, now) = (self.shared.lock(), self.shared.clock.now());
+        let (leader, epoch) = state.leader().unzip();
+        if leader.is_some() {
+            (self.leader_known_at, self.failure) = (now, None);
+        }
+        let outcome = self.outcome(&state, now);
+        drop(state);
+        let reported = Some((outcome.message().to_owned(), epoch));
+        if self.reported != reported {
+            (self.reported, self.reported_at) = (reported, now);
+            self.reporter
+                .report(outcome.detail("leader", leader).detail("epoch", epoch));
+        } else if now >= self.reported_at + self.shared.timings.lease {
+            self.reported_at = now;
+            self.reporter.beat();
+        }
+    }
+
+    fn outcome(&self, state: &State, now: Duration) -> Outcome {
+        let mut failures = state.store_failure.iter().chain(&self.failure);
+        if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
+            return Outcome::unhealthy(format!("the store fails: {}", failure.message))
+                .with_error(failure.error.clone());
+        }
+        // A lost lease is waited out for one period, and unready members wait two more.
+        if now > self.leader_known_at + self.shared.timings.lease * 4 {
+            return Outcome::unhealthy("no member leads, although the store responds");
+        }
+        let mut problems = Vec::from_iter(state.stability.problem(now));
+        if state.roster.has_duplicate() {
+            let name = &self.shared.me.name;
+            problems.push(format!(
+                "another process also uses the member name `{name}`; rename one"
+            ));
+        }
+        if let Some((peer, error)) = state.roster.unreachable(now) {
+            let (name, address) = (&peer.id, peer.address.as_deref().unwrap_or("no address"));
+            problems.push(format!("cannot reach the member `{name}` ({address}): {error}; check its address and the firewall"));
+        }
+        if problems.is_empty() {
+            Outcome::healthy()
+        } else {
+            Outcome::degraded(problems.join("; "))
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Vetoes the restart of this member while too many others restart.
+
+use async_trait::async_trait;
+use health_core::extension::{CriticalFailure, Guard, Veto};
+
+use crate::member::{Fitness, Member, is_critical};
+use crate::restart::{RestartRequest, Restarts};
+use crate::roster::Source;
+use crate::shared::Shared;
+use crate::store::keys;
+
+#[async_trait]
+impl Guard for Shared {
+    async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
+        let check = self
+            .health
+            .upgrade()
+            .and_then(|health| health.check(&failure.check));
+        // This check has kept the member out of service from its start, so a restart costs the cluster nothing.
+        if check.as_ref().is_some_and(|it| {
+            is_critical(it) && it.last_success.is_none() && it.kept_ready.is_none()
+        }) {
+            return Ok(());
+        }
+        let request = RestartRequest {
+            name: &self.me.name,
+            check: &failure.check,
+            budget: check.and_then(|check| check.spec.budget),
+        };
+        let reserve = |restarts: &mut Restarts| {
+            let mut state = self.lock();
+            state.may_be_restarting = true;
+            let others = state.roster.observed(Source::Store, self.clock.now());
+            restarts.reserve(request, &others, self.clock.unix_ms())
+        };
+        let decision = self
+            .store
+            .update(keys::RESTARTS, self.timings.interval, reserve)
+            .await;
+        decision
+            .unwrap_or_else(|error| {
+                let state = self.lock();
+                let others = state.roster.observed(Source::Peers, self.clock.now());
+                // The list of members is known once the store has been read.
+                let is_alone = others.is_empty() && state.stability.epoch > 0;
+                if is_alone || state.source == Some(Source::Peers) {
+                    request.decide_without_store(&others)
+                } else {
+                    Err(format!("cannot see the other members: {error}"))
+                }
+            })
+            .map_err(Veto::new)
+    }
+}
+
+/// Ends this member's reservation once the member has recovered, with or without a restart.
+pub(super) async fn release_restart(shared: &Shared, me: &Member) {
+    if me.fitness() == Fitness::Ready && std::mem::take(&mut shared.lock().may_be_restarting) {
+        let release = |restarts: &mut Restarts| restarts.release(&shared.member());
+        let is_reserved = shared
+            .store
+            .update(keys::RESTARTS, shared.timings.interval, release)
+            .await;
+        shared.lock().may_be_restarting |= is_reserved.unwrap_or(true);
+    }
+}

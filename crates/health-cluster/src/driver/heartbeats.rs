@@ -1,0 +1,196 @@
+//! Writes this member's heartbeat to the store, and reads those of the others.
+//!
+//! In a large cluster only the leader reads all heartbeats. It publishes a summary, and names the summary's revision
+//! in its lease. The others fetch the summary when that revision changes, and trust it while the lease is valid.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use crate::member::{Heartbeat, Member};
+use crate::roster::{Source, SummaryEntry};
+use crate::shared::Shared;
+use crate::store::{StoreError, Version, keys};
+
+/// Smaller clusters have no summary: reading all heartbeats costs little there, and is sooner up to date.
+const MIN_SUMMARY_MEMBERS: usize = 8;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Summary {
+    epoch: u64,
+    revision: u64,
+    members: Vec<SummaryEntry>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Heartbeats {
+    /// The version of this member's record.
+    version: Option<Version>,
+    /// The summary that was last read or written.
+    summary: Summary,
+    /// After the store has lost its records, the other members have until then to write theirs again.
+    incomplete_until: Duration,
+}
+
+impl Heartbeats {
+    /// Returns what this member has published, and where it then read the others. `reads_all` bypasses the summary.
+    pub(crate) async fn exchange(
+        &mut self,
+        shared: &Shared,
+        reads_all: bool,
+    ) -> (Member, Option<Source>) {
+        let me = shared.next_heartbeat();
+        let result = async {
+            self.write(shared, &me).await?;
+            self.read(shared, reads_all).await
+        }
+        .await;
+        let source = {
+            let mut state = shared.lock();
+            state.store_failure = result
+                .as_ref()
+                .err()
+                .map(|error| shared.store_failure(state.store_failure.as_ref(), error));
+            let source = result.ok().flatten();
+            state.source = source.or(state.source);
+            source
+        };
+        let mut summary = None;
+        if let Some(epoch) = shared.lease.epoch()
+            && source == Some(Source::Store)
+        {
+            summary = self.summarize(shared, epoch, me.clone()).await;
+            // One timeout for all, so that a slow store does not delay the leader's next heartbeat.
+            let _ = timeout(shared.timings.interval / 2, delete_gone(shared)).await;
+        }
+        if std::mem::replace(&mut shared.lock().summary, summary) != summary {
+            shared.wake_election.notify_one();
+        }
+        (me.member, source)
+    }
+
+    async fn write(&mut self, shared: &Shared, me: &Heartbeat) -> Result<(), StoreError> {
+        let (key, limit) = (shared.me.key(), shared.timings.interval);
+        let mut written = shared
+            .store
+            .put(&key, self.version.as_ref(), me, limit)
+            .await;
+        // The response to an earlier write was lost, or the record was deleted.
+        if matches!(written, Err(StoreError::Conflict)) {
+            self.version = shared.store.version(&key, limit).await?;
+            if self.version.is_none() {
+                self.incomplete_until = shared.clock.now() + limit * 2;
+            }
+            written = shared
+                .store
+                .put(&key, self.version.as_ref(), me, limit)
+                .await;
+        }
+        self.version = Some(written?);
+        Ok(())
+    }
+
+    async fn read(
+        &mut self,
+        shared: &Shared,
+        reads_all: bool,
+    ) -> Result<Option<Source>, StoreError> {
+        if shared.clock.now() < self.incomplete_until {
+            return Ok(None);
+        }
+        if !reads_all && shared.lease.epoch().is_none() && self.fetch_summary(shared).await {
+            shared
+                .lock()
+                .roster
+                .observe_summary(&self.summary.members, shared.clock.now());
+            return Ok(Some(Source::Summary));
+        }
+        let heartbeats: Vec<Heartbeat> = shared
+            .store
+            .list(keys::MEMBERS, shared.timings.interval)
+            .await?;
+        // The store has lost its records since the write.
+        if !heartbeats
+            .iter()
+            .any(|it| it.member.incarnation == shared.me.incarnation)
+        {
+            return Ok(None);
+        }
+        shared
+            .lock()
+            .roster
+            .observe_store(heartbeats, shared.clock.now());
+        Ok(Some(Source::Store))
+    }
+
+    /// Whether this member has the summary that a valid lease names.
+    async fn fetch_summary(&mut self, shared: &Shared) -> bool {
+        let Some((claim, expiry)) = shared.lock().leader.clone() else {
+            return false;
+        };
+        let Some(revision) = claim.summary.filter(|_| shared.clock.now() < expiry) else {
+            return false;
+        };
+        let is_current =
+            |summary: &Summary| summary.epoch == claim.epoch && summary.revision >= revision;
+        if !is_current(&self.summary)
+            && let Ok(Some((_, summary))) = shared
+                .store
+                .get(keys::SUMMARY, shared.timings.interval)
+                .await
+        {
+            self.summary = summary;
+        }
+        is_current(&self.summary)
+    }
+
+    /// Writes the summary if it has changed, and returns its epoch and revision. Without a summary the others read all
+    /// heartbeats.
+    async fn summarize(
+        &mut self,
+        shared: &Shared,
+        epoch: u64,
+        me: Heartbeat,
+    ) -> Option<(u64, u64)> {
+        let revision = me.beat;
+        let members = shared.lock().roster.summary(me, shared.clock.now());
+        if members.len() < MIN_SUMMARY_MEMBERS {
+            return None;
+        }
+        if shared.lock().summary.is_none()
+            || self.summary.epoch != epoch
+            || self.summary.members != members
+        {
+            let (summary, limit) = (
+                Summary {
+                    epoch,
+                    revision,
+                    members,
+                },
+                shared.timings.interval,
+            );
+            let version = shared.store.version(keys::SUMMARY, limit).await.ok()?;
+            // A former leader must not overwrite the summary of its successor.
+            shared.lease.epoch().filter(|current| *current == epoch)?;
+            shared
+                .store
+                .put(keys::SUMMARY, version.as_ref(), &summary, limit)
+                .await
+                .ok()?;
+            self.summary = summary;
+        }
+        Some((epoch, self.summary.revision))
+    }
+}
+
+async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {
+    let gone = shared.lock().roster.gone();
+    for member in gone {
+        shared
+            .store
+            .delete(&member.key(), shared.timings.interval)
+            .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! Mutual TLS with self-signed certificates, pinned by their fingerprints.
+//!
+//! The handshake proves that the peer owns the key of its certificate. The fingerprint is compared before the stream
+//! is returned, so no data is exchanged with a stranger.
+
+use std::fmt::Write as _;
+use std::io;
+use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use tokio_rustls::rustls::version::TLS13;
+use tokio_rustls::rustls::{
+    ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
+};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+
+/// The key and the certificate of this process.
+#[derive(Clone)]
+pub(crate) struct PeerTls {
+    pub(crate) fingerprint: String,
+    connector: TlsConnector,
+    acceptor: TlsAcceptor,
+}
+
+impl PeerTls {
+    pub(crate) fn generate() -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+        let generated = rcgen::generate_simple_self_signed(["health-cluster".to_owned()])?;
+        let certificate = generated.cert.der();
+        let key = || PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        let provider = Arc::new(crypto::ring::default_provider());
+        let verifier = Arc::new(SignatureVerifier(
+            provider.signature_verification_algorithms,
+        ));
+        let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&[&TLS13])?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.clone())
+            .with_client_auth_cert(vec![certificate.clone()], key())?;
+        client.resumption = Resumption::disabled();
+        let mut server = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&TLS13])?
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(vec![certificate.clone()], key())?;
+        server.send_tls13_tickets = 0;
+        Ok(Self {
+            fingerprint: fingerprint(certificate),
+            connector: Arc::new(client).into(),
+            acceptor: Arc::new(server).into(),
+        })
+    }
+
+    /// Fails unless the server's certificate has the `expected` fingerprint.
+    pub(super) async fn connect(
+        &self,
+        stream: TcpStream,
+        expected: &str,
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let name = stream.peer_addr()?.ip().into();
+        let stream = self.connector.connect(name, stream).await?.into();
+        identify(&stream, |found| (found == expected).then_some(()))?;
+        Ok(stream)
+    }
+
+    /// Fails unless `owner` knows the fingerprint of the client's certificate.
+    pub(super) async fn accept<T>(
+        &self,
+        stream: TcpStream,
+        owner: impl FnOnce(&str) -> Option<T>,
+    ) -> io::Result<(TlsStream<TcpStream>, T)> {
+        let stream = self.acceptor.accept(stream).await?.into();
+        let owner = identify(&stream, owner)?;
+        Ok((stream, owner))
+    }
+}
+
+fn identify<T>(
+    stream: &TlsStream<TcpStream>,
+    owner: impl FnOnce(&str) -> Option<T>,
+) -> io::Result<T> {
+    let (_, connection) = stream.get_ref();
+    let certificate = connection.peer_certificates().and_then(<[_]>::first);
+    certificate
+        .and_then(|certificate| owner(&fingerprint(certificate)))
+        .ok_or_else(|| io::Error::other("the certificate is not the one in the store"))
+}
+
+fn fingerprint(certificate: &CertificateDer<'_>) -> String {
+    let mut hex = String::new();
+    for byte in digest(&SHA256, certificate).as_ref() {
+        let _ = write!(hex, "{byte:02x}");
+    }
+    hex
+}
+
+/// Verifies the signature of the handshake, and leaves the certificate to [`identify`].
+#[derive(Debug)]
+struct SignatureVerifier(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for SignatureVerifier {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
+
+impl ClientCertVerifier for SignatureVerifier {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}

@@ -1,0 +1,536 @@
+//! Tracks the other members from their heartbeats, which arrive through the store, in the leader's summary, or
+//! directly. A pure state machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
+use std::time::Duration;
+
+use health_core::CheckStatus;
+use serde::{Deserialize, Serialize};
+
+use crate::member::{Fitness, Heartbeat, Member, MemberId};
+
+/// A heartbeat is fresh for this many intervals.
+const FRESH_INTERVALS: u32 = 2;
+/// A member is silent after this many intervals without a heartbeat.
+const SILENT_INTERVALS: u32 = 5;
+/// A member is gone after this much silence.
+const GONE_AFTER: Duration = Duration::from_mins(10);
+/// How many responsive peers a member queries in each interval while the store is down.
+const SAMPLE: usize = 12;
+
+/// The other members. All times are by the clock of this member.
+#[derive(Debug)]
+pub(crate) struct Roster {
+    me: MemberId,
+    interval: Duration,
+    /// When silence was last counted.
+    updated: Duration,
+    others: BTreeMap<MemberId, Entry>,
+    /// The names of the expected members.
+    pub(crate) expected: BTreeSet<String>,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// The latest heartbeat from any source.
+    heartbeat: Heartbeat,
+    first_seen: Duration,
+    /// When the member was last known to run. The first read of a record does not prove that.
+    heard: Option<Duration>,
+    /// When `heartbeat` arrived, unless it came in a summary.
+    received: Option<Duration>,
+    /// The beat in the store, and when it was last seen to change.
+    stored_beat: u64,
+    stored: Option<Duration>,
+    /// Time in which this node was isolated does not count.
+    silence: Duration,
+    /// Since when direct queries fail, and the latest error.
+    unreachable: Option<(Duration, String)>,
+}
+
+/// A member in the leader's summary.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SummaryEntry {
+    heartbeat: Heartbeat,
+    is_silent: bool,
+    reaches_store: bool,
+}
+
+/// Ignores the beat, so that the summary of a quiet cluster does not change.
+impl PartialEq for SummaryEntry {
+    fn eq(&self, other: &Self) -> bool {
+        self.heartbeat.member == other.heartbeat.member
+            && (self.is_silent, self.reaches_store) == (other.is_silent, other.reaches_store)
+    }
+}
+
+/// The last known state of another member, as evidence for a decision.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) member: &'a Member,
+    pub(crate) is_silent: bool,
+    pub(crate) is_fresh: bool,
+}
+
+/// Where the latest heartbeats came from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Store,
+    Summary,
+    Peers,
+}
+
+impl Entry {
+    fn new(heartbeat: &Heartbeat, now: Duration) -> Self {
+        Self {
+            heartbeat: heartbeat.clone(),
+            first_seen: now,
+            stored_beat: heartbeat.beat,
+            ..Self::default()
+        }
+    }
+
+    fn receive(&mut self, heartbeat: Heartbeat, now: Duration) {
+        (self.heard, self.silence) = (Some(now), Duration::ZERO);
+        if heartbeat.beat > self.heartbeat.beat {
+            (self.heartbeat, self.received) = (heartbeat, Some(now));
+        }
+    }
+}
+
+impl Roster {
+    pub(crate) fn new(me: MemberId, interval: Duration) -> Self {
+        Self {
+            me,
+            interval,
+            updated: Duration::ZERO,
+            others: BTreeMap::new(),
+            expected: BTreeSet::new(),
+        }
+    }
+
+    /// Merges all heartbeats of the store. A member without one has left.
+    pub(crate) fn observe_store(&mut self, heartbeats: Vec<Heartbeat>, now: Duration) {
+        let elapsed = self.advance(now);
+        let mut before = std::mem::take(&mut self.others);
+        for heartbeat in heartbeats {
+            let id = heartbeat.member.member_id();
+            let mut entry = before
+                .remove(&id)
+                .unwrap_or_else(|| Entry::new(&heartbeat, now));
+            if entry.stored_beat == heartbeat.beat {
+                entry.silence += elapsed.min(now.saturating_sub(entry.first_seen));
+            } else {
+                (entry.stored_beat, entry.stored) = (heartbeat.beat, Some(now));
+                entry.receive(heartbeat, now);
+            }
+            self.others.insert(id, entry);
+        }
+        self.others.remove(&self.me);
+    }
+
+    /// Merges a summary that the leader keeps up to date.
+    pub(crate) fn observe_summary(&mut self, summary: &[SummaryEntry], now: Duration) {
+        let elapsed = self.advance(now);
+        let mut before = std::mem::take(&mut self.others);
+        for SummaryEntry {
+            heartbeat,
+            is_silent,
+            reaches_store,
+        } in summary
+        {
+            let id = heartbeat.member.member_id();
+            let mut entry = before
+                .remove(&id)
+                .unwrap_or_else(|| Entry::new(heartbeat, now));
+            // A state that the leader never saw has passed, unless it is recent.
+            let is_recent = self.is_within(entry.received, SILENT_INTERVALS, now);
+            let is_outdated =
+                !is_recent && !is_silent && heartbeat.member != entry.heartbeat.member;
+            if heartbeat.beat > entry.heartbeat.beat || is_outdated {
+                entry.heartbeat = heartbeat.clone();
+            }
+            if !is_silent {
+                (entry.heard, entry.silence) = (Some(now), Duration::ZERO);
+            } else if !is_recent {
+                entry.silence = entry.silence.max(self.interval * SILENT_INTERVALS) + elapsed;
+            }
+            entry.stored_beat = entry.stored_beat.max(heartbeat.beat);
+            entry.stored = reaches_store.then_some(now);
+            self.others.insert(id, entry);
+        }
+        self.others.remove(&self.me);
+    }
+
+    /// Merges a heartbeat that a peer has sent.
+    pub(crate) fn observe_peer(&mut self, heartbeat: Heartbeat, now: Duration) {
+        if let Some(entry) = self.others.get_mut(&heartbeat.member.member_id()) {
+            entry.receive(heartbeat, now);
+        }
+    }
+
+    /// Merges the results of direct queries. Without the store, they also decide which members are silent.
+    pub(crate) fn observe_responses(
+        &mut self,
+        responses: Vec<(MemberId, Result<Heartbeat, String>)>,
+        has_store: bool,
+        now: Duration,
+    ) {
+        let counts_silence = !has_store && responses.iter().any(|(_, response)| response.is_ok());
+        let elapsed = if counts_silence {
+            self.advance(now)
+        } else {
+            Duration::ZERO
+        };
+        for (id, response) in responses {
+            let Some(entry) = self.others.get_mut(&id) else {
+                continue;
+            };
+            let since = entry.unreachable.take().map_or(now, |(since, _)| since);
+            match response {
+                Ok(heartbeat) => entry.receive(heartbeat, now),
+                Err(error) => entry.unreachable = Some((since, error)),
+            }
+        }
+        for entry in self
+            .others
+            .values_mut()
+            .filter(|it| it.unreachable.is_some())
+        {
+            entry.silence += elapsed;
+        }
+    }
+
+    /// Returns the time since the last update. It is capped, so that an isolation of this member is not mistaken for
+    /// silence of the others.
+    fn advance(&mut self, now: Duration) -> Duration {
+        let before = std::mem::replace(&mut self.updated, now);
+        now.saturating_sub(before).min(self.interval * 2)
+    }
+
+    /// All members that are not gone, for the other members.
+    pub(crate) fn summary(&self, me: Heartbeat, now: Duration) -> Vec<SummaryEntry> {
+        let others = self.listed().map(|(_, entry)| SummaryEntry {
+            heartbeat: entry.heartbeat.clone(),
+            is_silent: self.is_silent(entry),
+            reaches_store: self.is_within(
+                entry.stored.or(Some(entry.first_seen)),
+                SILENT_INTERVALS,
+                now,
+            ),
+        });
+        let me = SummaryEntry {
+            heartbeat: me,
+            is_silent: false,
+            reaches_store: true,
+        };
+        iter::once(me).chain(others).collect()
+    }
+
+    /// All members that are expected or not gone, sorted by name.
+    pub(crate) fn members(&self, me: Member, now: Duration) -> Vec<Member> {
+        let others = self.listed().map(|(_, entry)| {
+            let mut member = entry.heartbeat.member.clone();
+            member.seen = Some(now.saturating_sub(entry.heard.unwrap_or(entry.first_seen)));
+            if self.is_silent(entry) {
+                (member.status, member.ready) = (CheckStatus::Unknown, false);
+            }
+            member
+        });
+        let mut members: Vec<_> = iter::once(me).chain(others).collect();
+        let mut missing = self.expected.clone();
+        for member in &members {
+            missing.remove(&member.id);
+        }
+        members.extend(missing.into_iter().map(Member::missing));
+        members.sort_by(|a, b| a.id.cmp(&b.id));
+        members
+    }
+
+    /// The members on which a decision is based: all of them, or without the store the sample.
+    pub(crate) fn observed(&self, source: Source, now: Duration) -> Vec<Observed<'_>> {
+        let entries = if source == Source::Peers {
+            self.sample()
+        } else {
+            self.listed().collect()
+        };
+        let current = entries
+            .into_iter()
+            .filter(|(id, entry)| !self.is_replaced(id, entry));
+        current
+            .map(|(_, entry)| Observed {
+                member: &entry.heartbeat.member,
+                is_silent: self.is_silent(entry),
+                is_fresh: self.is_within(entry.heard, FRESH_INTERVALS, now)
+                    && (source != Source::Peers || entry.unreachable.is_none()),
+            })
+            .collect()
+    }
+
+    /// The members that follow this one on a ring, until [`SAMPLE`] of them are responsive. Incarnations order the
+    /// ring, so the sample is random but stable.
+    fn sample(&self) -> Vec<(&MemberId, &Entry)> {
+        let mut ring: Vec<_> = self.listed().collect();
+        ring.sort_by_key(|(id, _)| (id.incarnation < self.me.incarnation, &id.incarnation));
+        let mut responsive = 0;
+        ring.retain(|(_, entry)| {
+            let is_needed = responsive < SAMPLE;
+            responsive += usize::from(entry.unreachable.is_none());
+            is_needed
+        });
+        ring
+    }
+
+    /// The peers to query in this `round`: at most twice [`SAMPLE`], and usually none while all is well.
+    pub(crate) fn peers_to_query(&self, has_store: bool, round: usize) -> Vec<Heartbeat> {
+        let is_responsive = |entry: &&Entry| entry.unreachable.is_none();
+        let sample = self
+            .sample()
+            .into_iter()
+            .map(|(_, entry)| entry)
+            .filter(is_responsive);
+        let failed = self.others.values().filter(|entry| !is_responsive(entry));
+        let peers = if has_store {
+            // Tries the peers that an outage would need.
+            let every = SILENT_INTERVALS as usize;
+            let probes = usize::from(round.is_multiple_of(every));
+            [
+                rotate(sample, round / every, probes),
+                rotate(failed.filter(|it| !self.is_silent(it)), round, 2),
+            ]
+        } else {
+            [sample.collect(), rotate(failed, round, SAMPLE)]
+        };
+        peers
+            .into_iter()
+            .flatten()
+            .map(|entry| entry.heartbeat.clone())
+            .collect()
+    }
+
+    /// The member that has published this certificate in the store.
+    pub(crate) fn owner(&self, fingerprint: &str) -> Option<&MemberId> {
+        let mut others = self.others.iter();
+        others.find_map(|(id, entry)| {
+            (entry.heartbeat.fingerprint.as_deref() == Some(fingerprint)).then_some(id)
+        })
+    }
+
+    /// A member that keeps writing heartbeats but does not respond to direct queries, and the error.
+    pub(crate) fn unreachable(&self, now: Duration) -> Option<(&Member, &str)> {
+        self.others.values().find_map(|entry| {
+            let (since, error) = entry.unreachable.as_ref()?;
+            // A summary reports a crash only after the member has become silent.
+            let has_outlived = entry.stored? > *since + self.interval * SILENT_INTERVALS * 2;
+            let is_running = self.is_within(entry.stored, SILENT_INTERVALS, now);
+            (has_outlived && is_running).then_some((&entry.heartbeat.member, error.as_str()))
+        })
+    }
+
+    /// The members whose records can be deleted.
+    pub(crate) fn gone(&self) -> Vec<MemberId> {
+        let gone = self
+            .others
+            .iter()
+            .filter(|(id, entry)| self.is_gone(id, entry));
+        gone.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The highest epoch that another member has seen.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.others
+            .values()
+            .map(|entry| entry.heartbeat.epoch)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Whether a member with a fresh heartbeat in the store is fitter to lead.
+    pub(crate) fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
+        self.others.values().any(|entry| {
+            entry.heartbeat.member.fitness() > fitness
+                && self.is_within(entry.stored, FRESH_INTERVALS, now)
+        })
+    }
+
+    /// The position of this member among the ready candidates to succeed `leader`.
+    pub(crate) fn rank(&self, leader: &MemberId) -> usize {
+        let may_lead = |entry: &Entry| {
+            entry.heartbeat.member.ready && entry.silence <= self.interval * FRESH_INTERVALS
+        };
+        let before = self.others.range(..&self.me);
+        before
+            .filter(|(id, entry)| *id != leader && may_lead(entry))
+            .count()
+    }
+
+    /// Whether another running process uses the name of this member.
+    pub(crate) fn has_duplicate(&self) -> bool {
+        // A summary lists the former process of this member until that is silent.
+        let long = self.interval * (SILENT_INTERVALS + FRESH_INTERVALS);
+        self.named(&self.me.name)
+            .any(|entry| !self.is_silent(entry) && entry.heard > Some(entry.first_seen + long))
+    }
+
+    fn listed(&self) -> impl Iterator<Item = (&MemberId, &Entry)> {
+        self.others
+            .iter()
+            .filter(|(id, entry)| !self.is_gone(id, entry))
+    }
+
+    /// Whether the member has stopped, was restarted, or has been silent for long.
+    fn is_gone(&self, id: &MemberId, entry: &Entry) -> bool {
+        let has_stopped = entry.heartbeat.member.status == CheckStatus::Stopping;
+        let is_back =
+            || id.name == self.me.name || self.named(&id.name).any(|it| !self.is_silent(it));
+        self.is_silent(entry) && (has_stopped || entry.silence > GONE_AFTER || is_back())
+    }
+
+    /// Whether the process has not been heard since another one of the same name appeared.
+    fn is_replaced(&self, id: &MemberId, entry: &Entry) -> bool {
+        let heard = entry.heard.unwrap_or(entry.first_seen);
+        id.name == self.me.name && entry.heard.is_none()
+            || self.named(&id.name).any(|other| other.first_seen > heard)
+    }
+
+    fn is_silent(&self, entry: &Entry) -> bool {
+        entry.silence > self.interval * SILENT_INTERVALS
+    }
+
+    fn is_within(&self, time: Option<Duration>, intervals: u32, now: Duration) -> bool {
+        time.is_some_and(|time| now <= time + self.interval * intervals)
+    }
+
+    fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
+        let first = MemberId {
+            name: name.to_owned(),
+            incarnation: String::new(),
+        };
+        self.others
+            .range(first..)
+            .take_while(move |(id, _)| id.name == name)
+            .map(|(_, entry)| entry)
+    }
+}
+
+/// Up to `count` of the items, round robin.
+fn rotate<T>(items: impl Iterator<Item = T>, round: usize, count: usize) -> Vec<T> {
+    let mut items: Vec<_> = items.collect();
+    let start = round.wrapping_mul(count) % items.len().max(1);
+    items.rotate_left(start);
+    items.truncate(count);
+    items
+}
+
+/// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `maint` is in
+/// maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
+#[cfg(test)]
+pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
+    let members = members.split_whitespace().map(|text| {
+        let (name, words) = text.split_once(':').unwrap_or((text, ""));
+        let has = |word| words.split(',').any(|it| it == word);
+        let member = Member {
+            status: if has("new") {
+                CheckStatus::Starting
+            } else {
+                CheckStatus::Healthy
+            },
+            ready: !["out", "new", "maint"].into_iter().any(has),
+            maintenance: has("maint").then(String::new),
+            critical: ["db", "queue"]
+                .into_iter()
+                .filter(|check| has(check))
+                .map(str::to_owned)
+                .collect(),
+            ..Member::missing(name.to_owned())
+        };
+        Observed {
+            member: Box::leak(Box::new(member)),
+            is_silent: has("-"),
+            is_fresh: !has("-") && !has("old"),
+        }
+    });
+    members.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn heartbeat(name: &str, beat: u32, ready: bool) -> Heartbeat {
+        let member = Member {
+            incarnation: name.to_owned(),
+            status: CheckStatus::Healthy,
+            ready,
+            ..Member::missing(name.to_owned())
+        };
+        Heartbeat {
+            beat: beat.into(),
+            member,
+            ..Heartbeat::default()
+        }
+    }
+
+    fn roster() -> Roster {
+        Roster::new(heartbeat("a", 0, true).member.member_id(), SECOND)
+    }
+
+    #[test]
+    fn a_member_without_heartbeats_is_silent_and_then_gone() {
+        let mut roster = roster();
+        for at in 0..700 {
+            // An hour in which this member is cut off counts as two intervals.
+            let now = SECOND * (at + 3600 * u32::from(at > 1));
+            roster.observe_store(vec![heartbeat("b", at.min(1), true)], now);
+            let is_silent = roster
+                .observed(Source::Store, now)
+                .first()
+                .map(|it| it.is_silent);
+            assert_eq!(is_silent, (at <= 600).then_some(at > 5), "{at}");
+            assert_eq!(roster.has_fitter(Fitness::Unready, now), at == 1, "{at}");
+        }
+        assert_eq!(roster.gone().len(), 1);
+    }
+
+    #[test]
+    fn a_direct_heartbeat_overrides_older_ones_while_it_is_recent() {
+        let mut roster = roster();
+        let summary = roster.summary(heartbeat("b", 1, true), SECOND);
+        roster.observe_summary(&summary, SECOND);
+        roster.observe_peer(heartbeat("b", 9, false), SECOND);
+        roster.observe_peer(heartbeat("stranger", 1, true), SECOND);
+        roster.observe_store(vec![heartbeat("b", 8, true)], SECOND);
+        for (at, ready) in [(6, false), (7, true)] {
+            roster.observe_summary(&summary, SECOND * at);
+            let observed = roster.observed(Source::Summary, SECOND * at);
+            assert_eq!((observed.len(), observed[0].member.ready), (1, ready));
+        }
+    }
+
+    #[test]
+    fn queries_are_bounded_and_move_past_unreachable_peers() {
+        let mut roster = roster();
+        roster.observe_store(
+            (0..100)
+                .map(|it| heartbeat(&it.to_string(), 1, true))
+                .collect(),
+            SECOND,
+        );
+        let mut queried = BTreeSet::new();
+        for round in 0..9 {
+            let peers = roster.peers_to_query(false, round);
+            assert!(peers.len() <= 2 * SAMPLE);
+            let ids = || peers.iter().map(|peer| peer.member.member_id());
+            queried.extend(ids());
+            roster.observe_responses(
+                ids().map(|id| (id, Err(String::new()))).collect(),
+                false,
+                SECOND,
+            );
+        }
+        assert_eq!(queried.len(), 100);
+    }
+}

@@ -1,0 +1,233 @@
+//! The state that the driver and the handles of a member share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use health_core::Status;
+use health_core::integration::{Redaction, WeakHealth, error_chain};
+use serde::Serialize;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+
+use crate::client::StoreClient;
+use crate::clock::{self, Clock};
+use crate::election::Claim;
+use crate::incident::{Incident, Incidents};
+use crate::leadership::{JobEvent, Leadership};
+use crate::member::{Heartbeat, Member, MemberId};
+use crate::peers::Responder;
+use crate::roster::{Roster, Source};
+use crate::stability::Stability;
+use crate::store::{StoreError, Timings};
+
+/// The name of the check and of the extension.
+pub(crate) const NAME: &str = "cluster";
+
+/// The cluster as one member sees it.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct ClusterState {
+    /// The name of this member.
+    pub id: String,
+    /// The name of the leader, if there is one.
+    pub leader: Option<String>,
+    /// The epoch of the leader.
+    pub epoch: Option<u64>,
+    /// Unhealthy while the store fails. `members` may then be out of date.
+    pub store: Status,
+    /// All members by name, this one included.
+    pub members: Vec<Member>,
+    /// The checks that fail on several members.
+    pub incidents: Vec<Incident>,
+}
+
+/// A command to the election. Each variant includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ElectionCommand {
+    /// Let another member lead.
+    StepDown,
+    /// Let another member lead, and do not lead again.
+    Retire,
+    /// End the membership.
+    Leave,
+}
+
+pub(crate) struct Shared {
+    pub(crate) health: WeakHealth,
+    pub(crate) redaction: Redaction,
+    pub(crate) me: MemberId,
+    pub(crate) timings: Timings,
+    pub(crate) prefers_ready: bool,
+    /// The advertised address and the fingerprint of the peer listener.
+    pub(crate) endpoint: Option<(String, String)>,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) store: StoreClient,
+    /// The terms of this member, including their preparation.
+    pub(crate) lease: Leadership,
+    /// Closed when the membership has ended.
+    pub(crate) commands: watch::Sender<ElectionCommand>,
+    pub(crate) wake_election: Notify,
+    pub(crate) wake_heartbeats: Notify,
+    pub(crate) state: Mutex<State>,
+}
+
+/// What the lock protects. No code of the node or of the user runs under the lock.
+pub(crate) struct State {
+    pub(crate) roster: Roster,
+    pub(crate) incidents: Incidents,
+    pub(crate) stability: Stability,
+    /// The leader's claim, and when it expires.
+    pub(crate) leader: Option<(Claim, Duration)>,
+    /// The summary that this member keeps up to date as the leader: its epoch and revision.
+    pub(crate) summary: Option<(u64, u64)>,
+    /// Where the latest heartbeats came from; `None` while this member is cut off.
+    pub(crate) source: Option<Source>,
+    /// Why the last exchange of heartbeats with the store failed.
+    pub(crate) store_failure: Option<StoreFailure>,
+    /// Whether the store may hold a reservation for a restart of this member.
+    pub(crate) may_be_restarting: bool,
+    pub(crate) figures: BTreeMap<String, f64>,
+    beat: u64,
+}
+
+/// A series of failed calls to the store.
+#[derive(Clone, Debug)]
+pub(crate) struct StoreFailure {
+    /// From when on the failure is reported.
+    pub(crate) reported_from: Duration,
+    pub(crate) message: String,
+    /// The message with its sources, for the log.
+    pub(crate) error: String,
+}
+
+impl State {
+    pub(crate) fn new(
+        me: MemberId,
+        Timings {
+            lease, interval, ..
+        }: Timings,
+    ) -> Self {
+        Self {
+            roster: Roster::new(me, interval),
+            incidents: Incidents::new(interval * 2, lease * 2),
+            stability: Stability::new(lease),
+            leader: None,
+            summary: None,
+            source: None,
+            store_failure: None,
+            may_be_restarting: true,
+            figures: BTreeMap::new(),
+            beat: 0,
+        }
+    }
+
+    /// The name of the leader, and its epoch.
+    pub(crate) fn leader(&self) -> Option<(String, u64)> {
+        let (claim, _) = self.leader.as_ref()?;
+        Some((claim.leader.as_ref()?.name.clone(), claim.epoch))
+    }
+}
+
+impl Shared {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// This member at this moment.
+    pub(crate) fn member(&self) -> Member {
+        let health = self.health.upgrade();
+        let member = health.map(|health| Member::new(&health, self.me.clone()));
+        Member {
+            address: self.endpoint.as_ref().map(|(address, _)| address.clone()),
+            figures: self.lock().figures.clone(),
+            ..member.unwrap_or_default()
+        }
+    }
+
+    pub(crate) fn next_heartbeat(&self) -> Heartbeat {
+        let member = self.member();
+        let mut state = self.lock();
+        state.beat += 1;
+        let fingerprint = self
+            .endpoint
+            .as_ref()
+            .map(|(_, fingerprint)| fingerprint.clone());
+        Heartbeat {
+            beat: state.beat,
+            epoch: state.stability.epoch,
+            fingerprint,
+            member,
+        }
+    }
+
+    pub(crate) fn cluster_state(&self) -> ClusterState {
+        let (me, now) = (self.member(), self.clock.now());
+        let state = self.lock();
+        let (leader, epoch) = state.leader().unzip();
+        let members = state.roster.members(me, now);
+        let store = match &state.store_failure {
+            Some(failure) if failure.reported_from <= now => Status::Unhealthy,
+            _ => Status::Healthy,
+        };
+        ClusterState {
+            id: self.me.name.clone(),
+            leader,
+            epoch,
+            store,
+            incidents: state.incidents.list(&members, clock::wall()),
+            members,
+        }
+    }
+
+    /// Adds `error` to a series of failures. A refusal is reported at once, any other failure after a lease.
+    pub(crate) fn store_failure(
+        &self,
+        before: Option<&StoreFailure>,
+        error: &StoreError,
+    ) -> StoreFailure {
+        let reported_from = match (error, before) {
+            (StoreError::Refused(_), _) => self.clock.now(),
+            (_, Some(before)) => before.reported_from,
+            (_, None) => self.clock.now() + self.timings.lease,
+        };
+        StoreFailure {
+            reported_from,
+            message: error.to_string(),
+            error: error_chain(error),
+        }
+    }
+
+    pub(crate) fn send(&self, command: ElectionCommand) {
+        self.commands
+            .send_modify(|latest| *latest = command.max(*latest));
+    }
+
+    /// Ends the membership, and waits for that, at most for a lease.
+    pub(crate) async fn leave(&self) {
+        self.send(ElectionCommand::Leave);
+        let _ = timeout(self.timings.lease, self.commands.closed()).await;
+    }
+
+    pub(crate) fn observe_job(&self, event: JobEvent) {
+        match event {
+            JobEvent::Failed(error) => {
+                let error = self.redaction.line(&error);
+                tracing::error!(error, "the leader's job failed; stepping down");
+                self.lock().stability.observe_job_failure(self.clock.now());
+            }
+            JobEvent::StepDown => self.send(ElectionCommand::StepDown),
+        }
+    }
+}
+
+impl Responder for Shared {
+    fn owner(&self, fingerprint: &str) -> Option<MemberId> {
+        self.lock().roster.owner(fingerprint).cloned()
+    }
+
+    fn respond(&self, peer: Heartbeat) -> Heartbeat {
+        self.lock().roster.observe_peer(peer, self.clock.now());
+        self.next_heartbeat()
+    }
+}
