@@ -32,7 +32,8 @@ impl Failure<'_> {
                 decided => decided,
             };
         };
-        if !self.has_passed && !self.is_shared_outage(others) {
+        // Otherwise a deployment with a wrong password could replace the members that work.
+        if !self.has_passed {
             return None;
         }
         let is_ready = self.kept_ready.is_some();
@@ -68,24 +69,12 @@ impl Failure<'_> {
             })
         } else if !others
             .iter()
-            .any(|it| is_seen(it) && it.member.fitness() == Fitness::Ready)
+            .any(|it| (counts_all || is_seen(it)) && it.member.fitness() == Fitness::Ready)
         {
             Some(KeptReady::NoHealthyMember)
         } else {
             None
         }
-    }
-
-    /// Whether the members in service fail the check too. Otherwise a check that has never passed indicates a faulty
-    /// deployment, which must not replace the members that work.
-    fn is_shared_outage(&self, others: &[Observed<'_>]) -> bool {
-        let serving = || {
-            others
-                .iter()
-                .filter(|other| !other.is_silent && other.member.ready)
-        };
-        let has_evidence = self.kept_ready.is_some() || serving().any(|other| other.is_fresh);
-        has_evidence && serving().all(|other| other.member.fails(self.check))
     }
 }
 
@@ -148,6 +137,7 @@ mod tests {
                 "b:db,- c",
                 Some(over(2, 3, 1)),
             ),
+            (None, Some(Source::Peers), "b:db,out c:- d:-", None),
             // These are evidence.
             (None, Some(Source::Peers), "b:db c", Some(over(2, 3, 1))),
             (None, Some(Source::Store), "b:- c:-", Some(Isolated)),
@@ -165,25 +155,17 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_never_passed_needs_evidence_of_a_shared_outage() {
+    fn a_check_that_never_passed_keeps_the_member_unready() {
         let failure = Failure {
             has_passed: false,
             kept_ready: None,
             ..FAILURE()
         };
         assert_eq!(failure.decide(None, &[]), None);
-        for (others, is_ready) in [
-            ("", false),
-            ("b:db c:db d", false),
-            ("b:db,out c:db,out", false),
-            ("b:db,old", false),
-            ("b:db c:db", true),
-        ] {
+        for others in ["", "b c", "b:db c:db"] {
             assert_eq!(
-                failure
-                    .decide(Some(Source::Store), &parse(others))
-                    .is_some(),
-                is_ready,
+                failure.decide(Some(Source::Store), &parse(others)),
+                None,
                 "{others}"
             );
         }

@@ -109,7 +109,8 @@ impl Cluster {
     }
 
     /// Publishes a figure of the application, such as the length of a queue, with the health of this member. At
-    /// most 8 are kept. A value that is not finite removes the figure.
+    /// most 8 are kept. A value that is not finite removes the figure. In a cluster of N ≥ 8 members, the others
+    /// see a new value within 2 × N intervals.
     pub fn set_figure(&self, name: impl Into<String>, value: f64) {
         let name = self.health.redact(&name.into());
         let figures = &mut self.shared.lock().figures;
@@ -137,8 +138,8 @@ impl Cluster {
     /// unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance are
     /// unavailable, and so is a silent member that was last seen unready, for 10 minutes.
     ///
-    /// - A member on which the check has never passed is ready only if it sees that all members in service fail too. So a
-    ///   faulty deployment does not replace the members that work.
+    /// - A member on which the check has never passed is unready. So a faulty deployment does not replace the
+    ///   members that work.
     /// - A member that sees neither the store nor a [peer](crate::ClusterBuilder::peers) keeps its last decision.
     ///
     /// # Guarantee

@@ -189,8 +189,11 @@ pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
 /// Whether a check fails or gives no results. A check that waits for its first result does not
 /// fail.
 pub(crate) fn fails(check: &CheckState) -> bool {
-    use CheckStatus::{Panicked, Stopped, Unhealthy, Unknown};
-    let fails = matches!(check.status, Unhealthy | Unknown | Panicked | Stopped);
+    use CheckStatus::{Panicked, Stopped, Stopping, Unhealthy, Unknown};
+    let fails = matches!(
+        check.status,
+        Unhealthy | Unknown | Panicked | Stopping | Stopped
+    );
     fails && check.enabled && check.cause != Cause::Pending
 }
 

@@ -45,6 +45,9 @@ struct Entry {
     stored: Option<Duration>,
     /// Time in which this node was isolated does not count.
     silence: Duration,
+    /// The part of the silence that the store has confirmed. Without the store no member becomes gone, because its
+    /// successor could not be seen.
+    absence: Duration,
     /// Since when direct queries fail, and the latest error.
     unreachable: Option<(Duration, String)>,
 }
@@ -52,15 +55,20 @@ struct Entry {
 /// A member in the leader's summary.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SummaryEntry {
-    heartbeat: Heartbeat,
+    pub(crate) heartbeat: Heartbeat,
     is_silent: bool,
     reaches_store: bool,
 }
 
-/// Ignores the beat, so that the summary of a quiet cluster does not change.
+/// Ignores the beat and the measured values, so that the summary of a quiet cluster does not change.
 impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
-        self.heartbeat.member == other.heartbeat.member
+        let stable = |entry: &Self| Member {
+            lag: None,
+            figures: BTreeMap::new(),
+            ..entry.heartbeat.member.clone()
+        };
+        stable(self) == stable(other)
             && (self.is_silent, self.reaches_store) == (other.is_silent, other.reaches_store)
     }
 }
@@ -91,8 +99,12 @@ impl Entry {
         }
     }
 
+    fn hear(&mut self, now: Duration) {
+        (self.heard, self.silence, self.absence) = (Some(now), Duration::ZERO, Duration::ZERO);
+    }
+
     fn receive(&mut self, heartbeat: Heartbeat, now: Duration) {
-        (self.heard, self.silence) = (Some(now), Duration::ZERO);
+        self.hear(now);
         if heartbeat.beat > self.heartbeat.beat {
             (self.heartbeat, self.received) = (heartbeat, Some(now));
         }
@@ -120,7 +132,9 @@ impl Roster {
                 .remove(&id)
                 .unwrap_or_else(|| Entry::new(&heartbeat, now));
             if entry.stored_beat == heartbeat.beat {
-                entry.silence += elapsed.min(now.saturating_sub(entry.first_seen));
+                let elapsed = elapsed.min(now.saturating_sub(entry.first_seen));
+                entry.silence += elapsed;
+                entry.absence += elapsed;
             } else {
                 (entry.stored_beat, entry.stored) = (heartbeat.beat, Some(now));
                 entry.receive(heartbeat, now);
@@ -152,9 +166,10 @@ impl Roster {
                 entry.heartbeat = heartbeat.clone();
             }
             if !is_silent {
-                (entry.heard, entry.silence) = (Some(now), Duration::ZERO);
+                entry.hear(now);
             } else if !is_recent {
                 entry.silence = entry.silence.max(self.interval * SILENT_INTERVALS) + elapsed;
+                entry.absence += elapsed;
             }
             entry.stored_beat = entry.stored_beat.max(heartbeat.beat);
             entry.stored = reaches_store.then_some(now);
@@ -384,7 +399,8 @@ impl Roster {
         let has_stopped = entry.heartbeat.member.status == CheckStatus::Stopping;
         let is_back =
             || id.name == self.me.name || self.named(&id.name).any(|it| !self.is_silent(it));
-        self.is_silent(entry) && (has_stopped || entry.silence > GONE_AFTER || is_back())
+        entry.absence > self.interval * SILENT_INTERVALS
+            && (has_stopped || entry.absence > GONE_AFTER || is_back())
     }
 
     /// Whether the process has not been heard since another one of the same name appeared.
@@ -493,6 +509,21 @@ mod tests {
             assert_eq!(roster.has_fitter(Fitness::Unready, now), at == 1, "{at}");
         }
         assert_eq!(roster.gone().len(), 1);
+    }
+
+    #[test]
+    fn a_member_that_restarts_while_the_store_is_down_stays_away() {
+        let (mut roster, mut b, c) = (roster(), heartbeat("b", 1, false), heartbeat("c", 1, true));
+        b.member.status = CheckStatus::Stopping;
+        roster.observe_store(vec![b.clone(), c.clone()], SECOND);
+        for at in 2..700 {
+            let responses = vec![
+                (b.member.member_id(), Err(String::new())),
+                (c.member.member_id(), Ok(c.clone())),
+            ];
+            roster.observe_responses(responses, false, SECOND * at);
+        }
+        assert!(roster.observed(Source::Peers, SECOND * 700)[0].is_silent);
     }
 
     #[test]

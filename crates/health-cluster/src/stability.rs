@@ -7,8 +7,10 @@ use std::time::Duration;
 const WINDOW_LEASES: u32 = 20;
 /// This many changes of the leader within the window are a problem.
 const MAX_CHANGES: usize = 5;
+/// The longest time for which a failure of a job is reported.
+const MAX_REPORTED: Duration = Duration::from_hours(1);
 /// A failure of a job is a repeated one within this time after the last.
-const REPEATED_WITHIN: Duration = Duration::from_hours(1);
+const REPEATED_WITHIN: Duration = Duration::from_hours(6);
 
 #[derive(Debug)]
 pub(crate) struct Stability {
@@ -17,8 +19,8 @@ pub(crate) struct Stability {
     pub(crate) epoch: u64,
     /// When the latest epochs began.
     changes: VecDeque<Duration>,
-    /// When the job failed last, and whether it had failed before.
-    job_failure: Option<(Duration, bool)>,
+    /// When the job failed last, and until when that is reported.
+    job_failure: Option<(Duration, Duration)>,
 }
 
 impl Stability {
@@ -39,18 +41,18 @@ impl Stability {
     }
 
     pub(crate) fn observe_job_failure(&mut self, now: Duration) {
-        let is_repeated = self
+        let gap = self
             .job_failure
-            .is_some_and(|(at, _)| now < at + REPEATED_WITHIN);
-        self.job_failure = Some((now, is_repeated));
+            .map(|(at, _)| now.saturating_sub(at))
+            .filter(|gap| *gap < REPEATED_WITHIN);
+        // A job that fails slowly is reported until its next failure is overdue.
+        let reported = gap.map(|gap| (gap * 2).min(MAX_REPORTED).max(self.window));
+        self.job_failure = Some((now, now + reported.unwrap_or_default()));
     }
 
     pub(crate) fn problem(&self, now: Duration) -> Option<String> {
         let is_recent = |at: Duration| now < at + self.window;
-        if self
-            .job_failure
-            .is_some_and(|(at, is_repeated)| is_repeated && is_recent(at))
-        {
+        if self.job_failure.is_some_and(|(_, until)| now < until) {
             return Some("the leader's job keeps failing; the log has its errors".to_owned());
         }
         let window = self.window;

@@ -34,7 +34,8 @@ impl ReporterSpec {
     /// After `ttl` without a report or a [`Reporter::beat`] the reporter is unhealthy, also for liveness and for a
     /// critical shutdown if it counts for them. The first `ttl` begins at the start of the node.
     ///
-    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report.
+    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report. A loop
+    /// that blocks every thread of the runtime looks the same; `Shutdown::spawn_worker` of `health-shutdown` detects that.
     pub fn heartbeat(mut self, ttl: Duration) -> Self {
         self.spec.max_age = Some(ttl);
         self.spec.interval = ttl;

@@ -37,6 +37,11 @@ impl Spec {
             return refuse("`live` has no effect on an informational check".to_owned());
         }
         if let Some(budget) = self.budget {
+            if self.probes.contains(Probe::Live) {
+                return refuse(
+                    "a budget cannot limit a liveness failure; remove `live`".to_owned(),
+                );
+            }
             if !budget.is_valid() {
                 return refuse("a budget is a share from 0 to 1, such as 0.3".to_owned());
             }
@@ -116,7 +121,7 @@ mod tests {
             ),
             (
                 refused(|s| {
-                    (s.impact, s.probes) = (Impact::Informational, s.probes.with(Probe::Live))
+                    (s.impact, s.probes) = (Impact::Informational, s.probes.with(Probe::Live));
                 }),
                 "no effect",
             ),

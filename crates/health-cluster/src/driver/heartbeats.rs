@@ -29,6 +29,8 @@ pub(crate) struct Heartbeats {
     version: Option<Version>,
     /// The summary that was last read or written.
     summary: Summary,
+    /// The exchanges since this member wrote the summary.
+    summary_age: usize,
     /// After the store has lost its records, the other members have until then to write theirs again.
     incomplete_until: Duration,
 }
@@ -158,7 +160,13 @@ impl Heartbeats {
         if members.len() < MIN_SUMMARY_MEMBERS {
             return None;
         }
-        if shared.lock().summary.is_none()
+        // Measured values, such as the lag, are refreshed less often the larger the summary is.
+        self.summary_age += 1;
+        let mut pairs = self.summary.members.iter().zip(&members);
+        let is_due = self.summary_age > 2 * members.len()
+            && pairs.any(|(old, new)| old.heartbeat.member != new.heartbeat.member);
+        if is_due
+            || shared.lock().summary.is_none()
             || self.summary.epoch != epoch
             || self.summary.members != members
         {
@@ -178,7 +186,7 @@ impl Heartbeats {
                 .put(keys::SUMMARY, version.as_ref(), &summary, limit)
                 .await
                 .ok()?;
-            self.summary = summary;
+            (self.summary, self.summary_age) = (summary, 0);
         }
         Some((epoch, self.summary.revision))
     }

@@ -153,7 +153,7 @@ async fn without_a_membership_each_failure_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_starts_in_an_outage_joins_the_others() {
+async fn a_replica_that_starts_in_an_outage_stays_unready() {
     let store = FaultyStore::default();
     let replicas = Replica::three(&store).await;
     for replica in &replicas {
@@ -170,7 +170,8 @@ async fn a_replica_that_starts_in_an_outage_joins_the_others() {
         "the member has not read the others yet"
     );
     sleep(DECISION_TIME).await;
-    assert!(health.verdict(Probe::Ready).passing);
+    assert!(!health.verdict(Probe::Ready).passing);
+    assert_eq!(ready(&replicas), [true, true, true]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -183,6 +183,15 @@ mod tests {
         assert_eq!(spec(Ready.history(5)).history, 5);
         assert_eq!(spec(Ready.tag("intake")).tags, ["intake"]);
         assert!(!spec(Ready.disabled()).enabled);
+        assert_eq!(
+            spec(Ready.impact(Impact::Critical)).impact,
+            Impact::Critical
+        );
+        assert!(
+            spec(Ready.within(crate::model::Budget::new(0.3)))
+                .budget
+                .is_some()
+        );
         // The defaults of the check stay.
         assert_eq!(spec(Ready.critical()).timeout, Duration::from_secs(7));
     }
