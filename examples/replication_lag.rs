@@ -37,7 +37,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 }
 
 /// The leader writes 100 entries per second. The follower applies 40 at first, and 300 later.
-async fn replicate(worker: Worker, standby: Follower) -> Result<(), SampleError> {
+async fn replicate(mut worker: Worker, standby: Follower) -> Result<(), SampleError> {
     let (mut written, mut applied) = (0, 0);
     let pause = Duration::from_secs(1);
     while worker.idle(tokio::time::sleep(pause)).await.is_some() {

@@ -30,7 +30,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     Ok(shutdown.run().await)
 }
 
-async fn ingest(worker: Worker, mut queue: Receiver<u32>) {
+async fn ingest(mut worker: Worker, mut queue: Receiver<u32>) {
     // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
     while let Some(Some(job)) = worker.idle(queue.recv()).await {
         tracing::info!("processing job {job}");

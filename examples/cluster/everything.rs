@@ -59,7 +59,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .await)
 }
 
-async fn clean_up(worker: Worker) {
+async fn clean_up(mut worker: Worker) {
     let mut interval = tokio::time::interval(Duration::from_mins(1));
     while worker.idle(interval.tick()).await.is_some() {
         tracing::info!("removing expired sessions");

@@ -119,7 +119,8 @@ impl ShutdownBuilder {
     /// Whether a thread ends the process at the deadline with exit code 124, even if every runtime is
     /// blocked; on by default.
     ///
-    /// The deadline also applies to what follows after [`Shutdown::run`], such as destructors.
+    /// The deadline also applies to what follows after [`Shutdown::run`], such as destructors. The exit code is then
+    /// that of the report.
     pub fn watchdog(mut self, watchdog: bool) -> Self {
         self.watchdog = watchdog;
         self
@@ -204,7 +205,13 @@ impl ShutdownBuilder {
             prints: self.print_report,
             termination_log: path.exists().then(|| Mutex::new(path)),
         });
-        let watchdog = self.watchdog.then(|| Watchdog::start(Arc::clone(&output)));
+        let runtime = self
+            .policy
+            .as_ref()
+            .and(tokio::runtime::Handle::try_current().ok());
+        let watchdog = self
+            .watchdog
+            .then(|| Watchdog::start(Arc::clone(&output), runtime));
         #[cfg(all(feature = "systemd", unix))]
         let systemd = self.systemd.then(SystemdNotifier::from_env).transpose();
         let inner = Arc::new(Inner {

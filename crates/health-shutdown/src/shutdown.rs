@@ -82,7 +82,7 @@ impl Shutdown {
     /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
     /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout`, but at
-    /// least 5 s, to return.
+    /// least 5 s, to return, as far as the deadline of the shutdown allows.
     ///
     /// # Errors
     ///
@@ -93,7 +93,7 @@ impl Shutdown {
     /// # use std::time::Duration;
     /// # fn example(shutdown: health_shutdown::Shutdown) -> Result<(), health_shutdown::Error> {
     /// let (jobs, mut queue) = tokio::sync::mpsc::channel::<String>(64);
-    /// shutdown.spawn_worker("ingest", Duration::from_secs(20), |worker| async move {
+    /// shutdown.spawn_worker("ingest", Duration::from_secs(20), |mut worker| async move {
     ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
     ///         println!("{job}");
     ///     }

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
+
+use tokio::runtime::Handle;
 
 use crate::clock;
 use crate::output::{self, Output};
@@ -12,6 +14,8 @@ use crate::progress::{ReportWriter, ShutdownProgress};
 
 /// A plan that ends at the deadline has this much time to return its report.
 const MARGIN: Duration = Duration::from_millis(30);
+
+const WAKE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A thread that waits for the deadline. It is started in advance, because a failing process may be
 /// unable to start threads.
@@ -21,12 +25,20 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(crate) fn start(output: Arc<Output>) -> io::Result<Self> {
+    /// Until a shutdown begins, the thread wakes `runtime` regularly. Otherwise one task that blocks its thread can
+    /// stop all timers of an idle runtime (tokio-rs/tokio#4730), and a missed heartbeat would go unnoticed.
+    pub(crate) fn start(output: Arc<Output>, runtime: Option<Handle>) -> io::Result<Self> {
         let (armed, arming) = mpsc::channel::<(Instant, Arc<ShutdownProgress>)>();
         let watch = move || {
-            // The sender is dropped if no shutdown begins.
-            let Ok((mut deadline, progress)) = arming.recv() else {
-                return;
+            let pause = runtime.as_ref().map_or(Duration::MAX, |_| WAKE_INTERVAL);
+            let (mut deadline, progress) = loop {
+                match arming.recv_timeout(pause) {
+                    Ok(armed) => break armed,
+                    Err(RecvTimeoutError::Timeout) => {
+                        drop(runtime.as_ref().map(|it| it.spawn(async {})))
+                    }
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
             };
             let until = |at: Instant| (at + MARGIN).saturating_duration_since(clock::instant());
             while let Ok((other, _)) = arming.recv_timeout(until(deadline)) {

@@ -12,8 +12,9 @@ const MIN_TICK: Duration = Duration::from_millis(10);
 const MAX_TICK: Duration = Duration::from_secs(1);
 
 /// The handle that a [worker](crate::Shutdown::spawn_worker) uses to show progress, and to learn that it must stop.
-/// Cheap to clone.
-#[derive(Clone, Debug)]
+///
+/// It belongs to one loop: a second loop that waits would hide a hang of the first.
+#[derive(Debug)]
 pub struct Worker(Arc<Activity>);
 
 #[derive(Debug, Default)]
@@ -29,11 +30,16 @@ impl Worker {
         Self(Arc::default())
     }
 
+    /// A second handle, for the task that the supervisor watches.
+    pub(crate) fn share(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+
     /// Awaits `work`, such as the next job or the next tick of a timer. The worker is not hung while it waits here,
     /// and its timeout starts over afterwards.
     ///
     /// Returns `None`, and drops `work`, when the worker must stop. Cancel safe if `work` is.
-    pub async fn idle<F: IntoFuture>(&self, work: F) -> Option<F::Output> {
+    pub async fn idle<F: IntoFuture>(&mut self, work: F) -> Option<F::Output> {
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = WaitGuard(self);
         // A loop whose work is always ready must not starve the runtime.

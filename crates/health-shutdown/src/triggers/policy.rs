@@ -14,7 +14,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// When a critical check or reporter that stays unhealthy begins a shutdown, with exit code 70.
 ///
 /// The policy covers every critical check and reporter, including missed heartbeats. A failure that a cluster's
-/// budget keeps ready does not count, and neither does maintenance.
+/// budget keeps ready does not count. Maintenance neither begins a shutdown nor suspends the policy.
 ///
 /// **If all replicas check the same database, its outage restarts all of them**, which repairs nothing. Leave such
 /// a check out with [`except`](Self::except), or join a cluster of `health-cluster`: its restart guard limits how

@@ -73,7 +73,7 @@ where
         is_polled: AtomicBool::new(false),
         result: SetOnce::new(),
     });
-    let work = work(supervisor.worker.clone());
+    let work = work(supervisor.worker.share());
     let task = AbortOnDropHandle::new(runtime.spawn(Arc::clone(&supervisor).run(work)));
     let running = task.abort_handle();
     let watch = {

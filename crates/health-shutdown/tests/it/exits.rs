@@ -4,8 +4,8 @@ use std::process::{self, Command};
 use std::time::Duration;
 use std::{env, thread};
 
-use health_core::Health;
-use health_shutdown::{Shutdown, ShutdownBuilder, ShutdownReport, Worker};
+use health_core::{Health, ReporterSpec};
+use health_shutdown::{CriticalPolicy, Shutdown, ShutdownBuilder, ShutdownReport, Worker};
 use tokio::runtime::Builder;
 
 use crate::secs;
@@ -50,7 +50,7 @@ fn assert_exit(
 
 async fn blocking_worker(shutdown: ShutdownBuilder) -> ShutdownReport {
     let shutdown = shutdown.install().unwrap();
-    let work = |worker: Worker| async move {
+    let work = |mut worker: Worker| async move {
         worker.idle(tokio::time::sleep(secs(1) / 10)).await;
         thread::sleep(LONG);
     };
@@ -76,6 +76,28 @@ fn a_worker_that_blocks_one_of_two_threads_exits_with_70_after_all_phases() {
         "last phase final",
         blocking_worker,
     );
+}
+
+#[test]
+fn a_reporter_that_blocks_one_of_two_threads_exits_with_70() {
+    let main = async |_| {
+        let health = Health::new();
+        let reporter = health
+            .reporter(ReporterSpec::new("loop").heartbeat(secs(2)).critical())
+            .unwrap();
+        health.start().unwrap();
+        tokio::runtime::Handle::current().spawn(async move {
+            tokio::time::sleep(secs(1) / 10).await;
+            reporter.beat();
+            thread::sleep(LONG);
+        });
+        let shutdown = Shutdown::builder(&health)
+            .termination_log(env::var(CHILD).unwrap())
+            .deadline(secs(4))
+            .on_critical_failure(CriticalPolicy::after(secs(1)));
+        shutdown.install().unwrap().run().await
+    };
+    assert_exit(Builder::new_multi_thread(), 70, "no heartbeat", main);
 }
 
 #[test]

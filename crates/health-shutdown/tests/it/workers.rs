@@ -17,7 +17,7 @@ async fn a_failed_worker_gives_exit_code_70() {
         // Without a policy no guard is asked.
         health.attach("guard", VetoingExtension).unwrap();
         let shutdown = shutdown.install().unwrap();
-        let work = |worker: Worker| async move {
+        let work = |mut worker: Worker| async move {
             // A cancelled wait is over.
             let _ = timeout(secs(1), worker.idle(pending::<()>())).await;
             match how {
@@ -40,7 +40,7 @@ async fn a_failed_worker_gives_exit_code_70() {
 async fn workers_that_wait_or_beat_are_healthy_and_may_return_during_the_shutdown() {
     let health = Health::new();
     let shutdown = in_process(&health).install().unwrap();
-    let waits = |worker: Worker| async move {
+    let waits = |mut worker: Worker| async move {
         assert_eq!(worker.idle(pending::<()>()).await, None);
     };
     let beats = |worker: Worker| async move {
@@ -50,7 +50,7 @@ async fn workers_that_wait_or_beat_are_healthy_and_may_return_during_the_shutdow
         }
     };
     let announced = shutdown.announced();
-    let early = |worker: Worker| async move { drop(worker.idle(announced).await) };
+    let early = |mut worker: Worker| async move { drop(worker.idle(announced).await) };
     shutdown.spawn_worker("waits", secs(20), waits).unwrap();
     shutdown.spawn_worker("beats", secs(20), beats).unwrap();
     shutdown.spawn_worker("early", secs(20), early).unwrap();
