@@ -28,10 +28,7 @@
 //! The monitor adds a [check](#the-check), [metrics](#metrics) and a section of the page to its node. It logs
 //! alerts (at most 20 in 10 s), uses the node's redaction, and stops with the node. A node has one monitor.
 //!
-//! [This plot][plot] shows a follower that is slowed, stopped and resumed. The example `lag_replay` replays
-//! a recorded trace.
-//!
-//! [plot]: https://github.com/health-toolkit/health/blob/main/docs/images/lag_demo.svg
+//! The example `lag_replay` replays a recorded trace.
 //!
 //! # How it works
 //!
