@@ -198,6 +198,12 @@ impl Shared {
         }
     }
 
+    /// Records an action in the audit log. Never blocks or fails.
+    pub(crate) fn audit(&self, who: &str, what: &str, result: &str) {
+        let [who, what, result] = [who, what, result].map(|text| self.redaction.line(text));
+        tracing::info!(target: "health::audit", who, what, result, "audit");
+    }
+
     pub(crate) fn send(&self, command: ElectionCommand) {
         self.commands
             .send_modify(|latest| *latest = command.max(*latest));

@@ -28,12 +28,14 @@
 //! # Ok::<(), health_core::Error>(())
 //! ```
 
+mod command;
 mod guard;
 mod metric;
 pub(crate) mod registry;
 mod row;
 mod section;
 
+pub use command::{Command, CommandError, Role};
 pub use guard::{CriticalFailure, Guard, Veto};
 pub use metric::{Metric, MetricKind, MetricSample};
 pub use registry::{Extension, ExtensionState};

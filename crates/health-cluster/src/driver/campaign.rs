@@ -25,6 +25,7 @@ pub(super) async fn run(
     let mut election = Election::new(shared.me.clone(), lease);
     let mut event = ElectionEvent::Due;
     let mut is_leaving = false;
+    let mut audited_epoch = None;
     loop {
         let fitness = fitness(shared);
         let now = shared.clock.now();
@@ -38,6 +39,15 @@ pub(super) async fn run(
         let term = election.term(now);
         publish_leader(shared, election.leader(now), now);
         terms.publish(term);
+        if let Some(term) = term
+            && audited_epoch.replace(term.epoch) != Some(term.epoch)
+        {
+            shared.audit(
+                &shared.me.name,
+                "leader-change",
+                &format!("leads in epoch {}", term.epoch),
+            );
+        }
         check.report();
         // A leader must have time left for a retry. Other members can wait longer for a slow store.
         let limit = term.map_or(lease / 2, |term| {

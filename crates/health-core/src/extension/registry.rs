@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 
+use super::command::Command;
 use super::guard::Guard;
 use super::metric::Metric;
 use super::section::Section;
@@ -42,6 +43,11 @@ pub trait Extension: Any + Send + Sync {
     /// A guard that may veto a shutdown after a critical failure.
     fn guard(&self) -> Option<Arc<dyn Guard>> {
         None
+    }
+
+    /// Commands for the admin service of `health-http`. Their results are not redacted.
+    fn commands(&self) -> Vec<Command> {
+        Vec::new()
     }
 
     /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.

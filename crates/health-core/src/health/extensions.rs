@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::error::Error;
-use crate::extension::{Extension, ExtensionState, Guard, Metric, Section};
+use crate::extension::{Command, Extension, ExtensionState, Guard, Metric, Section};
 use crate::health::Health;
 use crate::isolation::catch;
 use crate::sanitize::sanitize_json;
@@ -74,6 +74,12 @@ impl Health {
         self.inner
             .extensions
             .read(|it| Some(it.section()?.sanitize(redaction)))
+    }
+
+    /// The [command](Extension::commands) `name`, from the first extension that has it.
+    pub fn extension_command(&self, name: &str) -> Option<Command> {
+        let commands = self.inner.extensions.read(|it| Some(it.commands()));
+        commands.into_values().flatten().find(|it| it.name == name)
     }
 
     /// The [guards](Extension::guard) of all extensions.

@@ -1,0 +1,122 @@
+//! Commands for operators, and the roles that they require.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::isolation::catch_panic;
+
+/// What an operator may do. Each role includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// Reads.
+    Viewer,
+    /// Also changes the state of members.
+    Operator,
+    /// Also changes the configuration.
+    Admin,
+}
+
+impl Role {
+    /// All roles, from the least to the most privileged.
+    pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Admin];
+
+    /// `viewer`, `operator` or `admin`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Operator => "operator",
+            Self::Admin => "admin",
+        }
+    }
+}
+
+/// Why a command was refused or has failed, in words for the operator.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct CommandError(String);
+
+impl CommandError {
+    /// An error with this reason.
+    pub fn new(reason: impl fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
+type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send>>;
+
+/// A command that the admin service of `health-http` offers. The service authenticates the operator, checks the role,
+/// and writes the audit log.
+///
+/// ```
+/// use health_core::extension::{Command, Role};
+///
+/// #[derive(serde::Deserialize)]
+/// struct Flush { cache: String }
+///
+/// let command = Command::new("flush", Role::Operator, |operator, Flush { cache }| async move {
+///     Ok(format!("{operator} has flushed {cache}"))
+/// });
+/// assert_eq!(command.name, "flush");
+/// ```
+#[derive(Clone)]
+pub struct Command {
+    /// The name, such as `step-down`.
+    pub name: &'static str,
+    /// The least role that may run the command. A command for viewers must change nothing.
+    pub role: Role,
+    handler: Arc<dyn Fn(String, Value) -> Execution + Send + Sync>,
+}
+
+impl Command {
+    /// A command that calls `handler` with the operator's name and the arguments, which are a JSON object.
+    pub fn new<A, R, F>(
+        name: &'static str,
+        role: Role,
+        handler: impl Fn(String, A) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        A: DeserializeOwned,
+        R: Serialize,
+        F: Future<Output = Result<R, CommandError>> + Send + 'static,
+    {
+        let handler = Arc::new(move |operator, arguments| -> Execution {
+            let execution = serde_json::from_value(arguments)
+                .map(|arguments| handler(operator, arguments))
+                .map_err(|error| CommandError(format!("invalid arguments: {error}")));
+            Box::pin(
+                async move { serde_json::to_value(execution?.await?).map_err(CommandError::new) },
+            )
+        });
+        Self {
+            name,
+            role,
+            handler,
+        }
+    }
+
+    /// Runs the handler, without a role check or an audit entry. Cancel safe if the handler is.
+    ///
+    /// # Errors
+    ///
+    /// The arguments are invalid, or the handler fails or panics.
+    pub async fn run(&self, operator: &str, arguments: Value) -> Result<Value, CommandError> {
+        catch_panic(|| (self.handler)(operator.to_owned(), arguments))
+            .await
+            .map_err(|panic| CommandError(format!("the command panicked: {panic}")))?
+    }
+}
+
+impl fmt::Debug for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Command")
+            .field("name", &self.name)
+            .field("role", &self.role)
+            .finish_non_exhaustive()
+    }
+}
