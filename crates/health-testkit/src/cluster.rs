@@ -1,12 +1,13 @@
 //! Conformance tests for the stores of `health-cluster`. Each server crate runs them against its
 //! store.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use health_cluster::{Store, StoreError, Version};
+use health_cluster::{Record, Records, Store, StoreError, Version};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -21,6 +22,8 @@ const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 const WRITERS: u64 = 4;
 /// How often each of them writes.
 const WRITES: u64 = 10;
+/// The size of the summary of a large cluster.
+const LARGE_VALUE_BYTES: usize = 150 * 1024;
 
 type SharedStore = Arc<dyn Store>;
 
@@ -30,7 +33,8 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
     let (store, other) = (open("shop").await, open("shop").await);
     writes_compare_and_set(&*store, &*other).await;
     keys_and_values_are_kept(&*store).await;
-    for name in ["shop2", "shop/", "Shop", ""] {
+    lists_match_prefixes_literally(&*store).await;
+    for name in ["shop2", "shop/", "Shop", "sho_", ""] {
         clusters_are_separate(&*store, &*open(name).await).await;
     }
     no_update_is_lost(&open).await;
@@ -42,14 +46,14 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
 /// Tests that an outage is [`StoreError::Unavailable`], and that the store recovers from it by
 /// itself.
 pub async fn survives_outages(server: &mut Server, store: SharedStore) {
-    let version = store.write("outage", None, Some(b"before")).await.unwrap();
+    let version = store.put("outage", None, b"before").await.unwrap();
 
     // Suspended, the server keeps its connections and does not answer.
     server.suspend();
     for _ in 0..4 {
-        let write = store.write("outage", Some(version), Some(b"during"));
+        let write = store.put("outage", Some(&version), b"during");
         let (read, write) = tokio::join!(
-            timeout(CALL_TIMEOUT / 10, store.read()),
+            timeout(CALL_TIMEOUT / 10, store.get("outage")),
             timeout(CALL_TIMEOUT / 10, write)
         );
         assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
@@ -62,9 +66,9 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     let version = wait_until_available(&*store).await;
 
     server.kill();
-    let write = store.write("outage", Some(version), Some(b"during"));
+    let write = store.put("outage", Some(&version), b"during");
     for error in [
-        timeout(FAILURE_TIMEOUT, store.read())
+        timeout(FAILURE_TIMEOUT, store.get("outage"))
             .await
             .unwrap()
             .unwrap_err(),
@@ -74,16 +78,16 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     }
     server.restart();
     let version = wait_until_available(&*store).await;
-    store.write("outage", Some(version), None).await.unwrap();
+    store.delete("outage", &version).await.unwrap();
 }
 
 /// Waits until the store answers, and returns the version of the record `outage`.
 async fn wait_until_available(store: &dyn Store) -> Version {
     let begin = Instant::now();
     loop {
-        let read = timeout(CALL_TIMEOUT, store.read()).await;
-        if let Ok(Ok(records)) = read {
-            return records["outage"].version;
+        let read = timeout(CALL_TIMEOUT, store.get("outage")).await;
+        if let Ok(Ok(record)) = read {
+            return record.unwrap().version;
         }
         assert!(begin.elapsed() < WAIT_LIMIT, "{read:?}");
         sleep(CALL_TIMEOUT / 100).await;
@@ -91,73 +95,118 @@ async fn wait_until_available(store: &dyn Store) -> Version {
 }
 
 async fn value(store: &dyn Store, key: &str) -> Option<Vec<u8>> {
-    let mut records = store.read().await.unwrap();
-    records.remove(key).map(|record| record.value)
+    store.get(key).await.unwrap().map(|record| record.value)
 }
 
 #[track_caller]
-fn assert_conflict(result: &Result<Version, StoreError>) {
+fn assert_conflict(result: &Result<impl Debug, StoreError>) {
     assert!(matches!(result, Err(StoreError::Conflict)), "{result:?}");
 }
 
 async fn writes_compare_and_set(store: &dyn Store, other: &dyn Store) {
-    assert!(store.read().await.unwrap().is_empty());
-    let mut versions = BTreeSet::new();
+    assert_eq!(store.get("leader").await.unwrap(), None);
+    let mut versions = HashSet::new();
     // The second round begins where the first has deleted the record.
     for _ in 0..2 {
-        let mut current = None;
-        for new in [Some(&b"1"[..]), Some(b"1"), Some(b"2"), None] {
-            let refused = versions.iter().copied().map(Some).chain([None]);
-            for expected in refused.filter(|expected| *expected != current) {
-                assert_conflict(&other.write("leader", expected, Some(b"other")).await);
-                assert_conflict(&other.write("leader", expected, None).await);
+        let mut current: Option<Record> = None;
+        for value in [b"1", b"1", b"2", b"1"] {
+            let expected = current.as_ref().map(|record| &record.version);
+            for stale in versions.iter().filter(|old| Some(*old) != expected) {
+                assert_conflict(&other.put("leader", Some(stale), b"other").await);
+                assert_conflict(&other.delete("leader", stale).await);
             }
-            let version = store.write("leader", current, new).await.unwrap();
-            assert!(versions.insert(version), "{version:?} is not new");
-            let records = other.read().await.unwrap();
-            let record = records.get("leader");
-            assert_eq!(other.read_one("leader").await.unwrap().as_ref(), record);
-            assert_eq!(record.map(|record| record.value.as_slice()), new);
-            current = record.map(|record| record.version);
-            assert!(current.is_none_or(|current| current == version));
+            let version = store.put("leader", expected, value).await.unwrap();
+            let is_new = versions.insert(version.clone());
+            let written = Some(Record {
+                version,
+                value: value.to_vec(),
+            });
+            // A write of the same value may keep the version.
+            assert!(
+                is_new || written == current,
+                "{written:?} repeats a version"
+            );
+            assert_conflict(&other.put("leader", None, b"other").await);
+            assert_eq!(other.get("leader").await.unwrap(), written);
+            current = written;
         }
+        store
+            .delete("leader", &current.unwrap().version)
+            .await
+            .unwrap();
+        assert_eq!(other.get("leader").await.unwrap(), None);
     }
 }
 
 async fn keys_and_values_are_kept(store: &dyn Store) {
-    let all_bytes: Vec<u8> = (0..=u8::MAX).collect();
+    let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(LARGE_VALUE_BYTES).collect();
     let long = "k".repeat(200);
-    let keys = [
-        "", " ", "A", "a", "a/b", "a%", "_", "'; --", "\"\\x00", "$1 ?1", "\0", "\r\n", "é",
-        "e\u{301}", "日本", &long,
+    let names = [
+        "",
+        " ",
+        "A",
+        "a",
+        "a ",
+        "a/b",
+        "a%",
+        "_",
+        "'; --",
+        "\"\\x00",
+        "$1 ?1",
+        "\0",
+        "\r\n",
+        "é",
+        "e\u{301}",
+        "日本",
+        "\u{10ffff}",
+        &long,
     ];
-    for (index, key) in keys.into_iter().enumerate() {
-        let value = &all_bytes[index..];
-        store.write(key, None, Some(value)).await.unwrap();
+    let small = names.into_iter().zip(bytes.windows(256));
+    let mut records = Records::new();
+    for (name, value) in small.chain([("empty", &[][..]), ("large", &bytes)]) {
+        let (key, value) = (format!("kept/{name}"), value.to_vec());
+        let version = store.put(&key, None, &value).await.unwrap();
+        records.insert(key, Record { version, value });
     }
-    store.write("empty", None, Some(b"")).await.unwrap();
-    assert_eq!(value(store, "empty").await.as_deref(), Some(&b""[..]));
-    for (index, key) in keys.into_iter().enumerate() {
-        let records = store.read().await.unwrap();
-        let record = &records[key];
-        assert_eq!(record.value, all_bytes[index..], "{key:?}");
-        assert_eq!(store.read_one(key).await.unwrap().as_ref(), Some(record));
-        store.write(key, Some(record.version), None).await.unwrap();
-        assert_eq!(
-            store.read().await.unwrap().len(),
-            records.len() - 1,
+    while let Some((key, record)) = records.pop_last() {
+        // `assert_eq!` would print the large value.
+        assert!(
+            store.get(&key).await.unwrap().as_ref() == Some(&record),
             "{key:?}"
         );
+        store.delete(&key, &record.version).await.unwrap();
+        assert!(store.list("kept/").await.unwrap() == records, "{key:?}");
+    }
+}
+
+async fn lists_match_prefixes_literally(store: &dyn Store) {
+    let keys = [
+        "a", "a.", "a/", "a/1", "a/b/1", "a0", "ab/1", "A/1", "b/a/1", "%/1", "_/1", "*/1", "\\/1",
+        "é/1",
+    ];
+    for key in keys {
+        store.put(key, None, b"").await.unwrap();
+    }
+    for prefix in [
+        "a/", "a/b/", "A/", "%/", "_/", "a%/", "a_/", "*/", "\\/", "é/", "e/",
+    ] {
+        let listed: Vec<_> = store.list(prefix).await.unwrap().into_keys().collect();
+        let expected: Vec<_> = keys
+            .into_iter()
+            .filter(|key| key.starts_with(prefix))
+            .collect();
+        assert_eq!(listed, expected, "{prefix:?}");
     }
 }
 
 async fn clusters_are_separate(store: &dyn Store, other: &dyn Store) {
-    let version = store.write("name", None, Some(b"shop")).await.unwrap();
-    assert!(other.read().await.unwrap().is_empty());
-    assert_conflict(&other.write("name", Some(version), None).await);
-    other.write("name", None, Some(b"other")).await.unwrap();
-    assert_eq!(value(store, "name").await.as_deref(), Some(&b"shop"[..]));
-    store.write("name", Some(version), None).await.unwrap();
+    let version = store.put("name/1", None, b"shop").await.unwrap();
+    assert_eq!(other.get("name/1").await.unwrap(), None);
+    assert!(other.list("name/").await.unwrap().is_empty());
+    assert_conflict(&other.delete("name/1", &version).await);
+    other.put("name/1", None, b"other").await.unwrap();
+    assert_eq!(value(store, "name/1").await.as_deref(), Some(&b"shop"[..]));
+    store.delete("name/1", &version).await.unwrap();
 }
 
 /// Members increment a number in one record, each through a store of its own.
@@ -187,12 +236,11 @@ pub async fn read_count(store: &dyn Store) -> u64 {
 
 /// Increments the record `count`. Returns `false` if another member wrote first.
 async fn increment(store: &dyn Store) -> bool {
-    let records = store.read().await.unwrap();
-    let record = records.get("count");
-    let count = record.map_or(0, |record| number(&record.value)) + 1;
+    let record = store.get("count").await.unwrap();
+    let count = record.as_ref().map_or(0, |record| number(&record.value)) + 1;
     let expected = record.map(|record| record.version);
     match store
-        .write("count", expected, Some(&count.to_be_bytes()))
+        .put("count", expected.as_ref(), &count.to_be_bytes())
         .await
     {
         Ok(_) => true,
@@ -214,14 +262,13 @@ async fn members_publish_at_the_same_time(open: &impl AsyncFn(&'static str) -> S
             let mut expected = None;
             for count in 0..WRITES {
                 let value = count.to_be_bytes();
-                let records = store.write_and_read(&key, expected, &value).await;
-                let record = records.unwrap().remove(&key).unwrap();
-                assert_eq!(record.value, value);
-                let refused = store.write_and_read(&key, expected, b"late").await;
-                assert!(matches!(refused, Err(StoreError::Conflict)), "{refused:?}");
-                expected = Some(record.version);
+                let version = store.put(&key, expected.as_ref(), &value).await.unwrap();
+                let records = store.list("member/").await.unwrap();
+                assert_eq!(records[&key].value, value);
+                assert_conflict(&store.put(&key, expected.as_ref(), b"late").await);
+                expected = Some(version);
             }
-            store.write(&key, expected, None).await.unwrap();
+            store.delete(&key, &expected.unwrap()).await.unwrap();
         });
     }
     while let Some(member) = members.join_next().await {
@@ -239,16 +286,26 @@ async fn reads_are_snapshots(store: SharedStore, other: &dyn Store) {
             let (mut first, mut second) = (None, None);
             for count in 1..=WRITERS * WRITES {
                 let value = count.to_be_bytes();
-                first = Some(store.write("first", first, Some(&value)).await.unwrap());
-                second = Some(store.write("second", second, Some(&value)).await.unwrap());
+                first = Some(
+                    store
+                        .put("pair/first", first.as_ref(), &value)
+                        .await
+                        .unwrap(),
+                );
+                second = Some(
+                    store
+                        .put("pair/second", second.as_ref(), &value)
+                        .await
+                        .unwrap(),
+                );
                 written.store(count, Ordering::SeqCst);
             }
         }
     });
     while writer.try_join_next().map(Result::unwrap).is_none() {
         let before = written.load(Ordering::SeqCst);
-        let records = other.read().await.unwrap();
-        let [first, second] = ["first", "second"]
+        let records = other.list("pair/").await.unwrap();
+        let [first, second] = ["pair/first", "pair/second"]
             .map(|key| records.get(key).map_or(0, |record| number(&record.value)));
         assert!(second >= before, "{second} is older than {before}");
         assert!(
@@ -262,16 +319,12 @@ async fn reads_are_snapshots(store: SharedStore, other: &dyn Store) {
 async fn dropped_calls_block_nothing(store: &dyn Store, other: &dyn Store) {
     for micros in (0..2_000).step_by(100) {
         let limit = Duration::from_micros(micros);
-        let expected = store
-            .read()
-            .await
-            .unwrap()
-            .get("dropped")
-            .map(|record| record.version);
+        let record = store.get("dropped").await.unwrap();
+        let expected = record.map(|record| record.version);
         // Each of these calls may take effect or not.
-        let _ = timeout(limit, store.write("dropped", expected, Some(b"maybe"))).await;
-        let _ = timeout(limit, store.read()).await;
-        let version = other.write("kept", None, Some(b"")).await.unwrap();
-        store.write("kept", Some(version), None).await.unwrap();
+        let _ = timeout(limit, store.put("dropped", expected.as_ref(), b"maybe")).await;
+        let _ = timeout(limit, store.list("member/")).await;
+        let version = other.put("kept", None, b"").await.unwrap();
+        store.delete("kept", &version).await.unwrap();
     }
 }
