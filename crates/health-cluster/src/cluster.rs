@@ -101,11 +101,16 @@ impl Cluster {
         self.state().members
     }
 
-    /// Replaces the names of the expected members. An expected member that has never joined is
-    /// listed as `unknown`.
-    pub fn expect_members(&self, names: impl IntoIterator<Item = impl Into<String>>) {
-        let names = names.into_iter().map(Into::into).collect();
-        self.shared.lock().roster.expected = names;
+    /// Runs `task` in the background until the membership ends.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let shared = Arc::clone(&self.shared);
+        self.health.spawn(async move {
+            tokio::select! {
+                biased;
+                () = shared.commands.closed() => {}
+                () = task => {}
+            }
+        });
     }
 
     /// Publishes a figure of the application, such as the length of a queue, with the health of this member. At

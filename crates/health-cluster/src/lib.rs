@@ -70,13 +70,14 @@
 //!
 //! # Features
 //!
-//! - `dns`: `Cluster::expect_srv`, which reads the names of the members from SRV records.
+//! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
 
 mod budget;
 mod builder;
 mod client;
 mod clock;
 mod cluster;
+mod discovery;
 mod driver;
 mod election;
 mod extension;
@@ -97,9 +98,12 @@ mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
+pub use discovery::{Discovery, DiscoveryError};
 pub use incident::Incident;
 pub use leadership::JobOutput;
 pub use member::Member;
 pub use memory::MemoryStore;
 pub use shared::ClusterState;
+#[cfg(feature = "dns")]
+pub use srv::DnsSrv;
 pub use store::{Record, Records, Store, StoreError, Timings, Version, keys};

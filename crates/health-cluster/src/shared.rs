@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::AbortHandle;
 use health_core::Status;
 use health_core::integration::{Redaction, WeakHealth, error_chain};
 use serde::Serialize;
@@ -75,6 +76,8 @@ pub(crate) struct Shared {
 /// What the lock protects. No code of the node or of the user runs under the lock.
 pub(crate) struct State {
     pub(crate) roster: Roster,
+    /// Stops the lookups of the expected members.
+    pub(crate) discovery: Option<AbortHandle>,
     pub(crate) incidents: Incidents,
     pub(crate) stability: Stability,
     /// The leader's claim, and when it expires.
@@ -110,6 +113,7 @@ impl State {
     ) -> Self {
         Self {
             roster: Roster::new(me, interval),
+            discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
             stability: Stability::new(lease),
             leader: None,

@@ -1,58 +1,38 @@
 //! Reads the names of the expected members from SRV records.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use hickory_resolver::{ResolverBuilder, TokioResolver, net::NetError, proto::rr::RData};
-use tokio::time::sleep;
+use async_trait::async_trait;
+use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
-use crate::cluster::Cluster;
-use crate::shared::Shared;
+use crate::discovery::{Discovery, DiscoveryError};
 
-/// How often the records are looked up.
-const INTERVAL: Duration = Duration::from_secs(30);
+/// Discovers members in the SRV records of a domain, with the system's resolver configuration.
+///
+/// The name of a member is the first label of its host: for a `StatefulSet` of Kubernetes that of the pod, such as
+/// `shop-0`. Set `publishNotReadyAddresses` on its service, or a pod that does not start has no record.
+///
+/// ```
+/// # use health_cluster::{Cluster, DnsSrv};
+/// # fn example(cluster: &Cluster) {
+/// cluster.expect_members(DnsSrv::new("_http._tcp.shop.default.svc.cluster.local"));
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct DnsSrv(String);
 
-impl Cluster {
-    /// Expects the members that the SRV records of `domain` name, and looks them up every 30 s. The name of a
-    /// member is the first label of its host: for a `StatefulSet` of Kubernetes that of the pod, such as `shop-0`. Set
-    /// `publishNotReadyAddresses` on its service, or a pod that does not start has no record.
-    ///
-    /// ```
-    /// # fn example(cluster: &health_cluster::Cluster) {
-    /// cluster.expect_srv("_http._tcp.shop.default.svc.cluster.local");
-    /// # }
-    /// ```
-    pub fn expect_srv(&self, domain: impl Into<String>) {
-        let lookups = run(Arc::downgrade(&self.shared), domain.into());
-        self.health.spawn(lookups);
+impl DnsSrv {
+    /// Looks up the records of `domain`.
+    pub fn new(domain: impl Into<String>) -> Self {
+        Self(domain.into())
     }
 }
 
-async fn run(cluster: Weak<Shared>, domain: String) {
-    let resolver = TokioResolver::builder_tokio().and_then(ResolverBuilder::build);
-    let resolver = match resolver {
-        Ok(resolver) => resolver,
-        Err(error) => {
-            tracing::warn!(%error, "cannot look up the expected members; check /etc/resolv.conf");
-            return;
-        }
-    };
-    let mut is_logged = false;
-    while cluster.strong_count() > 0 {
-        match (members(&resolver, &domain).await, cluster.upgrade()) {
-            (Ok(names), Some(shared)) => {
-                shared.lock().roster.expected = names;
-                is_logged = false;
-            }
-            // The former list stays.
-            (Err(error), _) if !is_logged => {
-                tracing::warn!(%error, domain, "cannot look up the expected members");
-                is_logged = true;
-            }
-            _ => {}
-        }
-        sleep(INTERVAL).await;
+#[async_trait]
+impl Discovery for DnsSrv {
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+        let resolver = TokioResolver::builder_tokio()?.build()?;
+        Ok(members(&resolver, &self.0).await?)
     }
 }
 

@@ -265,6 +265,7 @@ async fn expected_members_that_never_joined_are_listed() {
     let health = node("a");
     let cluster = Cluster::join(&health, MemoryStore::new()).await.unwrap();
     cluster.expect_members(["a", "b"]);
+    tokio::task::yield_now().await;
     cluster.set_figure("queue", 12.0);
     cluster.set_figure("broken", f64::NAN);
     let members = serde_json::to_value(cluster.members()).unwrap();

@@ -1,0 +1,90 @@
+//! Finds the names of the expected members.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::FutureExt;
+use futures_util::future::abortable;
+use health_core::integration::{catch_panic, error_chain};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::Cluster;
+use crate::shared::Shared;
+
+const LOOKUP_INTERVALS: u32 = 10;
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// A source is not trusted, so its list is limited.
+pub(crate) const MAX_EXPECTED: usize = 1024;
+
+/// Why a lookup failed.
+pub type DiscoveryError = Box<dyn Error + Send + Sync>;
+
+/// A source of the names of the expected members, for [`Cluster::expect_members`]. An array or a `Vec` of names is a
+/// static list.
+///
+/// Discovery grants no trust. A discovered name is only listed: it is never contacted, and it counts for no quorum
+/// and no budget.
+#[async_trait]
+pub trait Discovery: Send + Sync + 'static {
+    /// Looks up the node ids of all expected members. Dropped after 30 s.
+    ///
+    /// # Errors
+    ///
+    /// The source is unavailable. The cluster logs the error, and keeps the former list.
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError>;
+}
+
+#[async_trait]
+impl<S: AsRef<str> + Send + Sync + 'static> Discovery for Vec<S> {
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+        Ok(self.iter().map(|name| name.as_ref().to_owned()).collect())
+    }
+}
+
+#[async_trait]
+impl<S: AsRef<str> + Send + Sync + 'static, const N: usize> Discovery for [S; N] {
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+        Ok(self.iter().map(|name| name.as_ref().to_owned()).collect())
+    }
+}
+
+impl Cluster {
+    /// Looks up the expected members in the background: now, and every 10 [intervals](crate::ClusterBuilder::interval).
+    /// An expected member that has not joined is listed as `unknown`. Replaces the former source.
+    ///
+    /// ```
+    /// # fn example(cluster: &health_cluster::Cluster) {
+    /// cluster.expect_members(["shop-0", "shop-1", "shop-2"]);
+    /// # }
+    /// ```
+    pub fn expect_members(&self, discovery: impl Discovery) {
+        let shared = self.shared.clone();
+        let (lookups, handle) = abortable(async move { run(&shared, discovery).await });
+        if let Some(former) = self.shared.lock().discovery.replace(handle) {
+            former.abort();
+        }
+        self.spawn(lookups.map(drop));
+    }
+}
+
+async fn run(shared: &Shared, discovery: impl Discovery) {
+    let mut was_failing = false;
+    loop {
+        let lookup = catch_panic(|| async { timeout(TIMEOUT, discovery.members()).await? });
+        match lookup.await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(names) => {
+                shared.lock().roster.expected = names.into_iter().take(MAX_EXPECTED).collect();
+                was_failing = false;
+            }
+            Err(_) if was_failing => {}
+            Err(error) => {
+                let error = shared.redaction.line(&error_chain(&*error));
+                tracing::warn!(error, "cannot look up the expected members");
+                was_failing = true;
+            }
+        }
+        sleep(shared.timings.interval * LOOKUP_INTERVALS).await;
+    }
+}
