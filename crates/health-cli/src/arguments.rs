@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use lexopt::prelude::*;
 
-use crate::http_client::BoxError;
+use crate::http_client::{BoxError, Client, ClientOptions};
+use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
 
 pub(crate) const HELP: &str = "\
-Usage: health probe TARGET [--timeout 1s] [--wait 60s]
-       health watch TARGET...
+Usage: health probe TARGET [--wait 60s] [OPTIONS]
+       health watch TARGET... [OPTIONS]
        health lint FILE...
 
   probe   sends one request; exit code 0 if the service passes, 1 if not
-            --timeout TIME  how long a response may take [default: 1s]
             --wait TIME     retry for this long, until the service passes
   watch   shows nodes, and the checks that fail, until Ctrl-C; a line for each
           change if the output is not a terminal
@@ -23,39 +23,38 @@ Usage: health probe TARGET [--timeout 1s] [--wait 60s]
           be - for standard input; exit code 0 without a finding, 1 with any
 
 TARGET is one of
-  http://HOST:PORT/PATH   or https://, whose certificate is not verified;
-                          the default path is /health
+  http://HOST:PORT/PATH   or https://; the default path is /health
   unix:SOCKET[:/PATH]     HTTP over a Unix socket
-  grpc:HOST:PORT[/NAME]   grpc.health.v1.Health, without TLS
+  grpc:HOST:PORT[/NAME]   grpc.health.v1.Health; grpcs: with TLS
+
+OPTIONS
+  --timeout TIME          how long a response may take [probe: 1s, watch: 2s]
+  --token-file FILE       send the bearer token in this file
+  --header 'NAME: VALUE'  send this header; may be repeated
+  --ca-file FILE          trust these PEM certificates instead of the system's
+  --insecure              accept any certificate; this is the default without
+                          --token-file, --header and --ca-file
 
 Exit code 2: the command line is wrong, or a file cannot be read.
 ";
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum Command {
     /// Print this text.
     Print(String),
     Probe(ProbeOptions),
     /// Show these nodes.
-    Watch(Vec<WatchedNode>),
+    Watch(Client, Vec<WatchedNode>),
     /// Review these files.
     #[cfg(feature = "lint")]
     Lint(Vec<String>),
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ProbeOptions {
-    pub(crate) target: ProbeTarget,
-    /// The timeout of one attempt.
-    pub(crate) timeout: Duration,
-    /// How long failed attempts are retried.
-    pub(crate) wait: Duration,
-}
-
 pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
     let mut command = None;
     let mut operands: Vec<String> = Vec::new();
-    let (mut timeout, mut wait) = (None, None);
+    let mut client = ClientOptions::default();
+    let mut wait = None;
     while let Some(argument) = parser.next()? {
         match argument {
             Long("help") | Short('h') => return Ok(Command::Print(HELP.to_owned())),
@@ -63,7 +62,11 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
                 let version = concat!("health ", env!("CARGO_PKG_VERSION"), "\n");
                 return Ok(Command::Print(version.to_owned()));
             }
-            Long("timeout") => timeout = Some(duration(&mut parser)?),
+            Long("token-file") => client.token_file = Some(parser.value()?.into()),
+            Long("header") => client.headers.push(parser.value()?.string()?),
+            Long("ca-file") => client.ca_file = Some(parser.value()?.into()),
+            Long("insecure") => client.insecure = true,
+            Long("timeout") => client.timeout = Some(duration(&mut parser)?),
             Long("wait") => wait = Some(duration(&mut parser)?),
             Value(value) if command.is_none() => command = Some(value.string()?),
             Value(value) => operands.push(value.string()?),
@@ -76,14 +79,20 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     match (command.as_str(), operands.as_slice()) {
         ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
             target: ProbeTarget::from_str(target)?,
-            timeout: timeout.unwrap_or(Duration::from_secs(1)),
+            client: client.build(Duration::from_secs(1))?,
             wait: wait.unwrap_or_default(),
         })),
         ("probe", _) => Err("probe needs one target".into()),
-        _ if timeout.or(wait).is_some() => Err("--timeout and --wait are for probe".into()),
+        _ if wait.is_some() => Err("--wait is for probe".into()),
+        ("lint", _) if client != ClientOptions::default() => {
+            Err("lint takes no options for requests".into())
+        }
         ("watch", [_, ..]) => {
             let nodes: Result<_, String> = operands.iter().map(|it| WatchedNode::new(it)).collect();
-            Ok(Command::Watch(nodes?))
+            Ok(Command::Watch(
+                client.build(Duration::from_secs(2))?,
+                nodes?,
+            ))
         }
         #[cfg(feature = "lint")]
         ("lint", [_, ..]) => Ok(Command::Lint(operands)),

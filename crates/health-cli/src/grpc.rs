@@ -6,28 +6,38 @@ use hyper::body::Bytes;
 use percent_encoding::percent_decode;
 use prost::Message;
 
-use crate::http_client::{BoxError, BufferedResponse, post_http2};
+use crate::http_client::{BoxError, BufferedResponse, Client};
 use crate::probe_result::ProbeResult;
 
 /// Each gRPC message starts with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;
 const SERVING: i32 = 1;
 
-pub(crate) async fn check(url: &Uri, service: &str) -> Result<ProbeResult, BoxError> {
+pub(crate) async fn check(
+    client: &Client,
+    url: &Uri,
+    service: &str,
+) -> Result<ProbeResult, BoxError> {
     // The request and the response have one field each. prost encodes a plain `String` or `i32` as such a message.
     let message = service.to_owned().encode_to_vec();
     let mut body = vec![0];
     body.extend(u32::try_from(message.len())?.to_be_bytes());
     body.extend(message);
     let authority = url.authority().map_or("", |it| it.as_str());
-    let request = Request::post(format!("http://{authority}/grpc.health.v1.Health/Check"))
-        .header("content-type", "application/grpc")
-        .header("te", "trailers")
-        .body(Full::new(Bytes::from(body)))?;
-    match post_http2(request).await {
+    let scheme = url.scheme_str().unwrap_or_default();
+    let request = Request::post(format!(
+        "{scheme}://{authority}/grpc.health.v1.Health/Check"
+    ))
+    .header("content-type", "application/grpc")
+    .header("te", "trailers")
+    .body(Full::new(Bytes::from(body)))?;
+    match client.send_http2(request).await {
         Ok(response) => Ok(judge(&response)),
         // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which does not help.
-        Err(error) if error.is::<hyper::Error>() => Err("no gRPC without TLS at this port".into()),
+        Err(error) if error.is::<hyper::Error>() => Err(match scheme {
+            "https" => "no gRPC at this port".into(),
+            _ => "no gRPC without TLS at this port; for TLS, write grpcs:HOST:PORT".into(),
+        }),
         Err(error) => Err(error),
     }
 }
@@ -36,9 +46,7 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
     if response.status != StatusCode::OK {
         return ProbeResult::failing(format!("{}, not gRPC", response.status));
     }
-    // A response without a message has its status in the headers.
-    let maps = [&response.trailers, &response.headers];
-    let field = |name| maps.into_iter().find_map(|it| it.get(name));
+    let field = |name| response.headers.get(name);
     let status = field("grpc-status").and_then(|it| it.to_str().ok()?.parse().ok());
     match status {
         Some(0) => {}
@@ -82,9 +90,8 @@ mod tests {
             }
             let result = judge(&BufferedResponse {
                 status: StatusCode::OK,
-                headers: HeaderMap::new(),
+                headers: trailers,
                 body: Vec::new(),
-                trailers,
             });
             assert_eq!(result, ProbeResult::failing(reason));
         }

@@ -1,147 +1,201 @@
-//! Sends requests, each on a connection of its own.
+//! Sends requests with the operator's credentials, through the client of `HttpCheck`.
 
 use std::error::Error;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use http::header::{ACCEPT, HOST, LOCATION, USER_AGENT};
-use http::{HeaderMap, Request, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Empty, Full};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::{http1, http2};
+use health_checks::http::{Tls, integration};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Bytes;
+use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use iri_string::types::{UriAbsoluteStr, UriReferenceStr};
-use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
+use tokio::time::timeout_at;
 
-use crate::stream::{ResponseStream, Stream};
-use crate::tls;
+use crate::clock;
 
 pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
 
-/// Enough for the report of a node with thousands of checks. The rest of a body is not read.
-const MAX_BODY_BYTES: usize = 4 << 20;
-/// The limit of curl.
-const MAX_HEADERS: usize = 5000;
-/// The limit of Kubernetes.
-const MAX_REDIRECTS: usize = 10;
+const AGENT: &str = concat!("health/", env!("CARGO_PKG_VERSION"));
+const MAX_HTTP2_BODY_BYTES: usize = 64 << 10;
+/// Remedies that are written for users of `HttpCheck`, and their wording for this command.
+const REMEDIES: [(&str, &str); 4] = [
+    ("`Tls::with_roots_pem`", "--ca-file"),
+    ("; give one by `Tls::client_certificate_pem`", ""),
+    ("; check the log for the reason", ""),
+    (", or raise `redirects`", ""),
+];
+
+/// The options of every command that sends requests.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct ClientOptions {
+    pub(crate) token_file: Option<PathBuf>,
+    /// Each as `NAME: VALUE`.
+    pub(crate) headers: Vec<String>,
+    pub(crate) ca_file: Option<PathBuf>,
+    pub(crate) insecure: bool,
+    pub(crate) timeout: Option<Duration>,
+}
+
+impl ClientOptions {
+    /// Reads the token and the CA file.
+    pub(crate) fn build(&self, default_timeout: Duration) -> Result<Client, String> {
+        Ok(Client {
+            tls: self.tls()?,
+            headers: self.header_map()?,
+            timeout: self.timeout.unwrap_or(default_timeout),
+        })
+    }
+
+    fn tls(&self) -> Result<Tls, String> {
+        let has_secrets = self.token_file.is_some() || !self.headers.is_empty();
+        match (&self.ca_file, self.insecure) {
+            (Some(_), true) => Err("give either --ca-file or --insecure".into()),
+            (Some(file), false) => Tls::with_roots_pem(read(file)?)
+                .map_err(|error| format!("{}: {error}", file.display())),
+            (None, false) if has_secrets => Ok(Tls::default()),
+            // As the kubelet does: a service rarely has a certificate for `localhost` or its pod's address.
+            (None, _) => Ok(Tls::not_verified()),
+        }
+    }
+
+    fn header_map(&self) -> Result<HeaderMap, String> {
+        let mut headers = HeaderMap::new();
+        for header in &self.headers {
+            // The message omits the header, which may be a secret.
+            let (name, value) = parse_header(header).ok_or("write --header 'NAME: VALUE'")?;
+            headers.append(name, value);
+        }
+        if let Some(file) = &self.token_file {
+            let value = bearer(read(file)?.trim())
+                .ok_or_else(|| format!("{} must contain one token", file.display()))?;
+            if headers.insert(AUTHORIZATION, value).is_some() {
+                return Err("give either --token-file or an Authorization header".into());
+            }
+        }
+        headers
+            .entry(USER_AGENT)
+            .or_insert(HeaderValue::from_static(AGENT));
+        Ok(headers)
+    }
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+}
+
+fn parse_header(text: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = text.split_once(':')?;
+    Some((name.parse().ok()?, sensitive(value.trim())?))
+}
+
+fn bearer(token: &str) -> Option<HeaderValue> {
+    sensitive(&format!("Bearer {token}")).filter(|_| !token.is_empty())
+}
+
+fn sensitive(text: &str) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_str(text).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
 
 pub(crate) struct BufferedResponse {
     pub(crate) status: StatusCode,
+    /// With HTTP/2, also the trailers.
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
-    pub(crate) trailers: HeaderMap,
 }
 
-/// Sends `GET url`. Like the kubelet, follows redirects only to the same host, and returns any other redirect
-/// as the response.
-pub(crate) async fn get(url: &Uri, socket: Option<&Path>) -> Result<BufferedResponse, BoxError> {
-    let mut url = url.clone();
-    for _ in 0..=MAX_REDIRECTS {
-        let response = get_once(&url, socket).await?;
-        match redirect(&url, &response)? {
-            Some(next) if next.host() == url.host() => url = next,
-            _ => return Ok(response),
+/// Sends each request on a new connection, with a timeout.
+#[derive(Debug)]
+pub(crate) struct Client {
+    headers: HeaderMap,
+    tls: Tls,
+    timeout: Duration,
+}
+
+impl Client {
+    pub(crate) async fn get(
+        &self,
+        url: &Uri,
+        socket: Option<&Path>,
+    ) -> Result<BufferedResponse, BoxError> {
+        self.send(Method::GET, url, socket, String::new()).await
+    }
+
+    /// Sends a request with the body `json`, which may be empty. A `POST` follows no redirects.
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        url: &Uri,
+        socket: Option<&Path>,
+        json: String,
+    ) -> Result<BufferedResponse, BoxError> {
+        let mut request = Request::builder().method(method).uri(url);
+        if !json.is_empty() {
+            request = request.header(CONTENT_TYPE, "application/json");
+        }
+        let mut request = request.body(json)?;
+        request.headers_mut().extend(self.headers.clone());
+        let exchange = |deadline| integration::send(request, socket, &self.tls, deadline);
+        let (head, body) = self.run(exchange).await?.into_parts();
+        Ok(BufferedResponse {
+            status: head.status,
+            headers: head.headers,
+            body,
+        })
+    }
+
+    pub(crate) async fn send_http2(
+        &self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<BufferedResponse, BoxError> {
+        let url = request.uri().clone();
+        request.headers_mut().extend(self.headers.clone());
+        // HTTP/2 sends the host as a part of the URL.
+        if let Some(host) = request.headers_mut().remove(HOST) {
+            let mut parts = url.clone().into_parts();
+            parts.authority = Some(host.as_bytes().try_into()?);
+            *request.uri_mut() = parts.try_into()?;
+        }
+        self.run(async |deadline| {
+            let stream = TokioIo::new(integration::connect_http2(&url, &self.tls, deadline).await?);
+            let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
+            // Dropping the set aborts the connection task.
+            let mut tasks = JoinSet::new();
+            tasks.spawn(connection);
+            let (mut head, body) = sender.send_request(request).await?.into_parts();
+            let body = Limited::new(body, MAX_HTTP2_BODY_BYTES).collect().await?;
+            head.headers
+                .extend(body.trailers().cloned().unwrap_or_default());
+            Ok(BufferedResponse {
+                status: head.status,
+                headers: head.headers,
+                body: body.to_bytes().into(),
+            })
+        })
+        .await
+    }
+
+    /// Runs `exchange` with the timeout, and words its error for the operator.
+    async fn run<T>(
+        &self,
+        exchange: impl AsyncFnOnce(Instant) -> Result<T, BoxError>,
+    ) -> Result<T, BoxError> {
+        let deadline = clock::now()
+            .checked_add(self.timeout)
+            .ok_or("--timeout is too long")?;
+        match timeout_at(deadline.into(), exchange(deadline)).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(error)) if error.is::<hyper::Error>() => Err(error),
+            Ok(Err(error)) if clock::now() < deadline => {
+                let reword = |text: String, (from, to)| text.replace(from, to);
+                Err(REMEDIES.into_iter().fold(error.to_string(), reword).into())
+            }
+            _ => Err(format!("no answer within {:?}", self.timeout).into()),
         }
     }
-    Err(format!("more than {MAX_REDIRECTS} redirects").into())
-}
-
-async fn get_once(url: &Uri, socket: Option<&Path>) -> Result<BufferedResponse, BoxError> {
-    let authority = url.authority().map_or("", |it| it.as_str());
-    // Unlike `as_str`, `to_string` adds the `/` if the URL has a query but no path.
-    let path = url.path_and_query().map_or("/".into(), ToString::to_string);
-    let request = Request::get(path)
-        .header(HOST, authority)
-        .header(USER_AGENT, concat!("health/", env!("CARGO_PKG_VERSION")))
-        .header(ACCEPT, "*/*")
-        .header("connection", "close")
-        .body(Empty::<Bytes>::new())?;
-    let stream = open(url, socket).await?;
-    let stream = TokioIo::new(ResponseStream::new(stream));
-    let mut http = http1::Builder::new();
-    // Some servers accept `Host`, but not `host`.
-    http.title_case_headers(true);
-    // As tolerant as curl.
-    http.max_headers(MAX_HEADERS)
-        .allow_obsolete_multiline_headers_in_responses(true)
-        .allow_spaces_after_header_name_in_responses(true);
-    let (mut sender, connection) = http.handshake(stream).await?;
-    let response = sender.send_request(request);
-    // Dropping the set aborts the connection task.
-    let mut tasks = JoinSet::new();
-    tasks.spawn(connection);
-    read(response.await?).await
-}
-
-/// Sends `request` over HTTP/2 without TLS.
-pub(crate) async fn post_http2(
-    request: Request<Full<Bytes>>,
-) -> Result<BufferedResponse, BoxError> {
-    let stream = TokioIo::new(connect(request.uri(), 80).await?);
-    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
-    let mut tasks = JoinSet::new();
-    tasks.spawn(connection);
-    read(sender.send_request(request).await?).await
-}
-
-async fn open(url: &Uri, socket: Option<&Path>) -> Result<Box<dyn Stream>, BoxError> {
-    if let Some(socket) = socket {
-        return Ok(Box::new(UnixStream::connect(socket).await?));
-    }
-    if url.scheme_str() == Some("https") {
-        let stream = connect(url, 443).await?;
-        return tls::handshake(url.host().unwrap_or_default(), stream).await;
-    }
-    Ok(Box::new(connect(url, 80).await?))
-}
-
-async fn connect(url: &Uri, default_port: u16) -> Result<TcpStream, BoxError> {
-    let host = url.host().unwrap_or_default();
-    let port = url.port_u16().unwrap_or(default_port);
-    if host.eq_ignore_ascii_case("localhost") {
-        // The service may listen on either address, and `/etc/hosts` may list only the other.
-        let both: [SocketAddr; 2] = [
-            (Ipv4Addr::LOCALHOST, port).into(),
-            (Ipv6Addr::LOCALHOST, port).into(),
-        ];
-        return Ok(TcpStream::connect(&both[..]).await?);
-    }
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    Ok(TcpStream::connect((host, port)).await?)
-}
-
-async fn read(response: http::Response<Incoming>) -> Result<BufferedResponse, BoxError> {
-    let (head, mut body) = response.into_parts();
-    let mut response = BufferedResponse {
-        status: head.status,
-        headers: head.headers,
-        body: Vec::new(),
-        trailers: HeaderMap::new(),
-    };
-    while let Some(frame) = body.frame().await {
-        match frame?.into_data() {
-            Ok(data) => response.body.extend_from_slice(&data),
-            Err(frame) => response.trailers = frame.into_trailers().unwrap_or_default(),
-        }
-        if response.body.len() > MAX_BODY_BYTES {
-            break;
-        }
-    }
-    Ok(response)
-}
-
-/// Returns the target of a redirect; `None` for other responses.
-fn redirect(url: &Uri, response: &BufferedResponse) -> Result<Option<Uri>, BoxError> {
-    let Some(location) = response.headers.get(LOCATION) else {
-        return Ok(None);
-    };
-    if !matches!(response.status.as_u16(), 301 | 302 | 303 | 307 | 308) {
-        return Ok(None);
-    }
-    let base = url.to_string();
-    let resolved = UriReferenceStr::new(location.to_str()?)?
-        .resolve_against(UriAbsoluteStr::new(&base)?)
-        .to_string();
-    Ok(Some(resolved.parse()?))
 }

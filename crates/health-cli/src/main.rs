@@ -9,9 +9,7 @@ mod lint;
 mod probe;
 mod probe_result;
 mod report;
-mod stream;
 mod target;
-mod tls;
 mod watch;
 
 use std::io::{self, Write as _};
@@ -42,9 +40,9 @@ fn run() -> Result<ExitCode, String> {
             let line = format!("{}: {}", probe.target, result.reason);
             (result.passing, one_line(&line, usize::MAX) + "\n")
         }
-        Command::Watch(nodes) => {
+        Command::Watch(client, nodes) => {
             // A closed output, as with `| head`, ends the command normally.
-            let _ = block_on(watch::run(&nodes))?;
+            let _ = block_on(watch::run(&client, &nodes))?;
             (true, String::new())
         }
         #[cfg(feature = "lint")]

@@ -2,19 +2,27 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::arguments::ProbeOptions;
+use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
 use crate::target::ProbeTarget;
-use crate::{clock, grpc, http_client};
+use crate::{clock, grpc};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug)]
+pub(crate) struct ProbeOptions {
+    pub(crate) target: ProbeTarget,
+    pub(crate) client: Client,
+    /// How long failed attempts are retried.
+    pub(crate) wait: Duration,
+}
 
 pub(crate) async fn run(probe: &ProbeOptions) -> ProbeResult {
     let start = clock::now();
     loop {
-        let result = attempt(&probe.target, probe.timeout).await;
+        let result = attempt(&probe.client, &probe.target).await;
         if result.passing || start.elapsed() >= probe.wait {
             return result;
         }
@@ -22,18 +30,13 @@ pub(crate) async fn run(probe: &ProbeOptions) -> ProbeResult {
     }
 }
 
-async fn attempt(target: &ProbeTarget, limit: Duration) -> ProbeResult {
-    let exchange = async {
-        match target {
-            ProbeTarget::Http { url, socket } => {
-                let response = http_client::get(url, socket.as_deref()).await?;
-                Ok(ProbeResult::from_http(response.status, &response.body))
-            }
-            ProbeTarget::Grpc { url, service } => grpc::check(url, service).await,
+async fn attempt(client: &Client, target: &ProbeTarget) -> ProbeResult {
+    let result = match target {
+        ProbeTarget::Http { url, socket } => {
+            let response = client.get(url, socket.as_deref()).await;
+            response.map(|it| ProbeResult::from_http(it.status, &it.body))
         }
+        ProbeTarget::Grpc { url, service } => grpc::check(client, url, service).await,
     };
-    match timeout(limit, exchange).await {
-        Ok(result) => result.unwrap_or_else(|error| ProbeResult::from_error(&*error)),
-        Err(_) => ProbeResult::timed_out(limit),
-    }
+    result.unwrap_or_else(|error| ProbeResult::from_error(&*error))
 }

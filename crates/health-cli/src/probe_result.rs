@@ -1,7 +1,6 @@
 //! Decides whether a response passes, and gives the reason in one line.
 
 use std::error::Error;
-use std::time::Duration;
 
 use http::StatusCode;
 
@@ -31,10 +30,6 @@ impl ProbeResult {
             passing: false,
             ..Self::passing(reason)
         }
-    }
-
-    pub(crate) fn timed_out(limit: Duration) -> Self {
-        Self::failing(format!("no answer within {limit:?}"))
     }
 
     pub(crate) fn from_error(error: &(dyn Error + 'static)) -> Self {

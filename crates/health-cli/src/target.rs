@@ -37,10 +37,14 @@ impl FromStr for ProbeTarget {
                 socket: Some(socket.into()),
             });
         }
-        if let Some(rest) = text.strip_prefix("grpc:") {
-            let url = url(&format!("http://{}", rest.trim_start_matches('/')), shown)?;
+        if let Some((kind @ ("grpc" | "grpcs"), rest)) = text.split_once(':') {
+            let scheme = if kind == "grpcs" { "https" } else { "http" };
+            let url = url(
+                &format!("{scheme}://{}", rest.trim_start_matches('/')),
+                shown,
+            )?;
             if url.port().is_none() {
-                return Err(format!("`{shown}` has no port; write grpc:HOST:PORT"));
+                return Err(format!("`{shown}` has no port; write {kind}:HOST:PORT"));
             }
             let service = url.path().trim_start_matches('/').to_owned();
             return Ok(Self::Grpc { url, service });
@@ -81,10 +85,7 @@ fn url(url: &str, shown: &str) -> Result<Uri, String> {
         return Err(format!("`{shown}` has no host"));
     };
     if authority.as_str().contains('@') {
-        return Err(
-            "credentials in a URL are not sent; probe a path that needs none, such as /ready"
-                .to_owned(),
-        );
+        return Err("credentials in a URL are not sent; give --token-file or --header".to_owned());
     }
     // The crate `http` ignores an invalid port such as 80800, so the probe would go to port 80.
     if authority.port().is_none() && authority.as_str() != authority.host() {
@@ -99,15 +100,16 @@ impl fmt::Display for ProbeTarget {
         let (Self::Http { url, .. } | Self::Grpc { url, .. }) = self;
         let authority = url.authority().map_or("", |it| it.as_str());
         let path = url.path();
+        let scheme = url.scheme_str().unwrap_or_default();
+        let grpc = if scheme == "https" { "grpcs" } else { "grpc" };
         match self {
-            Self::Grpc { service, .. } if service.is_empty() => write!(f, "grpc:{authority}"),
-            Self::Grpc { service, .. } => write!(f, "grpc:{authority}/{service}"),
+            Self::Grpc { service, .. } if service.is_empty() => write!(f, "{grpc}:{authority}"),
+            Self::Grpc { service, .. } => write!(f, "{grpc}:{authority}/{service}"),
             Self::Http {
                 socket: Some(socket),
                 ..
             } => write!(f, "unix:{}:{path}", socket.display()),
             Self::Http { .. } => {
-                let scheme = url.scheme_str().unwrap_or_default();
                 write!(f, "{scheme}://{authority}{path}")
             }
         }
@@ -127,6 +129,7 @@ mod tests {
             ("unix:/run/a.sock", "unix:/run/a.sock:/health"),
             ("unix:a.sock:/ready", "unix:a.sock:/ready"),
             ("grpc:localhost:50051", "grpc:localhost:50051"),
+            ("grpcs://a:1/b", "grpcs:a:1/b"),
             ("grpc://[::1]:50051/shop.Cart", "grpc:[::1]:50051/shop.Cart"),
         ] {
             let target: ProbeTarget = text.parse().unwrap();
@@ -147,7 +150,7 @@ mod tests {
             ("grpc::50051", "no host"),
             ("http://a b/", "cannot be read"),
             ("http://host:80800/", "no valid port"),
-            ("http://user:secret@host/", "a path that needs none"),
+            ("http://user:secret@host/", "--token-file"),
         ] {
             let error = text.parse::<ProbeTarget>().unwrap_err();
             assert!(!error.contains("secret"), "{error}");

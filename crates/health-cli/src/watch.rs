@@ -9,24 +9,23 @@ use futures_util::stream::{self, StreamExt as _};
 use http::Uri;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::clock;
-use crate::http_client::{self, BoxError, BufferedResponse};
+use crate::http_client::{BoxError, BufferedResponse, Client};
 use crate::probe_result::ProbeResult;
 use crate::report::RemoteReport;
 use crate::target::{ProbeTarget, without_secrets};
+use crate::{clock, grpc};
 use table::{Table, WatchRow};
 
 /// The time between a response of a node and the next request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Switches to the alternate screen, hides the cursor and disables line wrapping.
 const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
-/// A node to watch, by HTTP.
+/// A node to watch.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WatchedNode {
     /// The target as the user wrote it, without `http://` and the query, which may contain secrets.
@@ -38,18 +37,13 @@ impl WatchedNode {
     pub(crate) fn new(text: &str) -> Result<Self, String> {
         let target = text.parse()?;
         let text = without_secrets(text);
-        if matches!(target, ProbeTarget::Grpc { .. }) {
-            return Err(format!(
-                "`{text}`: watch reads reports, which gRPC does not have; write http://HOST:PORT"
-            ));
-        }
         let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
         Ok(Self { label, target })
     }
 }
 
 /// Shows the nodes until a signal arrives or the output is closed.
-pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
+pub(crate) async fn run(client: &Client, nodes: &[WatchedNode]) -> io::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let is_terminal = io::stdout().is_terminal();
@@ -57,7 +51,7 @@ pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
         print(ENTER_SCREEN)?;
     }
     let ended = tokio::select! {
-        ended = show(nodes, is_terminal) => ended,
+        ended = show(client, nodes, is_terminal) => ended,
         _ = interrupt.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
     };
@@ -67,14 +61,18 @@ pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
     ended
 }
 
-async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
+async fn show(client: &Client, nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
     let has_colors = std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
     let mut table = Table::new(nodes.len());
     // Each node is polled independently, so one that hangs does not delay the others.
     let mut updates = stream::select_all(nodes.iter().enumerate().map(|(index, node)| {
         Box::pin(stream::unfold(Duration::ZERO, move |pause| async move {
             sleep(pause).await;
-            Some(((index, fetch_rows(node).await), POLL_INTERVAL))
+            let rows = fetch_rows(client, node).await.unwrap_or_else(|error| {
+                let reason = ProbeResult::from_error(&*error).reason;
+                vec![WatchRow::for_node(&node.label, "unreachable", &reason)]
+            });
+            Some(((index, rows), POLL_INTERVAL))
         }))
     }));
     while let Some((index, rows)) = updates.next().await {
@@ -107,33 +105,33 @@ fn print(text: &str) -> io::Result<()> {
 }
 
 /// The rows of a node: its own, one for each check, and one for its shutdown.
-async fn fetch_rows(node: &WatchedNode) -> Vec<WatchRow> {
-    let ProbeTarget::Http { url, socket } = &node.target else {
-        return Vec::new();
-    };
-    let exchange = async {
-        let response = http_client::get(url, socket.as_deref()).await?;
-        let mut rows = rows(&node.label, &response);
-        if rows.first().is_some_and(|row| row.status == "stopping") {
-            // The row is left out if the node serves no report of its shutdown.
-            let report = http_client::get(&shutdown_url(url)?, socket.as_deref()).await;
-            rows.extend(report.ok().and_then(|it| phase(&node.label, &it.body)));
+async fn fetch_rows(client: &Client, node: &WatchedNode) -> Result<Vec<WatchRow>, BoxError> {
+    let (url, socket) = match &node.target {
+        ProbeTarget::Http { url, socket } => (url, socket.as_deref()),
+        ProbeTarget::Grpc { url, service } => {
+            let result = grpc::check(client, url, service).await?;
+            return Ok(vec![plain_row(&node.label, &result)]);
         }
-        Ok::<_, BoxError>(rows)
     };
-    let reason = match timeout(TIMEOUT, exchange).await {
-        Ok(Ok(rows)) => return rows,
-        Ok(Err(error)) => ProbeResult::from_error(&*error).reason,
-        Err(_) => ProbeResult::timed_out(TIMEOUT).reason,
-    };
-    vec![WatchRow::for_node(&node.label, "unreachable", &reason)]
+    let mut rows = rows(&node.label, &client.get(url, socket).await?);
+    if rows.first().is_some_and(|row| row.status == "stopping") {
+        // The row is left out if the node serves no report of its shutdown.
+        let report = client.get(&shutdown_url(url)?, socket).await;
+        rows.extend(report.ok().and_then(|it| phase(&node.label, &it.body)));
+    }
+    Ok(rows)
+}
+
+/// The row of a node that sends no report.
+fn plain_row(node: &str, result: &ProbeResult) -> WatchRow {
+    let status = if result.passing { "ok" } else { "fail" };
+    WatchRow::for_node(node, status, &result.reason)
 }
 
 fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
-    let result = ProbeResult::from_http(response.status, &response.body);
     let Some(report) = RemoteReport::parse(&response.body) else {
-        let status = if result.passing { "ok" } else { "fail" };
-        return vec![WatchRow::for_node(node, status, &result.reason)];
+        let result = ProbeResult::from_http(response.status, &response.body);
+        return vec![plain_row(node, &result)];
     };
     let message = report.message.as_deref().unwrap_or_default();
     let own = WatchRow::for_node(node, &report.status, message);

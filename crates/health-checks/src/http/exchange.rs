@@ -1,7 +1,9 @@
 //! Sends a request, and follows redirects.
 
 use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Instant;
 
@@ -9,7 +11,6 @@ use http::{HeaderMap, StatusCode};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
@@ -17,16 +18,14 @@ use super::address_guard::is_guarded;
 use super::failure::HttpFailure;
 use super::redirect::{self, RedirectError};
 use super::request::RequestTemplate;
-use super::stream::ResponseStream;
-use super::tls::{ClientCertificate, Tls, Verification};
+use super::stream::{MAX_HEAD_BYTES, MAX_HEADERS, ResponseStream, Stream};
+use super::tls::{Tls, Verification};
+use super::tls_failure::ClientCertificate;
 use super::url::Url;
 use crate::net::connect::connect;
 use crate::resolver::Resolver;
 
 const MAX_BODY_BYTES: usize = 64 << 10;
-/// The limit of curl.
-pub(super) const MAX_HEAD_BYTES: usize = 300 << 10;
-pub(super) const MAX_HEADERS: usize = 1000;
 /// The maximum size of a one-byte chunk, including its framing.
 const CHUNK_BYTES: usize = 8;
 
@@ -35,7 +34,11 @@ pub(super) struct Client {
     pub(super) max_redirects: u8,
     pub(super) allow_link_local: bool,
     pub(super) tls: Tls,
-    resolver: Resolver,
+    /// Treats a redirect to another host as the final response.
+    pub(super) same_host_only: bool,
+    /// Connects to this Unix socket, instead of the host of the URL.
+    pub(super) socket: Option<PathBuf>,
+    pub(super) resolver: Resolver,
 }
 
 impl Default for Client {
@@ -45,6 +48,8 @@ impl Default for Client {
             max_redirects: 0,
             allow_link_local: false,
             tls: Tls::default(),
+            same_host_only: false,
+            socket: None,
             resolver: Resolver::default(),
         }
     }
@@ -69,9 +74,12 @@ pub(super) struct BodyPrefix {
     pub(super) complete: bool,
 }
 
-/// TCP with or without TLS.
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+pub(super) struct Transport {
+    pub(super) stream: Box<dyn Stream>,
+    remote: Option<SocketAddr>,
+    tls: Verification,
+    client_certificate: ClientCertificate,
+}
 
 impl Client {
     /// Sends `request`, follows redirects, and returns the last response. Cancel safe: dropping the
@@ -85,8 +93,9 @@ impl Client {
         let mut response = self.send(url, request, deadline).await?;
         if self.max_redirects > 0 {
             let (mut url, mut request) = (url.clone(), request.clone());
-            while let Some((next_url, next_request)) =
-                redirect::next(&url, &request, response.status, &response.headers)?
+            while !(self.same_host_only && redirect::leaves_host(&url, &response.headers))
+                && let Some((next_url, next_request)) =
+                    redirect::next(&url, &request, response.status, &response.headers)?
             {
                 let redirects = response.redirects;
                 if redirects == self.max_redirects {
@@ -101,13 +110,21 @@ impl Client {
         Ok(response)
     }
 
-    /// Sends one request on a new connection.
-    async fn send(
+    /// Opens a connection. With TLS, it offers `protocol` by ALPN.
+    pub(super) async fn open(
         &self,
         url: &Url,
-        request: &RequestTemplate,
+        protocol: &[u8],
         deadline: Instant,
-    ) -> Result<FetchedResponse, HttpFailure> {
+    ) -> Result<Transport, HttpFailure> {
+        if let Some(socket) = &self.socket {
+            return Ok(Transport {
+                stream: connect_unix(socket).await.map_err(HttpFailure::Socket)?,
+                remote: None,
+                tls: Verification::None,
+                client_certificate: ClientCertificate::NotRequested,
+            });
+        }
         let refused = if self.allow_link_local {
             |_| false
         } else {
@@ -121,7 +138,7 @@ impl Client {
             let host = url.endpoint().host();
             let session = self
                 .tls
-                .handshake(host, stream, &[b"http/1.1"], deadline)
+                .handshake(host, stream, &[protocol], deadline)
                 .await?;
             tls = self.tls.verification();
             client_certificate = session.client_certificate;
@@ -129,6 +146,27 @@ impl Client {
         } else {
             Box::new(stream)
         };
+        Ok(Transport {
+            stream,
+            remote,
+            tls,
+            client_certificate,
+        })
+    }
+
+    /// Sends one request on a new connection.
+    async fn send(
+        &self,
+        url: &Url,
+        request: &RequestTemplate,
+        deadline: Instant,
+    ) -> Result<FetchedResponse, HttpFailure> {
+        let Transport {
+            stream,
+            remote,
+            tls,
+            client_certificate,
+        } = self.open(url, b"http/1.1", deadline).await?;
         let request = request.message(url).ok_or(HttpFailure::Host)?;
         let (head, body) = exchange(stream, request, self.max_body_bytes, deadline)
             .await
@@ -146,6 +184,16 @@ impl Client {
     }
 }
 
+#[cfg(unix)]
+async fn connect_unix(socket: &Path) -> io::Result<Box<dyn Stream>> {
+    Ok(Box::new(tokio::net::UnixStream::connect(socket).await?))
+}
+
+#[cfg(not(unix))]
+fn connect_unix(_: &Path) -> impl Future<Output = io::Result<Box<dyn Stream>>> {
+    std::future::ready(Err(io::ErrorKind::Unsupported.into()))
+}
+
 /// Sends `request`, and reads the response with at most `max_bytes` of its body.
 async fn exchange(
     stream: Box<dyn Stream>,
@@ -156,7 +204,6 @@ async fn exchange(
     let bytes = max_bytes
         .saturating_mul(CHUNK_BYTES)
         .saturating_add(2 * MAX_HEAD_BYTES);
-    // As tolerant as curl.
     let (mut sender, connection) = http1::Builder::new()
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)

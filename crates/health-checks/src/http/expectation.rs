@@ -8,7 +8,8 @@ use memchr::memmem;
 
 use super::exchange::{BodyPrefix, FetchedResponse};
 use super::request::header_name;
-use super::tls::{ClientCertificate, Verification};
+use super::tls::Verification;
+use super::tls_failure::ClientCertificate;
 use crate::invalid::InvalidCheck;
 
 /// The expected status, headers and body of a response.

@@ -6,11 +6,9 @@ use std::io;
 use health_core::Outcome;
 use thiserror::Error;
 
-use super::exchange::{MAX_HEAD_BYTES, MAX_HEADERS};
 use super::redirect::RedirectError;
-use super::stream::TooManyBytes;
-use super::tls::ClientCertificate;
-use super::tls_failure::TlsFailure;
+use super::stream::{MAX_HEAD_BYTES, MAX_HEADERS, TooManyBytes};
+use super::tls_failure::{ClientCertificate, TlsFailure};
 use crate::net::connect::ConnectError;
 
 /// Each message is shown after the method and URL of the request.
@@ -30,6 +28,8 @@ pub(super) enum HttpFailure {
     Redirect(#[from] RedirectError),
     #[error("its host cannot be sent; correct the URL")]
     Host,
+    #[error("cannot connect to the socket: {0}")]
+    Socket(io::Error),
 }
 
 /// With TLS 1.3, a server refuses a client after the handshake, so that the first read fails.

@@ -8,14 +8,13 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 
 use super::exchange::Client;
 use super::expectation::Expectation;
-use super::request::RequestTemplate;
+use super::request::{NAME, RequestTemplate};
 use super::tls::Tls;
 use super::url::Url;
 use crate::clock;
 use crate::invalid::InvalidCheck;
 use crate::net::connect::deadline;
 
-pub(super) const NAME: &str = "http";
 const MAX_REDIRECTS: u8 = 20;
 /// Limits `max_body_bytes`, so that a mistake does not fill the memory.
 const MAX_BODY_BYTES: usize = 64 << 20;
@@ -27,8 +26,9 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// degraded.
 ///
 /// - **Connections**: each run opens a new one.
-/// - **Responses** that curl accepts are accepted. Exceptions are HTTP/2, and certificates without a
-///   subject alternative name.
+/// - **Responses** must be HTTP/1.0 or HTTP/1.1. Malformed headers are ignored, and the server may
+///   respond before it reads the request.
+/// - **Server certificates** need a subject alternative name.
 /// - **Client certificates**: see [`Tls::client_certificate_pem`].
 /// - **Redirects** are not followed by default. If they are, it is never from HTTPS to HTTP, and
 ///   credentials and headers are not sent to another origin.

@@ -16,6 +16,8 @@ mod exchange;
 mod expectation;
 mod failure;
 mod http_check;
+#[doc(hidden)]
+pub mod integration;
 mod redirect;
 mod request;
 mod stream;

@@ -48,6 +48,18 @@ pub(super) fn next(
     Ok(Some((target, request)))
 }
 
+/// Whether the header `location` names another host than that of `url`.
+pub(super) fn leaves_host(url: &Url, headers: &HeaderMap) -> bool {
+    let target = headers
+        .get(LOCATION)
+        .and_then(|it| url.redirected(it.as_bytes()).ok());
+    target.is_some_and(|it| {
+        !it.endpoint()
+            .host()
+            .eq_ignore_ascii_case(url.endpoint().host())
+    })
+}
+
 fn is_redirect(status: StatusCode) -> bool {
     matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308)
 }

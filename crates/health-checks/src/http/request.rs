@@ -6,10 +6,10 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
-use super::http_check::NAME;
 use super::url::Url;
 use crate::invalid::InvalidCheck;
 
+pub(super) const NAME: &str = "http";
 const AGENT: &str = concat!("health-checks/", env!("CARGO_PKG_VERSION"));
 /// Set by the check itself.
 const FRAMING: [HeaderName; 6] = [
@@ -24,7 +24,7 @@ const FRAMING: [HeaderName; 6] = [
 #[derive(Clone, Default)]
 pub(super) struct RequestTemplate {
     pub(super) method: Method,
-    headers: HeaderMap,
+    pub(super) headers: HeaderMap,
     pub(super) body: String,
 }
 

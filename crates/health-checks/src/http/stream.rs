@@ -7,26 +7,24 @@ use std::task::{Context, Poll, ready};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Bytes that are replaced in a response: position, byte, and replacement.
-const REPLACED: [(usize, u8, u8); 2] = [
-    ("HTTP/1.".len(), b'0', b'1'),
-    ("HTTP/1.1 200".len(), b'\t', b' '),
-];
+pub(super) const MAX_HEAD_BYTES: usize = 300 << 10;
+pub(super) const MAX_HEADERS: usize = 1000;
+
+/// TCP, TLS or a Unix socket.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 #[derive(Debug, Error)]
 #[error("more than {0} bytes in one response")]
 pub(super) struct TooManyBytes(usize);
 
-/// A connection on which hyper reads responses that it would refuse, but curl accepts:
+/// Lets hyper read the responses of simple servers, such as a loop around `nc`:
 ///
 /// - The server may respond before it has read the request. Reading starts when the request is being
 ///   sent, because hyper refuses earlier responses.
 /// - It may then close the connection while the request is being sent. Errors of writing are ignored,
 ///   as the response may have arrived. If it has not, reading fails.
 /// - It may close the connection without ending TLS.
-/// - It may send chunks with HTTP/1.0. So hyper reads `HTTP/1.1`; for a single response, nothing else
-///   depends on it.
-/// - It may send a tab after the status code.
 ///
 /// The number of bytes is limited, because hyper reads any number of interim responses (1xx).
 pub(super) struct ResponseStream<S> {
@@ -62,14 +60,6 @@ impl<S: AsyncRead + Unpin> AsyncRead for ResponseStream<S> {
         match ready!(Pin::new(&mut self.stream).poll_read(cx, buf)) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
             read => read?,
-        }
-        for (position, byte, replacement) in REPLACED {
-            if let Some(at) = position.checked_sub(self.received)
-                && let Some(found) = buf.filled_mut().get_mut(before + at)
-                && *found == byte
-            {
-                *found = replacement;
-            }
         }
         self.received += buf.filled().len() - before;
         if self.received > self.limit {

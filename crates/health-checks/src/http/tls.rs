@@ -18,7 +18,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, SignatureScheme};
 
 use super::chain::{self, ChainCertificate};
-use super::tls_failure::TlsFailure;
+use super::tls_failure::{ClientCertificate, TlsFailure};
 use super::tls_verifier::{NotVerified, Verified};
 use crate::invalid::InvalidCheck;
 use crate::single_flight::SingleFlight;
@@ -57,16 +57,6 @@ struct Trust {
 pub(super) struct Session {
     pub(super) stream: TlsStream<TcpStream>,
     pub(super) client_certificate: ClientCertificate,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum ClientCertificate {
-    /// The server did not request one.
-    #[default]
-    NotRequested,
-    /// The server requested one, but there is none.
-    Missing,
-    Presented,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

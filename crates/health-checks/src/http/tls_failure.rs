@@ -12,8 +12,17 @@ use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription as Alert, CertificateError, Error as TlsError};
 
 use super::certificate::{date, days_between};
-use super::tls::ClientCertificate;
 use super::tls_verifier::{BadAuthority, SelfSigned};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum ClientCertificate {
+    /// The server did not request one.
+    #[default]
+    NotRequested,
+    /// The server requested one, but there is none.
+    Missing,
+    Presented,
+}
 
 /// Each message is shown after the name of the endpoint.
 #[derive(Debug, Error)]

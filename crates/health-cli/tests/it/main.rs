@@ -8,6 +8,7 @@
 #[cfg(feature = "lint")]
 mod lint;
 mod probe;
+mod protected;
 mod watch;
 
 use std::process::{Command, Output};

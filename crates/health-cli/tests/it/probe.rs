@@ -22,7 +22,7 @@ use crate::health;
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nup";
 
 /// Runs `health probe`, and returns its exit code and its line of output.
-fn probe(arguments: &[&str]) -> (i32, String) {
+pub(crate) fn probe(arguments: &[&str]) -> (i32, String) {
     // A loaded machine may take longer than the default.
     let long_timeout = ["probe", "--timeout", "1m"];
     let output = health(&[&long_timeout, arguments].concat());
@@ -116,7 +116,11 @@ fn redirects_are_followed_as_by_kubernetes() {
     for (path, code, reason) in [
         ("/old/health", 0, "200 OK: /new?full is here"),
         ("/away", 0, "302 Found"),
-        ("/loop", 1, "more than 10 redirects"),
+        (
+            "/loop",
+            1,
+            "is redirected more than 10 times; remove the loop",
+        ),
     ] {
         let url = format!("http://localhost:{port}{path}");
         assert_eq!(probe(&[&url]), (code, format!("{url}: {reason}")));
@@ -172,7 +176,7 @@ fn localhost_is_found_by_either_address_family() {
 }
 
 #[test]
-fn headers_are_read_as_by_curl() {
+fn nonstandard_headers_are_tolerated() {
     let many = "x: y\r\n".repeat(500);
     for headers in [&many, "Server : x\r\n", "x: y\r\n  folded\r\n"] {
         let port =
@@ -189,7 +193,7 @@ fn a_service_that_comes_up_is_waited_for() {
     let (code, line) = probe(&[&url, "--wait", "200ms"]);
     assert_eq!(code, 1);
     assert!(
-        line.contains("Connection refused"),
+        line.contains("refuses connections"),
         "the last reason: {line}"
     );
 
@@ -229,7 +233,7 @@ fn wrong_usage_exits_with_code_2() {
         &["probe", "local\nhost:80"],
         &["probe", "http://localhost/", "--timeout", "soon"],
         &["probe", "http://localhost/", "--retries", "3"],
-        &["watch", "http://localhost/", "--timeout", "1s"],
+        &["watch", "http://localhost/", "--wait", "1s"],
         &["other"],
         &[],
     ] {

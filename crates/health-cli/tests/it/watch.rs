@@ -17,14 +17,14 @@ use health_testkit::server::free_port;
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-fn watch(urls: &[&str], stdout: impl Into<Stdio>) -> Child {
+pub(crate) fn watch(urls: &[&str], stdout: impl Into<Stdio>) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_health"));
     command.arg("watch").args(urls);
     command.stdout(stdout).spawn().unwrap()
 }
 
 /// Sends SIGINT, as Ctrl-C does, and expects a clean exit.
-fn interrupt(mut child: Child) {
+pub(crate) fn interrupt(mut child: Child) {
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }

@@ -2,12 +2,12 @@
 
 mod chain;
 mod client_certificate;
-mod curl;
 mod dns;
 mod hostile;
 mod http;
 mod leaks;
 mod nginx;
+mod nonstandard;
 mod tcp;
 mod tls;
 mod unix_socket;

@@ -1,0 +1,178 @@
+//! Tokens, headers and the verification of certificates.
+
+use std::io::Write as _;
+use std::sync::Arc;
+
+use health_core::Health;
+use health_http::{HealthServer, Token};
+use health_testkit::authority::Authority;
+use health_testkit::harness::until;
+use health_testkit::raw;
+use tempfile::{NamedTempFile, TempPath};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::{TlsAcceptor, rustls};
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
+
+use crate::health;
+use crate::probe::probe;
+use crate::watch::{interrupt, watch};
+
+const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+
+/// Writes `line` to a file, and returns the file and `OPTION=FILE`.
+fn file_option(option: &str, line: &str) -> (TempPath, String) {
+    let mut file = NamedTempFile::new().unwrap();
+    writeln!(file, "{line}").unwrap();
+    let argument = format!("{option}={}", file.path().display());
+    (file.into_temp_path(), argument)
+}
+
+/// Terminates TLS for `localhost` in front of the port `backend`.
+async fn tls_proxy(authority: &Authority, protocol: &str, backend: u16) -> u16 {
+    let identity = authority.issue("localhost", 60);
+    let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .unwrap();
+    config.alpn_protocols = vec![protocol.into()];
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            if let Ok(mut client) = acceptor.accept(stream).await {
+                let mut server = TcpStream::connect(("127.0.0.1", backend)).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+            }
+        }
+    });
+    port
+}
+
+fn serve_grpc(health: &Health) -> u16 {
+    let authenticate = |request: tonic::Request<()>| match request.metadata().get("authorization") {
+        Some(value) if *value == format!("Bearer {TOKEN}") => Ok(request),
+        _ => Err(tonic::Status::unauthenticated("Unauthorized")),
+    };
+    let service = InterceptedService::new(health_grpc::HealthService::new(health), authenticate);
+    let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = incoming.local_addr().unwrap().port();
+    tokio::spawn(
+        Server::builder()
+            .add_service(service)
+            .serve_with_incoming(incoming),
+    );
+    port
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn credentials_are_sent_only_to_a_verified_server() {
+    let health = Health::new();
+    health.start().unwrap();
+    let server = HealthServer::builder(&health).service(|it| it.token(Token::new(TOKEN).unwrap()));
+    let server = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
+    let authority = Authority::new();
+    let http = tls_proxy(
+        &authority,
+        "http/1.1",
+        server.local_addr().tcp().unwrap().port(),
+    )
+    .await;
+    let grpc = tls_proxy(&authority, "h2", serve_grpc(&health)).await;
+    let (_token_file, token) = file_option("--token-file", TOKEN);
+    let (_ca_file, ca) = file_option("--ca-file", &authority.root);
+    let (_other_file, other_ca) = file_option("--ca-file", &Authority::new().root);
+    let header = format!("--header=Authorization: Bearer {TOKEN}");
+
+    for (target, passed) in [
+        (format!("https://localhost:{http}"), "healthy"),
+        (format!("grpcs:localhost:{grpc}"), "SERVING"),
+    ] {
+        let wrong_name = target.replace("localhost", "127.0.0.1");
+        for (arguments, code, reason) in [
+            (&[target.as_str()][..], 1, "Unauthorized"),
+            (&[&target, &token], 1, "--ca-file"),
+            (&[&target, &header], 1, "--ca-file"),
+            (&[&target, &other_ca], 1, "--ca-file"),
+            (&[&wrong_name, &token, &ca], 1, "is not for 127.0.0.1"),
+            (&[&target, &token, &ca], 0, ""),
+            (&[&target, &header, &ca], 0, ""),
+            (&[&target, &token, "--insecure"], 0, ""),
+        ] {
+            let (exit, line) = probe(arguments);
+            assert!(
+                exit == code && line.contains(reason),
+                "{arguments:?}: {line}"
+            );
+        }
+        let output = NamedTempFile::new().unwrap();
+        let child = watch(
+            &[&target, &token, &ca, "--timeout=1m"],
+            output.reopen().unwrap(),
+        );
+        until(passed, || {
+            std::fs::read_to_string(output.path())
+                .unwrap()
+                .contains(passed)
+        });
+        interrupt(child);
+    }
+}
+
+#[test]
+fn credentials_do_not_follow_a_redirect_to_another_origin() {
+    // Redirects `/PORT` to that port, and otherwise counts the secrets in the request.
+    let serve = || {
+        raw::serve_http(|mut stream, head| {
+            let _ = match head.split(' ').nth(1).unwrap().trim_start_matches('/') {
+                "" => write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\n\r\n{}",
+                    head.matches(TOKEN).count()
+                ),
+                port => write!(
+                    stream,
+                    "HTTP/1.1 307 x\r\nlocation: //localhost:{port}/\r\n\r\n"
+                ),
+            };
+        })
+    };
+    let (own, other) = (serve(), serve());
+    let (_file, token) = file_option("--token-file", TOKEN);
+    for (port, secrets) in [(own, 2), (other, 0)] {
+        let url = format!("http://localhost:{own}/{port}");
+        let (_, line) = probe(&[&url, &token, &format!("--header=x-key: {TOKEN}")]);
+        assert_eq!(line, format!("{url}: 200 OK: {secrets}"));
+    }
+}
+
+#[test]
+fn unusable_credentials_are_refused_without_being_shown() {
+    let (_empty_file, empty) = file_option("--token-file", "");
+    let (_long_file, two_lines) = file_option("--token-file", "hunter2\nhunter2");
+    let (_ca_file, no_pem) = file_option("--ca-file", "hunter2");
+    for option in [
+        "--header=hunter2",
+        "--token-file=absent",
+        &empty,
+        &two_lines,
+        &no_pem,
+    ] {
+        let output = health(&["probe", "http://localhost:1/", option]);
+        assert_eq!(output.status.code(), Some(2), "{option}");
+        assert!(
+            !String::from_utf8(output.stderr)
+                .unwrap()
+                .contains("hunter2")
+        );
+    }
+}
