@@ -14,6 +14,8 @@ use health_core::{Health, ReporterSpec};
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
 
+#[cfg(feature = "admin")]
+use crate::admin::{audit, commands, executor, state::Admin};
 use crate::client::StoreClient;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
@@ -29,11 +31,15 @@ use crate::store::{Store, Timings};
 const MIN_LEASE: Duration = Duration::from_millis(100);
 /// The longest lease, and the longest interval.
 const MAX_PERIOD: Duration = Duration::from_hours(1);
+/// The shortest audit key, in bytes.
+const MIN_AUDIT_KEY: usize = 16;
 
 /// The options of a member. Its name is the [node id](health_core::HealthBuilder::node_id).
 #[must_use = "call `join`"]
 pub struct ClusterBuilder {
     health: Health,
+    #[cfg(feature = "admin")]
+    audit_keys: Vec<Vec<u8>>,
     peers: Option<String>,
     advertise: Option<String>,
     lease: Option<Duration>,
@@ -60,6 +66,9 @@ pub enum JoinError {
     /// An address is advertised without a listener.
     #[error("`advertise` has no effect without a listener; add `peers`")]
     NoListener,
+    /// An audit key is too short.
+    #[error("the audit key has {0} bytes; at least {MIN_AUDIT_KEY} are required")]
+    AuditKey(usize),
     /// The peer listener cannot start.
     #[error("cannot listen for peers on {0}: {1}")]
     Listen(String, #[source] io::Error),
@@ -82,6 +91,8 @@ impl Cluster {
     pub fn builder(health: &Health) -> ClusterBuilder {
         ClusterBuilder {
             health: health.clone(),
+            #[cfg(feature = "admin")]
+            audit_keys: Vec::new(),
             peers: None,
             advertise: None,
             lease: None,
@@ -93,6 +104,16 @@ impl Cluster {
 }
 
 impl ClusterBuilder {
+    /// Keeps the latest 1,000 audit entries in the store, chained by an HMAC with `key`. All members need the same
+    /// key, of at least 16 bytes; white space around it is ignored. Without a key, entries are only `tracing` events.
+    ///
+    /// To rotate the key, call this with the old key and then with the new one: the last key signs, and all verify.
+    #[cfg(feature = "admin")]
+    pub fn audit_key(mut self, key: impl AsRef<[u8]>) -> Self {
+        self.audit_keys.push(key.as_ref().trim_ascii().to_vec());
+        self
+    }
+
     /// Listens for the other members on `address`, such as `[::]:7800`. While the store is down, the members keep
     /// their [budgets](Cluster::budget) by querying each other there.
     ///
@@ -155,6 +176,10 @@ impl ClusterBuilder {
     /// An option is invalid, the listener cannot start, or the node has joined already. A store that fails is not an
     /// error: each call times out after an interval, and the check `cluster` reports the cause.
     pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
+        #[cfg(feature = "admin")]
+        if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {
+            return Err(JoinError::AuditKey(key.len()));
+        }
         let (mut listener, mut endpoint) = (None, None);
         if let Some(address) = &self.peers {
             let failed = |error| JoinError::Listen(address.clone(), error);
@@ -185,6 +210,17 @@ impl ClusterBuilder {
         cluster
             .health
             .attach(NAME, ClusterExtension(Arc::clone(&cluster.shared)))?;
+        #[cfg(feature = "admin")]
+        {
+            let shared = || Arc::clone(&cluster.shared);
+            cluster
+                .health
+                .attach(commands::NAME, commands::AdminExtension(shared()))?;
+            driver.tasks.extend([
+                audit::run(shared()).boxed(),
+                executor::run(shared()).boxed(),
+            ]);
+        }
         cluster.health.spawn(driver.run());
         Ok(cluster)
     }
@@ -212,6 +248,8 @@ impl ClusterBuilder {
         let (sender, commands) = watch::channel(ElectionCommand::StepDown);
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),
+            #[cfg(feature = "admin")]
+            admin: Admin::new(&self.audit_keys),
             redaction: redaction(&health),
             state: Mutex::new(State::new(me.clone(), timings)),
             me,

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::clock::Clock;
-use crate::store::{Store, StoreError, Version};
+use crate::store::{Records, Store, StoreError, Version};
 
 /// The pause after a refusal. It doubles with each further one.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
@@ -66,15 +66,22 @@ impl StoreClient {
         Ok(Some((record.version, value)))
     }
 
+    pub(crate) async fn records(
+        &self,
+        prefix: &str,
+        limit: Duration,
+    ) -> Result<Records, StoreError> {
+        self.call("list", prefix, limit, self.store.list(prefix))
+            .await
+    }
+
     /// Leaves out unreadable records.
     pub(crate) async fn list<T: DeserializeOwned>(
         &self,
         prefix: &str,
         limit: Duration,
     ) -> Result<Vec<T>, StoreError> {
-        let records = self
-            .call("list", prefix, limit, self.store.list(prefix))
-            .await?;
+        let records = self.records(prefix, limit).await?;
         Ok(records
             .values()
             .filter_map(|record| serde_json::from_slice(&record.value).ok())

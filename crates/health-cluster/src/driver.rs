@@ -61,6 +61,8 @@ impl Driver {
             .store
             .delete(&shared.me.key(), shared.timings.interval)
             .await;
+        #[cfg(feature = "admin")]
+        let _ = timeout(shared.timings.interval, crate::admin::audit::flush(shared)).await;
     }
 }
 
@@ -72,6 +74,8 @@ impl Drop for Cleanup<'_> {
         self.0.lock().leader = None;
         if let Some(health) = self.0.health.upgrade() {
             health.detach(NAME);
+            #[cfg(feature = "admin")]
+            health.detach(crate::admin::commands::NAME);
         }
     }
 }
@@ -111,6 +115,8 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
             .await;
         if source.is_some() {
             budgets.apply(&me, source);
+            #[cfg(feature = "admin")]
+            shared.admin.wake();
             guard::release_restart(shared, &me).await;
         }
         log_incidents(shared);

@@ -70,8 +70,11 @@
 //!
 //! # Features
 //!
+//! - `admin`: commands for the admin service of `health-http`, and `ClusterBuilder::audit_key`.
 //! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
 
+#[cfg(feature = "admin")]
+mod admin;
 mod budget;
 mod builder;
 mod client;

@@ -35,9 +35,23 @@ pub(crate) struct Heartbeat {
     pub(crate) beat: u64,
     /// The highest epoch that the member has seen.
     pub(crate) epoch: u64,
+    #[serde(flatten)]
+    pub(crate) notices: Notices,
     /// The SHA-256 of the member's certificate, in hexadecimal.
     pub(crate) fingerprint: Option<String>,
     pub(crate) member: Member,
+}
+
+/// Announces new records to the other members, so that they need not poll the store.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Notices {
+    /// The incarnations for which this member has stored a command.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) targets: Vec<String>,
+    /// When this member last stored an audit entry, in Unix milliseconds, and the entry's number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) audited: Option<(u64, u64)>,
 }
 
 /// How well a member could do the work of a leader, from worst to best.

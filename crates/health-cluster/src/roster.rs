@@ -69,6 +69,7 @@ impl PartialEq for SummaryEntry {
             ..entry.heartbeat.member.clone()
         };
         stable(self) == stable(other)
+            && self.heartbeat.notices == other.heartbeat.notices
             && (self.is_silent, self.reaches_store) == (other.is_silent, other.reaches_store)
     }
 }
@@ -350,6 +351,21 @@ impl Roster {
             .iter()
             .filter(|(id, entry)| self.is_gone(id, entry));
         gone.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The notices of the members that are not silent.
+    #[cfg(feature = "admin")]
+    pub(crate) fn notices(&self) -> impl Iterator<Item = &crate::member::Notices> {
+        let live = self.others.values().filter(|it| !self.is_silent(it));
+        live.map(|entry| &entry.heartbeat.notices)
+    }
+
+    /// Whether the process has missed heartbeats, or was replaced.
+    #[cfg(feature = "admin")]
+    pub(crate) fn is_overdue(&self, id: &MemberId) -> bool {
+        self.others.get(id).is_some_and(|entry| {
+            entry.silence > self.interval * FRESH_INTERVALS || self.is_replaced(id, entry)
+        })
     }
 
     /// The highest epoch that another member has seen.

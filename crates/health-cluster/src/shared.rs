@@ -16,7 +16,7 @@ use crate::clock::{self, Clock};
 use crate::election::Claim;
 use crate::incident::{Incident, Incidents};
 use crate::leadership::{JobEvent, Leadership};
-use crate::member::{Heartbeat, Member, MemberId};
+use crate::member::{Heartbeat, Member, MemberId, Notices};
 use crate::peers::Responder;
 use crate::roster::{Roster, Source};
 use crate::stability::Stability;
@@ -64,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) endpoint: Option<(String, String)>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) store: StoreClient,
+    #[cfg(feature = "admin")]
+    pub(crate) admin: crate::admin::state::Admin,
     /// The terms of this member, including their preparation.
     pub(crate) lease: Leadership,
     /// Closed when the membership has ended.
@@ -76,6 +78,7 @@ pub(crate) struct Shared {
 /// What the lock protects. No code of the node or of the user runs under the lock.
 pub(crate) struct State {
     pub(crate) roster: Roster,
+    pub(crate) notices: Notices,
     /// Stops the lookups of the expected members.
     pub(crate) discovery: Option<AbortHandle>,
     pub(crate) incidents: Incidents,
@@ -116,6 +119,7 @@ impl State {
             discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
             stability: Stability::new(lease),
+            notices: Notices::default(),
             leader: None,
             summary: None,
             source: None,
@@ -124,6 +128,12 @@ impl State {
             figures: BTreeMap::new(),
             beat: 0,
         }
+    }
+
+    /// The notices of this member and of the others.
+    #[cfg(feature = "admin")]
+    pub(crate) fn all_notices(&self) -> impl Iterator<Item = &Notices> {
+        self.roster.notices().chain([&self.notices])
     }
 
     /// The name of the leader, and its epoch.
@@ -159,6 +169,7 @@ impl Shared {
             .map(|(_, fingerprint)| fingerprint.clone());
         Heartbeat {
             beat: state.beat,
+            notices: state.notices.clone(),
             epoch: state.stability.epoch,
             fingerprint,
             member,
@@ -206,6 +217,9 @@ impl Shared {
     pub(crate) fn audit(&self, who: &str, what: &str, result: &str) {
         let [who, what, result] = [who, what, result].map(|text| self.redaction.line(text));
         tracing::info!(target: "health::audit", who, what, result, "audit");
+        #[cfg(feature = "admin")]
+        self.admin
+            .enqueue(&self.me, self.clock.unix_ms(), [who, what, result]);
     }
 
     pub(crate) fn send(&self, command: ElectionCommand) {

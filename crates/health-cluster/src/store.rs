@@ -16,6 +16,10 @@ pub mod keys {
     pub const MEMBERS: &str = "member/";
     /// The leader's summary of all heartbeats: about 400 bytes for each member.
     pub const SUMMARY: &str = "summary";
+    /// The prefix of the audit log: 21 records of up to 50 entries.
+    pub const AUDIT: &str = "audit/";
+    /// The operators' commands that are in flight.
+    pub const COMMANDS: &str = "command/orders";
     /// The members that restart.
     pub const RESTARTS: &str = "restarts";
 }

@@ -28,6 +28,7 @@
 //! # Ok::<(), health_core::Error>(())
 //! ```
 
+pub(crate) mod audit;
 mod command;
 mod guard;
 mod metric;
@@ -35,6 +36,7 @@ pub(crate) mod registry;
 mod row;
 mod section;
 
+pub use audit::AuditLog;
 pub use command::{Command, CommandError, Role};
 pub use guard::{CriticalFailure, Guard, Veto};
 pub use metric::{Metric, MetricKind, MetricSample};

@@ -2,7 +2,7 @@
 
 pub(crate) mod builder;
 mod extensions;
-mod maintenance;
+pub(crate) mod maintenance;
 pub(crate) mod subscription;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -58,6 +58,8 @@ struct Inner {
     shared: Arc<Shared>,
     tasks: Mutex<Tasks>,
     extensions: Extensions,
+    /// Dropping the sender cancels the expiry of an operator's maintenance.
+    maintenance_timer: Mutex<Option<tokio::sync::oneshot::Sender<()>>>,
 }
 
 /// A handle that does not keep the node alive, for the extensions and tasks that the node owns.
@@ -83,6 +85,7 @@ impl Health {
                 shared,
                 tasks: Mutex::default(),
                 extensions: Extensions::default(),
+                maintenance_timer: Mutex::default(),
             }),
         }
     }

@@ -14,6 +14,7 @@ use crate::model::status::Lifecycle;
 pub use crate::check::run_isolated;
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
+pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;

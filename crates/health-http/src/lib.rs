@@ -92,10 +92,13 @@
 //! | feature | adds | dependencies |
 //! |---|---|---|
 //! | (none) | everything else | `health-core`, `hyper` 1 (http1, server), `hyper-util`, `percent-encoding`, `socket2`, `subtle`, `tower-service` |
+//! | `admin` | the module `admin`: commands for operators | `http-body-util`, `tokio-rustls` |
 //! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 
+#[cfg(feature = "admin")]
+pub mod admin;
 #[cfg(feature = "axum")]
 pub mod axum;
 mod body;

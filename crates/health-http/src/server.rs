@@ -9,6 +9,7 @@ mod limits;
 mod listener;
 mod stall;
 mod tcp_socket;
+mod transport;
 #[cfg(unix)]
 mod unix_socket;
 
@@ -27,6 +28,7 @@ use tokio::sync::oneshot;
 use crate::body::Body;
 use accept_loop::AcceptLoop;
 use connection::Shared;
+use transport::Transport;
 
 pub use address::{Address, LocalAddr};
 pub use handle::{CountsReader, ServerCounts, ServerHandle};
@@ -59,6 +61,7 @@ pub struct Server<S> {
     listener: Listener,
     service: S,
     limits: Limits,
+    pub(crate) transport: Transport,
 }
 
 impl<S> Server<S>
@@ -76,6 +79,7 @@ where
             listener,
             service,
             limits,
+            transport: Transport::default(),
         }
     }
 
@@ -140,7 +144,7 @@ where
         let shared = Shared::new(self.limits);
         let (keep_open, closed) = oneshot::channel();
         let (ending, ended) = oneshot::channel();
-        let accept_loop = AcceptLoop::new(self.service, shared.clone());
+        let accept_loop = AcceptLoop::new(self.service, self.transport, shared.clone());
         let server = async move {
             let task = async {
                 task.await;

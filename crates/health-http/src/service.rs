@@ -3,7 +3,7 @@
 mod access;
 mod builder;
 mod render_cache;
-mod token;
+pub(crate) mod token;
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};

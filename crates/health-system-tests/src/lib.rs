@@ -4,6 +4,10 @@
 #[cfg(doctest)]
 pub mod axum {}
 
+#[doc = include_str!("../../../docs/cluster.md")]
+#[cfg(doctest)]
+pub mod cluster {}
+
 #[doc = include_str!("../../../docs/metrics.md")]
 #[cfg(doctest)]
 pub mod metrics {}

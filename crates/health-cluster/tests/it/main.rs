@@ -6,6 +6,8 @@
     reason = "a test fails by panicking"
 )]
 
+#[cfg(feature = "admin")]
+mod admin;
 mod budget;
 mod faulty_store;
 mod leader;

@@ -10,6 +10,7 @@ use crate::model::status::{Lifecycle, Probe};
 /// What began a maintenance. Each source ends only its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum MaintenanceSource {
+    Operator,
     Call,
     File,
 }

@@ -71,6 +71,7 @@ pub struct Command {
     /// The least role that may run the command. A command for viewers must change nothing.
     pub role: Role,
     handler: Arc<dyn Fn(String, Value) -> Execution + Send + Sync>,
+    is_urgent: Arc<dyn Fn(&Value) -> bool + Send + Sync>,
 }
 
 impl Command {
@@ -97,7 +98,21 @@ impl Command {
             name,
             role,
             handler,
+            is_urgent: Arc::new(|_| false),
         }
+    }
+
+    /// Lets the command run while the audit log fails, if `condition` holds for its arguments. It is then recorded
+    /// afterwards. By default the command is refused.
+    #[must_use]
+    pub fn urgent_if(mut self, condition: impl Fn(&Value) -> bool + Send + Sync + 'static) -> Self {
+        self.is_urgent = Arc::new(condition);
+        self
+    }
+
+    /// Whether the condition of [`urgent_if`](Self::urgent_if) holds.
+    pub fn is_urgent(&self, arguments: &Value) -> bool {
+        (self.is_urgent)(arguments)
     }
 
     /// Runs the handler, without a role check or an audit entry. Cancel safe if the handler is.

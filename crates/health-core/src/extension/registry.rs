@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 
+use super::audit::AuditLog;
 use super::command::Command;
 use super::guard::Guard;
 use super::metric::Metric;
@@ -48,6 +49,11 @@ pub trait Extension: Any + Send + Sync {
     /// Commands for the admin service of `health-http`. Their results are not redacted.
     fn commands(&self) -> Vec<Command> {
         Vec::new()
+    }
+
+    /// The log in which the node records commands.
+    fn audit_log(&self) -> Option<Arc<dyn AuditLog>> {
+        None
     }
 
     /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.

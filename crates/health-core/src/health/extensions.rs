@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::error::Error;
+use crate::extension::audit::{AuditLog, TracingLog};
 use crate::extension::{Command, Extension, ExtensionState, Guard, Metric, Section};
 use crate::health::Health;
 use crate::isolation::catch;
@@ -80,6 +81,15 @@ impl Health {
     pub fn extension_command(&self, name: &str) -> Option<Command> {
         let commands = self.inner.extensions.read(|it| Some(it.commands()));
         commands.into_values().flatten().find(|it| it.name == name)
+    }
+
+    /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
+    /// `tracing` events with the target `health::audit`.
+    pub fn audit_log(&self) -> Arc<dyn AuditLog> {
+        let logs = self.inner.extensions.read(Extension::audit_log);
+        logs.into_values()
+            .next()
+            .unwrap_or_else(|| Arc::new(TracingLog))
     }
 
     /// The [guards](Extension::guard) of all extensions.

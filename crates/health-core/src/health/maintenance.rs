@@ -1,16 +1,22 @@
-//! Maintenance mode, set by a call or by the presence of a file.
+//! Maintenance mode, set by a call, by an operator or by the presence of a file.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::spawn_blocking;
 
 use crate::driver::Shared;
 use crate::engine::node::MaintenanceSource;
-use crate::health::Health;
+use crate::extension::CommandError;
+use crate::health::{Health, WeakHealth};
+use crate::model::readiness::ReadinessOverride;
+use crate::model::status::Probe;
 use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 
 /// How often the maintenance file is read.
@@ -37,7 +43,7 @@ impl Health {
     }
 
     /// Undoes [`begin_maintenance`](Self::begin_maintenance). The node stays in maintenance while its
-    /// [maintenance file](crate::HealthBuilder::maintenance_file) exists.
+    /// [maintenance file](crate::HealthBuilder::maintenance_file) exists, or an operator keeps it there.
     pub fn end_maintenance(&self) {
         set(self.shared(), MaintenanceSource::Call, None);
     }
@@ -68,6 +74,93 @@ impl Health {
                 tokio::time::sleep(INTERVAL).await;
             }
         });
+    }
+}
+
+/// The arguments of an operator's command `maintenance`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MaintenanceRequest {
+    /// Whether the maintenance begins or ends.
+    pub on: bool,
+    /// The target; by default the node that receives the command.
+    pub member: Option<String>,
+    /// The reason that probes and the page show.
+    pub reason: Option<String>,
+    /// After how many milliseconds the maintenance ends; by default never.
+    pub for_ms: Option<u64>,
+    /// Whether to act even if no ready member remains, or the store is down.
+    #[serde(default)]
+    pub force: bool,
+}
+
+impl MaintenanceRequest {
+    /// The name of the command.
+    pub const COMMAND: &str = "maintenance";
+
+    /// Whether the target is `receiver`, the node that has received the command.
+    pub fn is_for(&self, receiver: &str) -> bool {
+        self.member.as_ref().is_none_or(|member| member == receiver)
+    }
+
+    /// Applies the request to this node, in place of any earlier one. Returns the new state for the operator.
+    ///
+    /// # Errors
+    ///
+    /// The maintenance should end, but the application or the maintenance file keeps the node in it.
+    pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
+        let (sender, cancelled) = oneshot::channel();
+        let reason = self.reason.as_deref().unwrap_or("requested by an operator");
+        let mut timer = health
+            .inner
+            .maintenance_timer
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *timer = Some(sender);
+        set(
+            health.shared(),
+            MaintenanceSource::Operator,
+            self.on.then(|| reason.to_owned()),
+        );
+        let report = health.report();
+        drop(timer);
+        if let Some(ms) = self.for_ms.filter(|_| self.on) {
+            health.spawn(expire(
+                WeakHealth::new(health),
+                Duration::from_millis(ms),
+                cancelled,
+            ));
+        }
+        let reason = match &report.readiness_override {
+            Some(ReadinessOverride::Maintenance(reason)) => Some(reason),
+            _ => None,
+        };
+        if let Some(reason) = reason.filter(|_| !self.on) {
+            return Err(CommandError::new(format!(
+                "a maintenance file or the application keeps the node in maintenance: {reason}"
+            )));
+        }
+        let ready = health.verdict(Probe::Ready).passing;
+        Ok(json!({ "member": report.node_id, "ready": ready, "maintenance": reason }))
+    }
+}
+
+/// Ends an operator's maintenance after `duration`, unless a later request has replaced it.
+async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::Receiver<()>) {
+    let _ = tokio::time::timeout(duration, &mut cancelled).await;
+    let Some(health) = health.upgrade() else {
+        return;
+    };
+    let timer = health.inner.maintenance_timer.lock();
+    if cancelled.try_recv() == Err(TryRecvError::Empty) {
+        set(health.shared(), MaintenanceSource::Operator, None);
+        drop(timer);
+        health.audit_log().record(
+            &health.report().node_id,
+            MaintenanceRequest::COMMAND,
+            "expired",
+        );
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::connection::{Connection, Shared, Socket, Timeout};
 use super::listener::Acceptor;
+use super::transport::Transport;
 use crate::body::Body;
 use crate::clock;
 
@@ -32,6 +33,7 @@ const CLOSING_TURNS: usize = 100;
 pub(crate) struct AcceptLoop<S> {
     http: Arc<http1::Builder>,
     service: S,
+    transport: Transport,
     shared: Arc<Shared>,
     open: Vec<OpenConnection>,
     /// When the server began to close.
@@ -54,7 +56,7 @@ where
         + 'static,
     S::Future: Send,
 {
-    pub(crate) fn new(service: S, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(service: S, transport: Transport, shared: Arc<Shared>) -> Self {
         let mut http = http1::Builder::new();
         // hyper has one timeout for a slow head and for an idle connection; the sweep has two.
         http.header_read_timeout(None)
@@ -64,6 +66,7 @@ where
         Self {
             http: Arc::new(http),
             service,
+            transport,
             shared,
             open: Vec::new(),
             closing: None,
@@ -116,7 +119,14 @@ where
         self.shared.count(|counts| counts.accepted += 1);
         let state = Connection::new(&self.shared);
         let http = self.http.clone();
-        let connection = state.clone().serve(socket, http, self.service.clone());
+        let (connection, service, transport) =
+            (state.clone(), self.service.clone(), self.transport.clone());
+        let connection = async move {
+            match transport.accept(socket).await {
+                Ok(socket) => connection.serve(socket, http, service).await,
+                Err(error) => tracing::trace!(%error, "TLS handshake failed"),
+            }
+        };
         self.open.push(OpenConnection {
             state,
             task: tokio::spawn(connection),

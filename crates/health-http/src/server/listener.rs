@@ -195,6 +195,18 @@ impl Listener {
         &self.local
     }
 
+    /// Whether only this machine can connect.
+    #[cfg(feature = "admin")]
+    pub(crate) fn is_local(&self) -> bool {
+        match &self.socket {
+            BoundSocket::Tcp(sockets) => sockets
+                .iter()
+                .all(|socket| socket.local_addr().is_ok_and(|it| it.ip().is_loopback())),
+            #[cfg(unix)]
+            BoundSocket::Unix(..) => true,
+        }
+    }
+
     /// Hands the socket to the runtime of the caller.
     pub(crate) fn activate(self) -> io::Result<Acceptor> {
         Ok(match self.socket {

@@ -1,0 +1,264 @@
+//! Appends to the audit log in the store, and reads it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use health_core::extension::{AuditLog, CommandError, Field, Row, Section};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::chain::{self, Action, Entry, Segments};
+use super::state::RECENT;
+use crate::shared::Shared;
+use crate::store::{StoreError, Version, keys};
+
+const NO_KEY: &str =
+    "this member has no audit key, so its audit entries are only in its log output";
+
+#[async_trait]
+impl AuditLog for Shared {
+    fn record(&self, who: &str, what: &str, result: &str) {
+        self.audit(who, what, result);
+    }
+
+    async fn flush(&self) -> Result<(), CommandError> {
+        flush(self).await.map_err(|error| {
+            CommandError::new(format!("cannot write the audit log to the store: {error}; only local maintenance with --force works without it"))
+        })
+    }
+}
+
+/// Stores queued actions, and fetches the recent ones when a heartbeat announces a new entry.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let (mut fetched, mut is_failing) = (None, false);
+    loop {
+        shared.admin.wake_audit.notified().await;
+        if let Err(error) = flush(&shared).await {
+            if !std::mem::replace(&mut is_failing, true) {
+                let error = shared.redaction.line(&error.to_string());
+                tracing::warn!(error, "cannot write the audit log; retrying");
+            }
+            sleep(shared.timings.interval).await;
+            continue;
+        }
+        is_failing = false;
+        let newest = shared
+            .lock()
+            .all_notices()
+            .filter_map(|it| it.audited)
+            .max();
+        if let Some((_, number)) = newest
+            && newest > fetched
+            && fetch_recent(&shared, number).await.is_ok()
+        {
+            fetched = newest;
+        }
+    }
+}
+
+/// Stores the queued actions. Cancel safe: an action leaves the queue when it is seen in the store.
+pub(crate) async fn flush(shared: &Shared) -> Result<(), StoreError> {
+    let work = async {
+        let mut segment = shared.admin.segment.lock().await;
+        while !shared.admin.actions().queued.is_empty() {
+            match append(shared, &mut segment).await {
+                Err(StoreError::Conflict) => sleep(Duration::from_millis(5)).await,
+                result => result?,
+            }
+        }
+        Ok(())
+    };
+    let timed_out = |_| StoreError::Unavailable("the store is too slow".into());
+    timeout(shared.timings.lease * 2, work)
+        .await
+        .map_err(timed_out)?
+}
+
+/// Appends queued actions with one compare-and-set.
+async fn append(shared: &Shared, latest: &mut Option<u64>) -> Result<(), StoreError> {
+    let limit = shared.timings.lease;
+    let (mut segments, versions) = read_end(shared, *latest).await?;
+    // The response to an earlier write may have been lost.
+    acknowledge(shared, &segments);
+    let queued = shared.admin.actions().queued.clone();
+    let Some(signing_key) = shared.admin.keys.last().filter(|_| !queued.is_empty()) else {
+        delete_expired(shared, &segments).await;
+        return Ok(());
+    };
+    let segment = chain::append(&mut segments, queued, signing_key);
+    shared
+        .store
+        .put(
+            &key(segment),
+            versions.get(&segment),
+            &segments.get(&segment),
+            limit,
+        )
+        .await?;
+    *latest = Some(segment);
+    acknowledge(shared, &segments);
+    delete_expired(shared, &segments).await;
+    Ok(())
+}
+
+async fn delete_expired(shared: &Shared, segments: &Segments) {
+    for (expired, _) in segments.range(..chain::oldest_retained(segments)) {
+        // After a failure, the start of the next segment tries again.
+        let _ = shared
+            .store
+            .delete(&key(*expired), shared.timings.lease)
+            .await;
+    }
+}
+
+/// Removes the stored actions from the queue, and logs their heads.
+fn acknowledge(shared: &Shared, segments: &Segments) {
+    for entry in segments.values().flatten() {
+        let mut actions = shared.admin.actions();
+        if actions.queued.front() != Some(&entry.action) {
+            continue;
+        }
+        actions.queued.pop_front();
+        let dropped = std::mem::take(&mut actions.dropped);
+        drop(actions);
+        tracing::info!(target: "health::audit", head = %entry.head(), "stored an audit entry");
+        shared.lock().notices.audited = Some((shared.clock.unix_ms(), entry.number));
+        if dropped > 0 {
+            shared.audit(
+                &shared.me.name,
+                "audit-overflow",
+                &format!("{dropped} entries are only in the log output"),
+            );
+        }
+    }
+}
+
+fn key(segment: u64) -> String {
+    format!("{}{segment:010}", keys::AUDIT)
+}
+
+type Snapshot = (Segments, BTreeMap<u64, Version>);
+
+/// Reads the `latest` segment if it still has room, and otherwise all segments.
+async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, StoreError> {
+    if let Some(segment) = latest {
+        match shared
+            .store
+            .get::<Vec<Entry>>(&key(segment), shared.timings.lease)
+            .await
+        {
+            Ok(Some((version, entries))) if chain::next_in(segment, &entries).is_some() => {
+                return Ok(([(segment, entries)].into(), [(segment, version)].into()));
+            }
+            Err(error @ StoreError::Unavailable(_)) => return Err(error),
+            _ => {}
+        }
+    }
+    read_all(shared).await
+}
+
+async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
+    let records = shared
+        .store
+        .records(keys::AUDIT, shared.timings.lease)
+        .await?;
+    let segments = records.into_iter().filter_map(|(name, record)| {
+        let segment = u64::from(name.strip_prefix(keys::AUDIT)?.parse::<u32>().ok()?);
+        let entries: Vec<Entry> = serde_json::from_slice(&record.value).unwrap_or_default();
+        (name == key(segment)).then_some(((segment, entries), (segment, record.version)))
+    });
+    Ok(segments.unzip())
+}
+
+async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
+    let mut entries = Vec::new();
+    for segment in
+        chain::segment_of(newest.saturating_sub(RECENT as u64))..=chain::segment_of(newest)
+    {
+        let record = shared
+            .store
+            .get::<Vec<Entry>>(&key(segment), shared.timings.lease)
+            .await?;
+        entries.extend(record.into_iter().flat_map(|(_, entries)| entries));
+    }
+    shared.admin.actions().recent = entries
+        .into_iter()
+        .rev()
+        .take(RECENT)
+        .map(|it| it.action)
+        .collect();
+    Ok(())
+}
+
+/// Reads the whole log, with this member's queued actions if the store accepts them.
+async fn read_for_operator(shared: &Shared) -> Result<Segments, CommandError> {
+    let _ = flush(shared).await;
+    let failed =
+        |error| CommandError::new(format!("cannot read the audit log from the store: {error}"));
+    Ok(read_all(shared).await.map_err(failed)?.0)
+}
+
+pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError> {
+    let segments = read_for_operator(&shared).await?;
+    if segments.is_empty() && shared.admin.keys.is_empty() {
+        return Err(CommandError::new(NO_KEY));
+    }
+    let entries = segments
+        .range(chain::oldest_retained(&segments)..)
+        .flat_map(|(_, entries)| entries);
+    let rows = entries.map(|Entry { number, action, .. }| {
+        json!({
+            "entry": number, "when": time(action), "member": action.member,
+            "who": action.who, "what": action.what, "result": action.result,
+        })
+    });
+    Ok(rows.collect())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct VerifyRequest {
+    head: Option<String>,
+}
+
+pub(super) async fn verify(
+    shared: Arc<Shared>,
+    request: VerifyRequest,
+) -> Result<Value, CommandError> {
+    if shared.admin.keys.is_empty() {
+        return Err(CommandError::new(NO_KEY));
+    }
+    let segments = read_for_operator(&shared).await?;
+    let entries = chain::verify(&segments, &shared.admin.keys).map_err(CommandError::new)?;
+    let last = entries.last().ok_or_else(|| {
+        CommandError::new("the audit log is empty: it was removed, or no member has led yet")
+    })?;
+    let result = match request.head {
+        Some(head) => chain::verify_head(&entries, &head)
+            .map(|()| "intact")
+            .map_err(CommandError::new)?,
+        None => "intact; give --head to check the end too",
+    };
+    Ok(json!({ "entries": entries.len(), "head": last.head(), "result": result }))
+}
+
+pub(super) fn section(shared: &Shared) -> Option<Section> {
+    let recent = shared.admin.actions().recent.clone();
+    let rows = recent.iter().map(|action| {
+        let (name, _) = action.what.split_once(' ').unwrap_or((&action.what, ""));
+        Row::new(name)
+            .message(&action.result)
+            .field("who", Field::Text(action.who.clone()))
+            .field("when", Field::Text(time(action)))
+    });
+    (!recent.is_empty()).then(|| Section::new("Recent actions", rows))
+}
+
+fn time(action: &Action) -> String {
+    // RFC 3339 ends with the year 9999, and an edited entry may have any time.
+    let time = Duration::from_millis(action.unix_ms.min(253_402_300_799_000));
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + time).to_string()
+}

@@ -1,0 +1,275 @@
+//! The audit log as an HMAC chain, in segments of a fixed length. Pure.
+//!
+//! The newest segment determines which older ones must exist. So retention is not mistaken for a removed beginning,
+//! and cannot hide one.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// The entries in one record of the store.
+const SEGMENT_LENGTH: u64 = 50;
+/// How many full segments are kept besides the newest one.
+const RETAINED_SEGMENTS: u64 = 20;
+
+/// The entries by the number of their segment. An unreadable segment is empty.
+pub(super) type Segments = BTreeMap<u64, Vec<Entry>>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Action {
+    /// Makes an append idempotent.
+    pub(super) id: String,
+    pub(super) unix_ms: u64,
+    pub(super) member: String,
+    pub(super) who: String,
+    pub(super) what: String,
+    pub(super) result: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// Starts at 1.
+    pub(super) number: u64,
+    #[serde(flatten)]
+    pub(super) action: Action,
+    key_id: String,
+    /// The MAC of the entry before.
+    previous: String,
+    mac: String,
+}
+
+impl Entry {
+    /// Identifies the log up to this entry.
+    pub(super) fn head(&self) -> String {
+        format!("{}:{}", self.number, self.mac)
+    }
+}
+
+pub(crate) struct AuditKey(hmac::Key);
+
+impl AuditKey {
+    pub(crate) fn new(secret: &[u8]) -> Self {
+        Self(hmac::Key::new(hmac::HMAC_SHA256, secret))
+    }
+
+    fn id(&self) -> String {
+        self.sign("key id").chars().take(8).collect()
+    }
+
+    fn mac(&self, entry: &Entry) -> String {
+        let Action {
+            id,
+            unix_ms,
+            member,
+            who,
+            what,
+            result,
+        } = &entry.action;
+        self.sign(
+            &json!([
+                entry.number,
+                entry.previous,
+                id,
+                unix_ms,
+                member,
+                who,
+                what,
+                result
+            ])
+            .to_string(),
+        )
+    }
+
+    /// Compares the MACs of both MACs, so the time of the comparison reveals nothing.
+    fn has_signed(&self, entry: &Entry) -> bool {
+        self.sign(&self.mac(entry)) == self.sign(&entry.mac)
+    }
+
+    fn sign(&self, text: &str) -> String {
+        let mut hex = String::new();
+        for byte in hmac::sign(&self.0, text.as_bytes()).as_ref() {
+            let _ = write!(hex, "{byte:02x}");
+        }
+        hex
+    }
+}
+
+pub(super) fn segment_of(number: u64) -> u64 {
+    number.saturating_sub(1) / SEGMENT_LENGTH
+}
+
+/// The number of the next entry in `segment`; `None` if the segment is full or unreadable.
+pub(super) fn next_in(segment: u64, entries: &[Entry]) -> Option<u64> {
+    entries
+        .last()?
+        .number
+        .checked_add(1)
+        .filter(|next| segment_of(*next) == segment)
+}
+
+pub(super) fn oldest_retained(segments: &Segments) -> u64 {
+    segments
+        .keys()
+        .next_back()
+        .map_or(0, |newest| newest.saturating_sub(RETAINED_SEGMENTS))
+}
+
+/// Appends as many of `actions` as fit into one segment, and returns its number. A damaged log is continued.
+pub(super) fn append(
+    segments: &mut Segments,
+    actions: impl IntoIterator<Item = Action>,
+    key: &AuditKey,
+) -> u64 {
+    let next = segments.last_key_value().map_or(1, |(segment, entries)| {
+        next_in(*segment, entries).unwrap_or((segment + 1) * SEGMENT_LENGTH + 1)
+    });
+    let segment = segment_of(next);
+    for (number, action) in (next..=(segment + 1) * SEGMENT_LENGTH).zip(actions) {
+        let last = segments.values().flatten().next_back();
+        let previous = last.map(|it| it.mac.clone()).unwrap_or_default();
+        let mut entry = Entry {
+            number,
+            action,
+            key_id: key.id(),
+            previous,
+            mac: String::new(),
+        };
+        entry.mac = key.mac(&entry);
+        segments.entry(segment).or_default().push(entry);
+    }
+    segment
+}
+
+/// Returns the retained entries, or names the first one that is damaged.
+pub(super) fn verify<'a>(
+    segments: &'a Segments,
+    keys: &[AuditKey],
+) -> Result<Vec<&'a Entry>, String> {
+    let oldest = oldest_retained(segments);
+    let mut number = oldest * SEGMENT_LENGTH + 1;
+    let mut verified: Vec<&Entry> = Vec::new();
+    for (segment, entries) in segments.range(oldest..) {
+        if entries.is_empty() {
+            return Err(format!(
+                "entry {number} was removed, or its record is unreadable"
+            ));
+        }
+        for entry in entries {
+            let Some(key) = keys.iter().find(|key| key.id() == entry.key_id) else {
+                let member = &entry.action.member;
+                return Err(format!(
+                    "entry {number} was changed, or the member `{member}` has a different audit key"
+                ));
+            };
+            if !key.has_signed(entry) {
+                return Err(format!("entry {number} was changed"));
+            }
+            if entry.number != number || segment_of(number) != *segment {
+                let exists = entry.number < number
+                    || segments.values().flatten().any(|it| it.number == number);
+                return Err(format!(
+                    "entry {number} was {}",
+                    if exists { "reordered" } else { "removed" }
+                ));
+            }
+            if verified
+                .last()
+                .is_some_and(|last| last.mac != entry.previous)
+            {
+                return Err(format!(
+                    "entry {number} does not follow the entry before; one of them was replaced"
+                ));
+            }
+            verified.push(entry);
+            number += 1;
+        }
+    }
+    Ok(verified)
+}
+
+/// Checks that the verified `entries` contain `head`.
+pub(super) fn verify_head(entries: &[&Entry], head: &str) -> Result<(), String> {
+    let number = head
+        .split_once(':')
+        .and_then(|(number, _)| number.parse().ok());
+    let number: u64 = number.ok_or("write the head as NUMBER:MAC, as the members log it")?;
+    let next = entries.last().map_or(1, |last| last.number + 1);
+    match entries.iter().find(|entry| entry.number == number) {
+        Some(entry) if entry.head() == head => Ok(()),
+        Some(_) => Err(format!(
+            "entry {number} differs from the head: the end was cut off, and the log has continued"
+        )),
+        None if number >= next => Err(format!("entry {next} was removed: the end was cut off")),
+        None => Err(format!(
+            "entry {number} is no longer retained; supply a later head"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn log(length: usize) -> Segments {
+        let mut log = Segments::new();
+        for _ in 0..length {
+            append(&mut log, [Action::default()], &AuditKey::new(b"key"));
+        }
+        log.split_off(&oldest_retained(&log))
+    }
+
+    #[test]
+    fn the_first_damaged_entry_is_named() {
+        type Edit = fn(&mut Segments);
+        fn at(log: &mut Segments, segment: u64) -> &mut Vec<Entry> {
+            log.entry(segment).or_default()
+        }
+        let (intact, keys) = (log(1110), [AuditKey::new(b"key")]);
+        let entries = verify(&intact, &keys).unwrap();
+        assert_eq!((entries[0].number, entries.len()), (101, 1010));
+        let head = entries[1009].head();
+        assert_eq!(verify_head(&entries, &head), Ok(()));
+        let cases: [(Edit, &str); 10] = [
+            (
+                |log| at(log, 2)[0].action.who.push('x'),
+                "entry 101 was changed",
+            ),
+            (
+                |log| at(log, 2)[1].number = u64::MAX,
+                "entry 102 was changed",
+            ),
+            (|log| drop(at(log, 2).remove(4)), "entry 105 was removed"),
+            (|log| drop(log.pop_first()), "entry 101 was removed"),
+            (|log| at(log, 2).swap(2, 7), "entry 103 was reordered"),
+            (|log| at(log, 3).clear(), "entry 151 was removed, or"),
+            (|log| at(log, 30).clear(), "entry 1111 was removed, or"),
+            (
+                |log| at(log, 22).truncate(5),
+                "entry 1106 was removed: the end",
+            ),
+            (
+                |log| _ = append(log, [Action::default()], &AuditKey::new(b"other")),
+                "different audit key",
+            ),
+            (
+                |log| {
+                    let mut action = at(log, 22).pop().unwrap().action;
+                    action.unix_ms += 1;
+                    append(log, [action], &AuditKey::new(b"key"));
+                },
+                "entry 1110 differs",
+            ),
+        ];
+        for (edit, expected) in cases {
+            let mut log = intact.clone();
+            edit(&mut log);
+            let error = verify(&log, &keys)
+                .and_then(|it| verify_head(&it, &head))
+                .unwrap_err();
+            assert!(error.contains(expected), "{error}; expected {expected}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! What a member keeps in memory for commands and the audit log.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+
+use super::chain::{Action, AuditKey};
+use crate::member::MemberId;
+
+/// How many actions may wait for the store.
+const MAX_QUEUED: usize = 1024;
+/// How many actions the page shows.
+pub(super) const RECENT: usize = 10;
+/// The longest text of an action, in bytes.
+const MAX_TEXT: usize = 512;
+
+#[derive(Default)]
+pub(crate) struct Admin {
+    /// The last key signs. Without a key the member stores no entries.
+    pub(super) keys: Vec<AuditKey>,
+    /// The segment that was last appended to. Its lock admits one appender.
+    pub(super) segment: tokio::sync::Mutex<Option<u64>>,
+    pub(super) wake_audit: Notify,
+    pub(super) wake_executor: Notify,
+    actions: Mutex<Actions>,
+}
+
+#[derive(Default)]
+pub(super) struct Actions {
+    pub(super) queued: VecDeque<Action>,
+    /// How many actions did not fit into the queue.
+    pub(super) dropped: u64,
+    pub(super) recent: VecDeque<Action>,
+    ids: u64,
+}
+
+impl Admin {
+    pub(crate) fn new(secrets: &[Vec<u8>]) -> Self {
+        Self {
+            keys: secrets.iter().map(|it| AuditKey::new(it)).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn actions(&self) -> MutexGuard<'_, Actions> {
+        self.actions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// An identifier that is unique in the cluster.
+    pub(super) fn next_id(&self, me: &MemberId) -> String {
+        let mut actions = self.actions();
+        actions.ids += 1;
+        format!("{}-{}", me.incarnation, actions.ids)
+    }
+
+    /// Makes the tasks look at the latest heartbeats.
+    pub(crate) fn wake(&self) {
+        self.wake_audit.notify_one();
+        self.wake_executor.notify_one();
+    }
+
+    pub(crate) fn enqueue(&self, me: &MemberId, unix_ms: u64, texts: [String; 3]) {
+        let [who, what, result] = texts.map(|mut text| {
+            text.truncate(text.floor_char_boundary(MAX_TEXT));
+            text
+        });
+        let action = Action {
+            id: self.next_id(me),
+            unix_ms,
+            member: me.name.clone(),
+            who,
+            what,
+            result,
+        };
+        let mut actions = self.actions();
+        actions.recent.push_front(action.clone());
+        actions.recent.truncate(RECENT);
+        if actions.queued.len() == MAX_QUEUED {
+            actions.dropped += 1;
+        } else if !self.keys.is_empty() {
+            actions.queued.push_back(action);
+            self.wake_audit.notify_one();
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Commands between members, and the audit log.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version, keys};
+use health_core::{Health, Probe};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::{LEASE, crash, node};
+
+/// Delays writes so that they race, and loses the response to every third write of a command or an audit entry.
+#[derive(Default)]
+struct LossyStore {
+    records: MemoryStore,
+    writes: AtomicU32,
+    /// Stores orders as a target sees them after a long freeze.
+    expires_orders: AtomicBool,
+}
+
+#[async_trait]
+impl Store for LossyStore {
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        self.records.get(key).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.records.list(prefix).await
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: &[u8],
+    ) -> Result<Version, StoreError> {
+        sleep(LEASE / 300).await;
+        let mut value = value.to_vec();
+        if key == keys::COMMANDS && self.expires_orders.swap(false, Ordering::Relaxed) {
+            let mut orders: Value = serde_json::from_slice(&value).unwrap();
+            orders[0]["expires_unix_ms"] = 1.into();
+            value = orders.to_string().into();
+        }
+        let version = self.records.put(key, expected, &value).await?;
+        if (key == keys::COMMANDS || key.starts_with(keys::AUDIT))
+            && self
+                .writes
+                .fetch_add(1, Ordering::Relaxed)
+                .is_multiple_of(3)
+        {
+            return Err(StoreError::Unavailable("lost".into()));
+        }
+        Ok(version)
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        self.records.delete(key, expected).await
+    }
+}
+
+async fn join(number: usize, store: &Arc<LossyStore>) -> Health {
+    let health = node(&number.to_string());
+    Cluster::builder(&health)
+        .audit_key([7; 16])
+        .join(store.clone())
+        .await
+        .unwrap();
+    health
+}
+
+async fn cluster(size: usize) -> (Vec<Health>, Arc<LossyStore>) {
+    let store = Arc::default();
+    let nodes = join_all((0..size).map(|number| join(number, &store))).await;
+    sleep(LEASE * 3).await;
+    (nodes, store)
+}
+
+async fn run(node: &Health, command: &str, arguments: Value) -> Result<Value, String> {
+    let command = node.extension_command(command).unwrap();
+    command
+        .run("ann", arguments)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+async fn take_out(node: &Health, member: usize) -> Result<Value, String> {
+    run(
+        node,
+        "maintenance",
+        json!({"on": true, "member": member.to_string()}),
+    )
+    .await
+}
+
+fn is_ready(node: &Health) -> bool {
+    node.verdict(Probe::Ready).passing
+}
+
+#[tokio::test(start_paused = true)]
+async fn simultaneous_maintenance_leaves_one_ready_member() {
+    for size in [2, 10] {
+        let (nodes, _) = cluster(size).await;
+        let results = join_all((0..size).map(|n| take_out(&nodes[n], (n + 1) % size))).await;
+        let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+        assert!(
+            errors.len() == 1 && errors[0].contains("no ready member"),
+            "{errors:?}"
+        );
+        assert_eq!(nodes.iter().filter(|it| is_ready(it)).count(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_expires_unless_it_was_replaced() {
+    let (nodes, _) = cluster(2).await;
+    for is_replaced in [false, true] {
+        let request = json!({"on": true, "member": "1", "for_ms": 20_000});
+        run(&nodes[0], "maintenance", request).await.unwrap();
+        assert!(!is_ready(&nodes[1]));
+        if is_replaced {
+            take_out(&nodes[0], 1).await.unwrap();
+        }
+        sleep(LEASE * 10).await;
+        assert_eq!(is_ready(&nodes[1]), !is_replaced);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_runs_neither_after_its_expiry_nor_after_a_restart() {
+    let (nodes, store) = cluster(2).await;
+    store.expires_orders.store(true, Ordering::Relaxed);
+    assert!(
+        take_out(&nodes[0], 1)
+            .await
+            .unwrap_err()
+            .contains("expired by the clock")
+    );
+    assert!(is_ready(&nodes[1]));
+
+    crash(&nodes[1]).await;
+    let (result, restarted) = tokio::join!(take_out(&nodes[0], 1), join(1, &store));
+    assert!(result.unwrap_err().contains("expired"));
+    assert!(is_ready(&restarted));
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
+    let (nodes, store) = cluster(3).await;
+    for node in nodes.iter().cycle().take(1200) {
+        node.audit_log().record("ann", "flush", "done");
+    }
+    sleep(LEASE * 10).await;
+    let result = run(&nodes[0], "audit-verify", json!({})).await.unwrap();
+    assert!(
+        result["head"].as_str().unwrap().starts_with("1201:"),
+        "with one election: {result}"
+    );
+    assert_eq!(result["entries"], 1001);
+    assert!(store.list(keys::AUDIT).await.unwrap().len() <= 21);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_shows_the_actions_of_other_members() {
+    let (nodes, _) = cluster(2).await;
+    nodes[0].audit_log().record("ann", "flush cache=1", "done");
+    sleep(LEASE * 2).await;
+    let rows = &nodes[1].extension_sections()["cluster-operations"].rows;
+    assert_eq!([&rows[0].name, &rows[1].name], ["flush", "leader-change"]);
+}

@@ -1,0 +1,131 @@
+//! Reads the operators file, and finds the operator of a request.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, slice};
+
+use health_core::extension::Role;
+use hyper::HeaderMap;
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::service::token::{Token, is_presented};
+
+pub(super) struct Operator {
+    pub(super) name: String,
+    pub(super) role: Role,
+    token: Token,
+}
+
+pub(super) struct OperatorsFile {
+    path: PathBuf,
+    /// The problem that was last logged. A read holds the lock, so a flood of requests occupies only one thread.
+    problem: Arc<Mutex<Option<String>>>,
+}
+
+impl OperatorsFile {
+    pub(super) fn open(path: &Path) -> Result<Self, String> {
+        match read(path) {
+            (_, Some(problem)) => Err(problem),
+            (_, None) => Ok(Self {
+                path: path.to_owned(),
+                problem: Arc::default(),
+            }),
+        }
+    }
+
+    pub(super) async fn authenticate(&self, headers: &HeaderMap) -> Option<Operator> {
+        let mut logged = Arc::clone(&self.problem).lock_owned().await;
+        let path = self.path.clone();
+        let operators = spawn_blocking(move || {
+            let (operators, problem) = read(&path);
+            if problem.is_some() && problem != *logged {
+                tracing::warn!(
+                    ?path,
+                    problem,
+                    "only the valid lines of the operators file apply"
+                );
+            }
+            *logged = problem;
+            operators
+        });
+        let mut operators = operators.await.ok()?.into_iter();
+        operators.find(|it| is_presented(slice::from_ref(&it.token), headers))
+    }
+}
+
+fn read(path: &Path) -> (Vec<Operator>, Option<String>) {
+    match fs::read(path) {
+        Ok(bytes) => parse(&String::from_utf8_lossy(&bytes)),
+        Err(error) => (Vec::new(), Some(error.to_string())),
+    }
+}
+
+/// The operators of the valid lines, and the first problem. So a typo neither locks all operators out, nor keeps a
+/// revoked token valid. The problem quotes nothing, because any word may be a token.
+fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
+    let (mut operators, mut problem, mut tokens) = (Vec::new(), None, BTreeSet::new());
+    for (index, line) in text.lines().enumerate() {
+        let words = line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with('#'));
+        let parsed = match words.collect::<Vec<_>>()[..] {
+            [] => continue,
+            [name, role, token] if tokens.insert(token) => operator(name, role, token),
+            [_, _, _] => Err("an earlier line has the same token".to_owned()),
+            _ => Err("write NAME ROLE TOKEN".to_owned()),
+        };
+        match parsed {
+            Ok(operator) => operators.push(operator),
+            Err(error) => problem = problem.or(Some(format!("line {}: {error}", index + 1))),
+        }
+    }
+    (operators, problem)
+}
+
+fn operator(name: &str, role: &str, token: &str) -> Result<Operator, String> {
+    let role = Role::ALL.into_iter().find(|it| it.as_str() == role);
+    Ok(Operator {
+        name: name.to_owned(),
+        role: role.ok_or("the role must be viewer, operator or admin")?,
+        token: Token::new(token).map_err(|error| error.to_string())?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_valid_lines_grant_access() {
+        for (text, count, problem) in [
+            ("", 0, None),
+            (
+                "# team\n\nann admin old\r\nann admin new # since May",
+                2,
+                None,
+            ),
+            (
+                "ann secret\nbob viewer b",
+                1,
+                Some("line 1: write NAME ROLE TOKEN"),
+            ),
+            (
+                "ann secret admin",
+                0,
+                Some("line 1: the role must be viewer, operator or admin"),
+            ),
+            (
+                "ann viewer a\nbob admin a",
+                1,
+                Some("line 2: an earlier line has the same token"),
+            ),
+        ] {
+            let (operators, found) = super::parse(text);
+            assert_eq!(
+                (operators.len(), found.as_deref()),
+                (count, problem),
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Authenticates a request, checks the role, and runs the command between two audit entries.
+
+use std::future::ready;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use health_core::Health;
+use health_core::extension::{Command, CommandError, Role};
+use health_core::integration::MaintenanceRequest;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper::{Method, Request, Response, StatusCode};
+use serde_json::{Map, Value};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::operators::{Operator, OperatorsFile};
+use super::refusals::Refusals;
+use crate::body::Body;
+use crate::{clock, response};
+
+const MAX_BODY: usize = 512 * 1024;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Shorter than the maximum age of a connection, so that the client gets a response.
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(4);
+const MAX_RUNNING: usize = 32;
+/// The audit log has only the size of a longer value.
+const MAX_RECORDED_VALUE: usize = 200;
+
+type Rejection = (StatusCode, String);
+
+pub(super) struct AdminService {
+    health: Health,
+    operators: OperatorsFile,
+    refusals: Mutex<Refusals>,
+    running: Arc<Semaphore>,
+}
+
+impl AdminService {
+    pub(super) fn new(health: Health, operators: OperatorsFile) -> Self {
+        Self {
+            health,
+            operators,
+            refusals: Mutex::default(),
+            running: Arc::new(Semaphore::new(MAX_RUNNING)),
+        }
+    }
+
+    pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
+        let Some(operator) = self.operators.authenticate(request.headers()).await else {
+            return response::unauthorized();
+        };
+        match self.execute(operator, request).await {
+            Ok(result) => response::json(result.to_string()),
+            Err((code, reason)) => response::error(code, &self.health.redact(&reason)),
+        }
+    }
+
+    async fn execute(
+        &self,
+        operator: Operator,
+        request: Request<Incoming>,
+    ) -> Result<Value, Rejection> {
+        let command = self
+            .route(&request)
+            .map_err(|reason| (StatusCode::NOT_FOUND, reason))?;
+        let arguments = read_arguments(request.into_body()).await;
+        self.authorize(&operator, &command)?;
+        let arguments = arguments?;
+        let result = if command.role == Role::Viewer {
+            with_timeout(command.run(&operator.name, arguments)).await
+        } else {
+            let busy = |_| {
+                (
+                    StatusCode::TOO_MANY_REQUESTS,
+                    format!("{MAX_RUNNING} commands are running; try again"),
+                )
+            };
+            let permit = Arc::clone(&self.running)
+                .try_acquire_owned()
+                .map_err(busy)?;
+            let health = self.health.clone();
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "outlives the connection, and has a timeout"
+            )]
+            let task = tokio::spawn(async move {
+                let _permit = permit;
+                run_audited(&health, &operator.name, &command, arguments).await
+            });
+            task.await
+                .unwrap_or_else(|error| Err(CommandError::new(error)))
+        };
+        result.map_err(|error| (StatusCode::CONFLICT, error.to_string()))
+    }
+
+    fn route(&self, request: &Request<Incoming>) -> Result<Command, String> {
+        let name = request.uri().path().strip_prefix("/commands/");
+        let name = name
+            .filter(|_| request.method() == Method::POST)
+            .ok_or("send POST /commands/NAME")?;
+        self.health
+            .extension_command(name)
+            .or_else(|| {
+                (name == MaintenanceRequest::COMMAND)
+                    .then(|| local_maintenance(self.health.clone()))
+            })
+            .ok_or_else(|| {
+                format!(
+                    "this node has no command `{name}`; it may need a cluster, or a cargo feature"
+                )
+            })
+    }
+
+    fn authorize(&self, operator: &Operator, command: &Command) -> Result<(), Rejection> {
+        if operator.role >= command.role {
+            return Ok(());
+        }
+        let (who, what) = (&operator.name, command.name);
+        let reason = format!(
+            "`{what}` requires the role {}; {who} has the role {}",
+            command.role.as_str(),
+            operator.role.as_str()
+        );
+        let total = self
+            .refusals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .count(who, what, clock::now());
+        if let Some(total) = total {
+            self.health.audit_log().record(
+                who,
+                what,
+                &format!("refused ({total} so far): {reason}"),
+            );
+        }
+        Err((StatusCode::FORBIDDEN, reason))
+    }
+}
+
+async fn read_arguments(body: Incoming) -> Result<Value, Rejection> {
+    let malformed = |error| {
+        (
+            StatusCode::BAD_REQUEST,
+            format!("the body must be a JSON object: {error}"),
+        )
+    };
+    match timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect()).await {
+        Ok(Ok(body)) => match &*body.to_bytes() {
+            [] => Ok(Value::Object(Map::new())),
+            json => serde_json::from_slice(json)
+                .map(Value::Object)
+                .map_err(|error| malformed(error.to_string())),
+        },
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err((
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the request has more than {MAX_BODY} bytes"),
+        )),
+        Ok(Err(error)) => Err(malformed(error.to_string())),
+        Err(_) => Err((
+            StatusCode::REQUEST_TIMEOUT,
+            format!("no body within {BODY_TIMEOUT:?}"),
+        )),
+    }
+}
+
+async fn run_audited(
+    health: &Health,
+    who: &str,
+    command: &Command,
+    arguments: Value,
+) -> Result<Value, CommandError> {
+    let log = health.audit_log();
+    let what = health.redact(&describe(command.name, &arguments));
+    log.record(who, &what, "requested");
+    let recorded = with_timeout(log.flush()).await;
+    let result = match &recorded {
+        Err(error) if !command.is_urgent(&arguments) => Err(error.clone()),
+        _ => with_timeout(command.run(who, arguments)).await,
+    };
+    let outcome = match &result {
+        Ok(result) => describe("done", result),
+        Err(error) => format!("failed: {error}"),
+    };
+    log.record(who, &what, &health.redact(&outcome));
+    if recorded.is_ok() {
+        // After a failure the entry is stored later.
+        let _ = with_timeout(log.flush()).await;
+    }
+    result
+}
+
+async fn with_timeout<T>(
+    work: impl Future<Output = Result<T, CommandError>>,
+) -> Result<T, CommandError> {
+    let cancelled = |_| {
+        CommandError::new(format!(
+            "cancelled after {COMMAND_TIMEOUT:?}; the effect is unknown"
+        ))
+    };
+    timeout(COMMAND_TIMEOUT, work).await.map_err(cancelled)?
+}
+
+/// `title`, followed by the fields of `object` as `name=value`.
+fn describe(title: &str, object: &Value) -> String {
+    let fields = object
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, value)| !value.is_null());
+    fields.fold(title.to_owned(), |text, (name, value)| {
+        match value.to_string() {
+            long if long.len() > MAX_RECORDED_VALUE => {
+                format!("{text} {name}=({} bytes)", long.len())
+            }
+            value => format!("{text} {name}={value}"),
+        }
+    })
+}
+
+/// The command `maintenance`, unless a cluster provides it.
+fn local_maintenance(health: Health) -> Command {
+    Command::new(
+        MaintenanceRequest::COMMAND,
+        Role::Operator,
+        move |_, request: MaintenanceRequest| {
+            ready(if !request.is_for(&health.report().node_id) {
+                Err(CommandError::new(
+                    "this node cannot reach other members; leave out --member",
+                ))
+            } else if request.on && !request.force && health.extension_state().in_cluster {
+                Err(CommandError::new(
+                    "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
+                ))
+            } else {
+                request.apply(&health)
+            })
+        },
+    )
+}
