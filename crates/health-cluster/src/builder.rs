@@ -262,6 +262,10 @@ impl ClusterBuilder {
             commands: sender,
             wake_election: Notify::new(),
             wake_heartbeats: Notify::new(),
+            #[cfg(feature = "config")]
+            wake_config: Notify::new(),
+            #[cfg(feature = "config")]
+            documents: watch::Sender::default(),
         });
         let (leadership, prepare) = terms.prepared(self.on_acquired, {
             let shared = Arc::clone(&shared);
@@ -275,7 +279,11 @@ impl ClusterBuilder {
             events: health.subscribe(),
             heartbeats: Heartbeats::default(),
             transport: None,
-            tasks: vec![prepare.boxed()],
+            tasks: vec![
+                prepare.boxed(),
+                #[cfg(feature = "config")]
+                crate::config::coordinator::run(Arc::clone(&shared)).boxed(),
+            ],
         };
         Ok((
             Cluster {

@@ -56,6 +56,14 @@ impl Driver {
             () = campaign::run(shared, &self.terms, &mut self.commands, check) => {}
             _ = others => {}
         }
+        #[cfg(feature = "config")]
+        if shared.is_watching_config() && shared.member().has_failed {
+            // The watch counts this last heartbeat as a crash.
+            let _ = Heartbeats::default()
+                .write(shared, &shared.next_heartbeat())
+                .await;
+            return;
+        }
         // If this fails, the other members list this one as unknown.
         let _ = shared
             .store
@@ -113,6 +121,8 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
         let (me, source) = heartbeats
             .exchange(shared, budgets.take_read_request())
             .await;
+        #[cfg(feature = "config")]
+        shared.wake_config.notify_one();
         if source.is_some() {
             budgets.apply(&me, source);
             #[cfg(feature = "admin")]

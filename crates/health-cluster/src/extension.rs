@@ -27,7 +27,17 @@ impl Extension for ClusterExtension {
     }
 
     fn section(&self) -> Option<Section> {
-        Some(Section::new("Cluster", rows(self.0.cluster_state())))
+        let rows = rows(self.0.cluster_state());
+        #[cfg(feature = "config")]
+        let rows = crate::config::commands::rows(&self.0)
+            .into_iter()
+            .chain(rows);
+        Some(Section::new("Cluster", rows))
+    }
+
+    #[cfg(feature = "config")]
+    fn commands(&self) -> Vec<health_core::extension::Command> {
+        crate::config::commands::all(&self.0)
     }
 
     fn guard(&self) -> Option<Arc<dyn Guard>> {

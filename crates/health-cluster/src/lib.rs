@@ -71,6 +71,7 @@
 //! # Features
 //!
 //! - `admin`: commands for the admin service of `health-http`, and `ClusterBuilder::audit_key`.
+//! - `config`: `Cluster::config`, documents that all members validate and share.
 //! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
 
 #[cfg(feature = "admin")]
@@ -80,6 +81,8 @@ mod builder;
 mod client;
 mod clock;
 mod cluster;
+#[cfg(feature = "config")]
+mod config;
 mod discovery;
 mod driver;
 mod election;

@@ -12,6 +12,9 @@ use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.
 const MAX_FAILING: usize = 16;
+/// The prefix of the checks that report on shared documents.
+#[cfg(feature = "config")]
+pub(crate) const CONFIG_CHECK: &str = "config:";
 
 /// A process that is a member. After a restart it has another incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,6 +57,23 @@ pub(crate) struct Notices {
     pub(crate) audited: Option<(u64, u64)>,
 }
 
+/// What a member publishes about a document of the shared configuration.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ConfigState {
+    /// The latest revision of the record that the member has read.
+    pub(crate) revision: u64,
+    /// The version that the member has applied; `None` if it does not use the document.
+    pub(crate) version: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vote: Option<Vote>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Vote {
+    pub(crate) proposal: String,
+    pub(crate) refusal: Option<String>,
+}
+
 /// How well a member could do the work of a leader, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fitness {
@@ -93,12 +113,17 @@ pub struct Member {
     pub lag: Option<f64>,
     /// The phase of its shutdown.
     pub phase: Option<Phase>,
+    /// Whether a failure began its shutdown.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_failed: bool,
     /// Figures of the application: see [`Cluster::set_figure`](crate::Cluster::set_figure).
     pub figures: BTreeMap<String, f64>,
     /// The time since the last update from the member, in seconds in JSON; `None` if it has never
     /// joined.
     #[serde(serialize_with = "seconds", skip_deserializing)]
     pub seen: Option<Duration>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) config: BTreeMap<String, ConfigState>,
 }
 
 impl Default for Member {
@@ -134,8 +159,10 @@ impl Member {
             address: None,
             lag: state.lag.map(|lag| lag.as_secs_f64()),
             phase: state.shutdown_phase,
+            has_failed: state.has_failed,
             figures: BTreeMap::new(),
             seen: Some(Duration::ZERO),
+            config: BTreeMap::new(),
         }
     }
 
@@ -153,9 +180,16 @@ impl Member {
             address: None,
             lag: None,
             phase: None,
+            has_failed: false,
             figures: BTreeMap::new(),
             seen: None,
+            config: BTreeMap::new(),
         }
+    }
+
+    /// The version of the shared document `name` that the member has applied; `None` if it does not use the document.
+    pub fn config_version(&self, name: &str) -> Option<u64> {
+        self.config.get(name)?.version
     }
 
     pub(crate) fn member_id(&self) -> MemberId {

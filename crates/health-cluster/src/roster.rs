@@ -446,6 +446,50 @@ impl Roster {
     }
 }
 
+/// A process with a heartbeat in the store, and its last known state.
+#[cfg(feature = "config")]
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub(crate) member: Member,
+    pub(crate) liveness: Liveness,
+}
+
+#[cfg(feature = "config")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Liveness {
+    Fresh,
+    /// Neither known to run nor silent yet.
+    Late,
+    Silent,
+    Gone,
+}
+
+#[cfg(feature = "config")]
+impl Roster {
+    pub(crate) fn last_states(&self) -> impl Iterator<Item = &Member> {
+        self.others.values().map(|entry| &entry.heartbeat.member)
+    }
+
+    /// All processes, including this one and those that are gone.
+    pub(crate) fn processes(&self, me: Member, now: Duration) -> Vec<Process> {
+        let others = self.others.iter().map(|(id, entry)| {
+            let liveness = if self.is_gone(id, entry) {
+                Liveness::Gone
+            } else if self.is_silent(entry) {
+                Liveness::Silent
+            } else if self.is_within(entry.heard, FRESH_INTERVALS, now) {
+                Liveness::Fresh
+            } else {
+                Liveness::Late
+            };
+            (entry.heartbeat.member.clone(), liveness)
+        });
+        let all = iter::once((me, Liveness::Fresh)).chain(others);
+        all.map(|(member, liveness)| Process { member, liveness })
+            .collect()
+    }
+}
+
 /// Up to `count` of the items, round robin.
 fn rotate<T>(items: impl Iterator<Item = T>, round: usize, count: usize) -> Vec<T> {
     let mut items: Vec<_> = items.collect();

@@ -13,10 +13,12 @@ use tokio::time::timeout;
 
 use crate::client::StoreClient;
 use crate::clock::{self, Clock};
+#[cfg(feature = "config")]
+use crate::config::document::Document;
 use crate::election::Claim;
 use crate::incident::{Incident, Incidents};
 use crate::leadership::{JobEvent, Leadership};
-use crate::member::{Heartbeat, Member, MemberId, Notices};
+use crate::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
 use crate::peers::Responder;
 use crate::roster::{Roster, Source};
 use crate::stability::Stability;
@@ -72,6 +74,11 @@ pub(crate) struct Shared {
     pub(crate) commands: watch::Sender<ElectionCommand>,
     pub(crate) wake_election: Notify,
     pub(crate) wake_heartbeats: Notify,
+    #[cfg(feature = "config")]
+    pub(crate) wake_config: Notify,
+    /// The latest known state of each document. Do not access it while `state` is locked.
+    #[cfg(feature = "config")]
+    pub(crate) documents: watch::Sender<BTreeMap<String, Arc<Document>>>,
     pub(crate) state: Mutex<State>,
 }
 
@@ -93,6 +100,7 @@ pub(crate) struct State {
     pub(crate) store_failure: Option<StoreFailure>,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
+    pub(crate) config: BTreeMap<String, ConfigState>,
     pub(crate) figures: BTreeMap<String, f64>,
     beat: u64,
 }
@@ -125,6 +133,7 @@ impl State {
             source: None,
             store_failure: None,
             may_be_restarting: true,
+            config: BTreeMap::new(),
             figures: BTreeMap::new(),
             beat: 0,
         }
@@ -152,7 +161,9 @@ impl Shared {
     pub(crate) fn member(&self) -> Member {
         let health = self.health.upgrade();
         let member = health.map(|health| Member::new(&health, self.me.clone()));
+        let config = self.lock().config.clone();
         Member {
+            config,
             address: self.endpoint.as_ref().map(|(address, _)| address.clone()),
             figures: self.lock().figures.clone(),
             ..member.unwrap_or_default()
@@ -231,6 +242,14 @@ impl Shared {
     pub(crate) async fn leave(&self) {
         self.send(ElectionCommand::Leave);
         let _ = timeout(self.timings.lease, self.commands.closed()).await;
+    }
+
+    #[cfg(feature = "config")]
+    pub(crate) fn is_watching_config(&self) -> bool {
+        self.documents
+            .borrow()
+            .values()
+            .any(|it| it.watch.is_some())
     }
 
     pub(crate) fn observe_job(&self, event: JobEvent) {

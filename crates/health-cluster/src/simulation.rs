@@ -6,6 +6,8 @@
     reason = "it reads the paused clock, and spawns processes"
 )]
 
+#[cfg(feature = "config")]
+mod config;
 mod world;
 
 use std::ops::Range;

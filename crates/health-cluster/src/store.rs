@@ -20,6 +20,8 @@ pub mod keys {
     pub const AUDIT: &str = "audit/";
     /// The operators' commands that are in flight.
     pub const COMMANDS: &str = "command/orders";
+    /// The prefix of the shared configuration, followed by `NAME`, or by `NAME/SLOT` for former versions.
+    pub const CONFIG: &str = "config/";
     /// The members that restart.
     pub const RESTARTS: &str = "restarts";
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use health_core::extension::{Extension, ExtensionState, Metric, Section};
 use health_core::model::Phase;
 
-use crate::report::ShutdownReport;
+use crate::report::{Reason, ShutdownReport};
 use crate::section;
 use crate::state::Inner;
 
@@ -22,7 +22,10 @@ impl ShutdownExtension {
 
 impl Extension for ShutdownExtension {
     fn state(&self, state: &mut ExtensionState) {
-        state.shutdown_phase = self.report().and_then(|report| report.phase);
+        if let Some(report) = self.report() {
+            state.shutdown_phase = report.phase;
+            state.has_failed = !matches!(report.reason, Reason::Signal(_) | Reason::Requested(_));
+        }
     }
 
     fn json(&self) -> Option<serde_json::Value> {

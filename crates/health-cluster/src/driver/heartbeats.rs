@@ -72,7 +72,11 @@ impl Heartbeats {
         (me.member, source)
     }
 
-    async fn write(&mut self, shared: &Shared, me: &Heartbeat) -> Result<(), StoreError> {
+    pub(super) async fn write(
+        &mut self,
+        shared: &Shared,
+        me: &Heartbeat,
+    ) -> Result<(), StoreError> {
         let (key, limit) = (shared.me.key(), shared.timings.interval);
         let mut written = shared
             .store
@@ -193,6 +197,11 @@ impl Heartbeats {
 }
 
 async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {
+    // A watch counts crashes by the heartbeats that they leave behind.
+    #[cfg(feature = "config")]
+    if shared.is_watching_config() {
+        return Ok(());
+    }
     let gone = shared.lock().roster.gone();
     for member in gone {
         shared

@@ -11,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use fastrand::Rng;
 use health_core::Health;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::clock::Clock;
@@ -38,6 +39,8 @@ pub(super) struct Faults {
 pub(super) struct World {
     pub(super) begin: Instant,
     pub(super) store: MemoryStore,
+    /// The key and the value of each write.
+    pub(super) log: watch::Sender<Vec<(String, Vec<u8>)>>,
     random: Mutex<Rng>,
     members: Mutex<BTreeMap<String, (Weak<Shared>, Faults)>>,
 }
@@ -63,11 +66,36 @@ impl World {
             let world = Self {
                 begin: Instant::now(),
                 store: MemoryStore::new(),
+                log: watch::Sender::default(),
                 random: Mutex::new(Rng::with_seed(seed)),
                 members: Mutex::default(),
             };
             scenario(Arc::new(world)).await
         })
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: &[u8],
+    ) -> Result<Version, StoreError> {
+        let version = self.store.put(key, expected, value).await?;
+        self.log
+            .send_modify(|log| log.push((key.to_owned(), value.to_vec())));
+        // A scenario may kill the writer before the response.
+        tokio::task::yield_now().await;
+        Ok(version)
+    }
+
+    /// Every value that `key` has had.
+    #[cfg(feature = "config")]
+    pub(super) fn writes(&self, key: &str) -> Vec<Vec<u8>> {
+        let log = self.log.borrow();
+        log.iter()
+            .filter(|it| it.0 == key)
+            .map(|it| it.1.clone())
+            .collect()
     }
 
     pub(super) fn below(&self, bound: u64) -> u64 {
@@ -177,11 +205,11 @@ impl Store for Link {
             let world = Arc::clone(&self.world);
             tokio::spawn(async move {
                 sleep(world.up_to(SECOND * 2)).await;
-                let _ = world.store.put(&key, expected.as_ref(), &value).await;
+                let _ = world.put(&key, expected.as_ref(), &value).await;
             });
             return pending().await;
         }
-        self.call(self.world.store.put(key, expected, value)).await
+        self.call(self.world.put(key, expected, value)).await
     }
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {

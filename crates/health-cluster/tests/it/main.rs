@@ -9,6 +9,8 @@
 #[cfg(feature = "admin")]
 mod admin;
 mod budget;
+#[cfg(feature = "config")]
+mod config;
 mod faulty_store;
 mod leader;
 mod memory;

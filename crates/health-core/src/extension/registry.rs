@@ -66,6 +66,8 @@ pub trait Extension: Any + Send + Sync {
 pub struct ExtensionState {
     /// The phase of the shutdown in progress.
     pub shutdown_phase: Option<Phase>,
+    /// Whether a failure began the shutdown: a panic, a worker or a critical check.
+    pub has_failed: bool,
     /// The greatest replication lag that the node monitors.
     pub lag: Option<Duration>,
     /// Whether the node is a member of a cluster.

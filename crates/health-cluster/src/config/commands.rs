@@ -1,0 +1,304 @@
+//! What operators see and do: the commands, and the rows of the page.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use health_core::extension::{Command, CommandError, Field, Role, Row};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::document::{Document, Edition, Proposal};
+use super::records::{DocumentRecords, HISTORY};
+use super::watch::absent;
+use crate::roster::Liveness;
+use crate::shared::Shared;
+use crate::store::StoreError;
+
+const MAX_BYTES: usize = 64 * 1024;
+/// The heartbeats of crashed processes accumulate during a watch.
+const MAX_WATCH_MS: u64 = 3_600_000;
+
+#[derive(Deserialize)]
+struct Name {
+    name: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Set {
+    name: String,
+    document: String,
+    expected: Option<u64>,
+    watch_ms: Option<u64>,
+    threshold: Option<f64>,
+}
+
+#[derive(Deserialize)]
+struct Rollback {
+    name: String,
+    version: u64,
+}
+
+pub(crate) fn all(shared: &Arc<Shared>) -> Vec<Command> {
+    vec![
+        command(shared, "config-get", Role::Viewer, get),
+        command(shared, "config-history", Role::Viewer, history),
+        command(shared, "config-set", Role::Admin, set),
+        command(shared, "config-rollback", Role::Admin, rollback),
+    ]
+}
+
+fn command<A: DeserializeOwned + 'static, F>(
+    shared: &Arc<Shared>,
+    name: &'static str,
+    role: Role,
+    run: fn(Arc<Shared>, String, A) -> F,
+) -> Command
+where
+    F: Future<Output = Result<Value, String>> + Send + 'static,
+{
+    let shared = Arc::clone(shared);
+    Command::new(name, role, move |operator, arguments| {
+        let (result, redaction) = (
+            run(Arc::clone(&shared), operator, arguments),
+            shared.redaction.clone(),
+        );
+        async move {
+            result
+                .await
+                .map_err(|reason| CommandError::new(redaction.line(&reason)))
+        }
+    })
+}
+
+/// A row for each document, without its content.
+pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
+    let documents = shared.documents.borrow().clone();
+    let rows = documents.iter().map(|(name, document)| {
+        let (applied, users) = progress(DocumentRecords { shared, name }, document.active.version);
+        let state = match (&document.proposal, &document.watch) {
+            (Some(_), _) => "changing",
+            (None, Some(_)) => "watched",
+            (None, None) => "active",
+        };
+        Row::new(format!("config {name}"))
+            .message(document.active.note.clone())
+            .field("version", Field::Text(document.active.version.to_string()))
+            .field(
+                "state",
+                Field::Text(format!("{state}, on {applied} of {users} members")),
+            )
+    });
+    rows.collect()
+}
+
+async fn get(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
+    let (_, Document { active, .. }) = open(&shared, &name).await?;
+    Ok(json!({"name": name, "version": active.version, "document": active.content}))
+}
+
+async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
+    let (records, document) = open(&shared, &name).await?;
+    let (latest, mut rows) = (document.active.version, Vec::new());
+    for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
+        if let Some(it) = records
+            .edition(&document, version)
+            .await
+            .map_err(store_fails)?
+        {
+            rows.push(json!({"version": version, "time": time(it.at_ms), "by": it.by, "note": it.note, "document": it.content}));
+        }
+    }
+    Ok(rows.into())
+}
+
+async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String> {
+    let content = Some(parse(&set.document)?);
+    let watch = match (set.watch_ms, set.threshold.unwrap_or(0.5)) {
+        (None, _) if set.threshold.is_some() => return Err("a threshold needs a watch".to_owned()),
+        (None, _) => None,
+        (Some(ms @ 1..=MAX_WATCH_MS), threshold @ 0.0..1.0) => Some((ms, threshold)),
+        _ => {
+            return Err(
+                "a watch needs a duration from 1 ms to 1 h, and a threshold from 0 to below 100 %"
+                    .to_owned(),
+            );
+        }
+    };
+    let (records, document) = open(&shared, &set.name).await?;
+    let version = set
+        .expected
+        .unwrap_or(document.active.version)
+        .saturating_add(1);
+    let edition = Edition {
+        version,
+        content,
+        by,
+        ..Edition::default()
+    };
+    change(
+        records,
+        Proposal {
+            edition,
+            watch,
+            ..Proposal::default()
+        },
+    )
+    .await
+}
+
+async fn rollback(
+    shared: Arc<Shared>,
+    by: String,
+    Rollback { name, version }: Rollback,
+) -> Result<Value, String> {
+    let (records, document) = open(&shared, &name).await?;
+    let old = records
+        .edition(&document, version)
+        .await
+        .map_err(store_fails)?;
+    let old = old.ok_or_else(|| format!("the history of `{name}` has no version {version}"))?;
+    let edition = Edition {
+        version: document.active.version + 1,
+        by,
+        note: format!("rollback to version {version}"),
+        ..old
+    };
+    change(
+        records,
+        Proposal {
+            edition,
+            is_rollback: true,
+            ..Proposal::default()
+        },
+    )
+    .await
+}
+
+fn parse(text: &str) -> Result<Box<RawValue>, String> {
+    if text.len() > MAX_BYTES {
+        return Err(format!(
+            "the document is too large: {} bytes; at most 64 KiB are allowed",
+            text.len()
+        ));
+    }
+    let malformed = |error| format!("the document is not valid JSON: {error}");
+    // Unlike `RawValue`, `Value` limits the depth and the range of numbers.
+    if serde_json::from_str::<Value>(text)
+        .map_err(malformed)?
+        .is_null()
+    {
+        return Err(
+            "the document is null; to restore the default, roll back to version 0".to_owned(),
+        );
+    }
+    serde_json::from_str(text).map_err(malformed)
+}
+
+/// Reads a document that a member uses. A misspelt name leaves no trace.
+async fn open<'a>(
+    shared: &'a Shared,
+    name: &'a str,
+) -> Result<(DocumentRecords<'a>, Document), String> {
+    let records = DocumentRecords { shared, name };
+    if records.cached().is_none() && records.users().is_empty() {
+        let known = Vec::from_iter(shared.lock().config.keys().cloned()).join(", ");
+        return Err(format!(
+            "no member uses a document `{name}`; known documents: [{known}]"
+        ));
+    }
+    Ok((records, records.read().await.map_err(store_fails)?.1))
+}
+
+/// Proposes a change, and waits for the decision and its effect. If this is cancelled, the leader still decides.
+async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<Value, String> {
+    let (shared, timings) = (records.shared, records.shared.timings);
+    proposal.id = format!("{}-{}", shared.me.incarnation, shared.next_heartbeat().beat);
+    proposal.edition.at_ms = shared.clock.unix_ms();
+    proposal.absent = absent(&records.users());
+
+    // Leaves time to replace a leader.
+    let deadline =
+        shared.clock.now() + records.vote_timeout() + (timings.lease + timings.interval) * 3;
+    let version = loop {
+        let now = shared.clock.now();
+        match advance(records, &proposal, now >= deadline).await {
+            Ok(Some(outcome)) => break outcome?,
+            Err(error)
+                if now >= deadline + timings.interval
+                    || matches!(error, StoreError::Refused(_)) =>
+            {
+                return Err(format!(
+                    "{}; the outcome is unknown, so check the history",
+                    store_fails(error)
+                ));
+            }
+            _ => sleep(timings.interval / 4).await,
+        }
+    };
+    let document = records
+        .cached()
+        .filter(|it| it.active.version == version)
+        .unwrap_or_default();
+    let _ = timeout(timings.interval * 4, async {
+        while matches!(progress(records, version), (applied, users) if applied < users) {
+            sleep(timings.interval / 4).await;
+        }
+    })
+    .await;
+    let (applied, members) = progress(records, version);
+    Ok(json!({
+        "name": records.name,
+        "version": version,
+        "applied": applied,
+        "members": members,
+        "note": document.active.note,
+        "watched_until": document.watch.as_ref().map(|watch| time(watch.deadline_ms)),
+    }))
+}
+
+/// Writes or withdraws the proposal, and returns its outcome once it has one. Safe to repeat after a lost response.
+async fn advance(
+    records: DocumentRecords<'_>,
+    proposal: &Proposal,
+    withdraws: bool,
+) -> Result<Option<Result<u64, String>>, StoreError> {
+    let (version, mut document) = records.read().await?;
+    let is_pending = document.pending_id() == Some(&proposal.id);
+    let outcome = document.outcome(&proposal.id);
+    if outcome.is_some() || is_pending && !withdraws {
+        return Ok(outcome);
+    }
+    if !is_pending {
+        if let Err(conflict) = document.propose(proposal.clone()) {
+            return Ok(Some(Err(conflict)));
+        }
+        records.archive(&document.active).await?;
+    }
+    if withdraws {
+        document.abort("no leader decided in time; nothing was changed".to_owned());
+    }
+    records.write(version.as_ref(), &mut document).await?;
+    Ok(document.outcome(&proposal.id))
+}
+
+/// How many live users have reached `version`, and how many there are.
+fn progress(records: DocumentRecords<'_>, version: u64) -> (usize, usize) {
+    let mut users = records.users();
+    users.retain(|it| it.liveness < Liveness::Silent);
+    let applied = users
+        .iter()
+        .filter(|it| it.member.config_version(records.name) >= Some(version));
+    (applied.count(), users.len())
+}
+
+fn store_fails(error: impl std::fmt::Display) -> String {
+    format!("the store fails: {error}")
+}
+
+fn time(unix_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
+}

@@ -1,0 +1,203 @@
+//! Keeps the cached documents up to date and, on the leader, writes the decisions.
+//!
+//! Every member tracks every document, so a leader need not use a document itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::document::{Decision, Document, Evidence};
+use super::records::DocumentRecords;
+use crate::roster::Source;
+use crate::shared::Shared;
+use crate::store::StoreError;
+
+/// After an outage of the store, checks of the same database have this long to recover before a watch counts them.
+const RECOVERY: Duration = Duration::from_secs(30);
+
+/// Runs after each exchange of heartbeats.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut coordinators = BTreeMap::<String, Coordinator>::new();
+    loop {
+        shared.wake_config.notified().await;
+        for (name, revisions) in announced_revisions(&shared) {
+            let records = DocumentRecords {
+                shared: &shared,
+                name: &name,
+            };
+            if let Err(error) = coordinators
+                .entry(name.clone())
+                .or_default()
+                .step(records, revisions)
+                .await
+            {
+                let error = shared.redaction.line(&error.to_string());
+                tracing::debug!(
+                    document = name,
+                    error,
+                    "cannot update the configuration; retrying"
+                );
+            }
+        }
+    }
+}
+
+/// The revisions in all heartbeats, by document.
+fn announced_revisions(shared: &Shared) -> BTreeMap<String, BTreeSet<u64>> {
+    let state = shared.lock();
+    let others = state.roster.last_states().flat_map(|member| &member.config);
+    let mut revisions = BTreeMap::<_, BTreeSet<_>>::new();
+    for (name, config) in others.chain(&state.config) {
+        revisions
+            .entry(name.clone())
+            .or_default()
+            .insert(config.revision);
+    }
+    revisions
+}
+
+/// The state for one document.
+#[derive(Default)]
+struct Coordinator {
+    /// The epoch and the announced revisions that the cache is known to cover.
+    epoch: u64,
+    revisions: BTreeSet<u64>,
+    /// The pending proposal, and since when this member has waited for its votes as the leader.
+    vote: Option<(String, Duration)>,
+    /// The active version, and since when this member has known it.
+    active: (u64, Duration),
+    has_lost_store: bool,
+    recovers_until: Option<Duration>,
+    /// The revision of a write whose response was lost, and its entry for the audit log.
+    unconfirmed: Option<(u64, String)>,
+}
+
+impl Coordinator {
+    async fn step(
+        &mut self,
+        records: DocumentRecords<'_>,
+        revisions: BTreeSet<u64>,
+    ) -> Result<(), StoreError> {
+        let (shared, cached) = (records.shared, records.cached().unwrap_or_default());
+        let (epoch, source, has_store) = {
+            let state = shared.lock();
+            (
+                state.stability.epoch,
+                state.source,
+                state.store_failure.is_none(),
+            )
+        };
+        self.track_recovery(cached.watch.is_some(), has_store, shared.clock.now());
+        if !has_store {
+            return Ok(());
+        }
+        let leads = || shared.lease.epoch().is_some() && source == Some(Source::Store);
+        let is_open =
+            cached.proposal.is_some() || cached.watch.is_some() || self.unconfirmed.is_some();
+        // A former leader may have died before it announced its last write.
+        let is_stale = epoch != self.epoch
+            || revisions
+                .difference(&self.revisions)
+                .any(|it| *it != cached.revision);
+        if !(is_stale || is_open && leads()) {
+            self.revisions = revisions;
+            return Ok(());
+        }
+        let (version, mut document) = records.read().await?;
+        (self.epoch, self.revisions) = (epoch, revisions);
+        if let Some((_, result)) = self
+            .unconfirmed
+            .take()
+            .filter(|(revision, _)| *revision == document.revision)
+        {
+            records.audit(&result);
+        }
+        if self.active.0 != document.active.version {
+            self.active = (document.active.version, shared.clock.now());
+        }
+        if leads()
+            && let Some(result) = self.decide(records, &mut document).await?
+        {
+            if let Err(error) = records.write(version.as_ref(), &mut document).await {
+                self.unconfirmed = Some((document.revision, result));
+                return Err(error);
+            }
+            records.audit(&result);
+        }
+        Ok(())
+    }
+
+    /// A recovery is not extended by further failures, because the watched version may be what overloads the store.
+    fn track_recovery(&mut self, is_watched: bool, has_store: bool, now: Duration) {
+        let has_returned = std::mem::replace(&mut self.has_lost_store, !has_store) && has_store;
+        if !is_watched {
+            self.recovers_until = None;
+        } else if has_returned
+            && self
+                .recovers_until
+                .is_none_or(|until| now > until + RECOVERY)
+        {
+            self.recovers_until = Some(now + RECOVERY);
+        }
+    }
+
+    /// Applies the next decision to `document`, and returns its entry for the audit log.
+    async fn decide(
+        &mut self,
+        records: DocumentRecords<'_>,
+        document: &mut Document,
+    ) -> Result<Option<String>, StoreError> {
+        let (shared, now) = (records.shared, records.shared.clock.now());
+        if self.vote.as_ref().map(|(id, _)| id) != document.pending_id() {
+            self.vote = document.pending_id().map(|id| (id.clone(), now));
+        }
+        if self.vote.is_some() {
+            // Collects the votes sooner.
+            shared.wake_heartbeats.notify_one();
+        }
+        let evidence = Evidence {
+            name: records.name,
+            users: &records.users(),
+            unix_ms: shared.clock.unix_ms(),
+            is_vote_over: self
+                .vote
+                .as_ref()
+                .is_some_and(|(_, since)| now >= *since + records.vote_timeout()),
+            active_for: now.saturating_sub(self.active.1),
+            is_recovering: self.recovers_until.is_some_and(|until| now < until),
+        };
+        let version = document.active.version;
+        Ok(Some(match document.decide(evidence) {
+            None => return Ok(None),
+            Some(Decision::Activate) => {
+                document.activate(evidence);
+                format!(
+                    "activated version {} by {}",
+                    document.active.version, document.active.by
+                )
+            }
+            Some(Decision::Abort(reason)) => {
+                document.abort(reason.clone());
+                format!("aborted: {reason}")
+            }
+            Some(Decision::EndWatch) => {
+                document.watch = None;
+                format!("version {version} has passed its watch")
+            }
+            Some(Decision::RollBack(failure)) => {
+                if let Some(previous) = records.edition(document, version.saturating_sub(1)).await?
+                {
+                    // The rollback matters more than a complete history.
+                    let _ = records.archive(&document.active).await;
+                    document.roll_back(previous, &failure, &shared.me.name, evidence.unix_ms);
+                } else {
+                    document.watch = None;
+                    document.active.note = format!(
+                        "{failure}, but the store has lost the previous version; set a new one"
+                    );
+                }
+                document.active.note.clone()
+            }
+        }))
+    }
+}

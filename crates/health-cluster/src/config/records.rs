@@ -1,0 +1,159 @@
+//! Reads and writes the records of a document, and caches the latest state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::document::{Document, Edition};
+use crate::member::ConfigState;
+use crate::roster::Process;
+use crate::shared::Shared;
+use crate::store::{StoreError, Version, keys};
+
+/// How many former versions are kept. They share this many keys, so none is ever deleted.
+pub(super) const HISTORY: u64 = 16;
+
+/// One document, as this member accesses it.
+#[derive(Clone, Copy)]
+pub(super) struct DocumentRecords<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) name: &'a str,
+}
+
+impl DocumentRecords<'_> {
+    pub(super) fn cached(self) -> Option<Arc<Document>> {
+        self.shared.documents.borrow().get(self.name).cloned()
+    }
+
+    /// The processes that use the document.
+    pub(super) fn users(self) -> Vec<Process> {
+        let me = self.shared.member();
+        let mut processes = self
+            .shared
+            .lock()
+            .roster
+            .processes(me, self.shared.clock.now());
+        processes.retain(|it| it.member.config_version(self.name).is_some());
+        processes
+    }
+
+    /// How long the leader waits for votes: 10 s with the default timings.
+    pub(super) fn vote_timeout(self) -> Duration {
+        self.shared.timings.interval * 7 + self.shared.timings.lease
+    }
+
+    /// Changes what this member's heartbeats say about the document.
+    pub(super) fn publish(self, change: impl FnOnce(&mut ConfigState)) {
+        change(
+            self.shared
+                .lock()
+                .config
+                .entry(self.name.to_owned())
+                .or_default(),
+        );
+        self.shared.wake_heartbeats.notify_one();
+    }
+
+    /// Reads the record. If the store has lost the latest state, this member restores it from its cache.
+    pub(super) async fn read(self) -> Result<(Option<Version>, Document), StoreError> {
+        let cached = self.cached().unwrap_or_default();
+        let (version, stored) = self
+            .shared
+            .store
+            .get(&self.key(), self.limit())
+            .await?
+            .unzip();
+        let stored = stored.unwrap_or_default();
+        if !cached.is_newer_than(&stored) {
+            self.cache(&stored);
+            return Ok((version, stored));
+        }
+        let mut restored = Arc::unwrap_or_clone(cached);
+        let version = self.write(version.as_ref(), &mut restored).await?;
+        self.audit(&format!(
+            "restored version {}, which the store had lost",
+            restored.active.version
+        ));
+        Ok((Some(version), restored))
+    }
+
+    pub(super) async fn write(
+        self,
+        expected: Option<&Version>,
+        document: &mut Document,
+    ) -> Result<Version, StoreError> {
+        // With the clock, revisions do not repeat after the store has lost its records.
+        document.revision = self.shared.clock.unix_ms().max(document.revision + 1);
+        let version = self
+            .shared
+            .store
+            .put(&self.key(), expected, document, self.limit())
+            .await?;
+        self.cache(document);
+        Ok(version)
+    }
+
+    /// Copies the active version into the history, before a write that may replace it.
+    pub(super) async fn archive(self, active: &Edition) -> Result<(), StoreError> {
+        let (store, key) = (&self.shared.store, self.history_key(active.version));
+        let version = store.version(&key, self.limit()).await?;
+        store
+            .put(&key, version.as_ref(), active, self.limit())
+            .await
+            .map(drop)
+    }
+
+    /// The active version or a former one, if it is still kept.
+    pub(super) async fn edition(
+        self,
+        document: &Document,
+        version: u64,
+    ) -> Result<Option<Edition>, StoreError> {
+        let edition = match version {
+            0 => Some(Edition::default()),
+            _ if version >= document.active.version => Some(document.active.clone()),
+            _ => {
+                self.shared
+                    .store
+                    .get(&self.history_key(version), self.limit())
+                    .await?
+                    .unzip()
+                    .1
+            }
+        };
+        Ok(edition.filter(|it| it.version == version))
+    }
+
+    pub(super) fn audit(self, result: &str) {
+        self.shared.audit(
+            &self.shared.me.name,
+            &format!("config {}", self.name),
+            result,
+        );
+    }
+
+    fn cache(self, document: &Document) {
+        self.shared.documents.send_if_modified(|documents| {
+            let is_newer = documents
+                .get(self.name)
+                .is_none_or(|it| document.is_newer_than(it));
+            if is_newer {
+                documents.insert(self.name.to_owned(), Arc::new(document.clone()));
+                self.publish(|state| state.revision = document.revision);
+            }
+            is_newer
+        });
+    }
+
+    fn key(self) -> String {
+        format!("{}{}", keys::CONFIG, self.name)
+    }
+
+    fn history_key(self, version: u64) -> String {
+        format!("{}/{}", self.key(), version % HISTORY)
+    }
+
+    /// A document is much larger than a heartbeat, so a short interval is not enough.
+    fn limit(self) -> Duration {
+        self.shared.timings.interval.max(Duration::from_secs(1))
+    }
+}

@@ -1,0 +1,196 @@
+//! The task of a member that uses a document: it votes on proposals, and applies the active version.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::{Outcome, Reporter};
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::document::{Document, Edition};
+use super::records::DocumentRecords;
+use super::validator::Validator;
+use crate::member::{CONFIG_CHECK, Vote};
+use crate::roster::Liveness;
+use crate::shared::Shared;
+
+/// How often a member validates an active version again that it has refused.
+const RETRY: Duration = Duration::from_secs(30);
+/// The most characters of a refusal in a heartbeat.
+const MAX_REFUSAL: usize = 200;
+
+pub(super) fn check_name(document: &str) -> String {
+    format!("{CONFIG_CHECK}{document}")
+}
+
+/// Identifies an edition. The version alone may repeat if the store loses its records during a partition.
+type EditionId = (u64, u64);
+
+pub(super) struct Subscriber<T> {
+    shared: Arc<Shared>,
+    name: String,
+    validator: Validator<T>,
+    reporter: Reporter,
+    value: watch::Sender<T>,
+    started: Duration,
+    /// The active edition that was last applied or refused.
+    handled: Option<EditionId>,
+    retry_at: Option<Duration>,
+    voted_on: Option<String>,
+    /// The text and the value that this member voted for. It must not refuse them afterwards.
+    prepared: Option<(String, T)>,
+}
+
+impl<T> Subscriber<T> {
+    fn records(&self) -> DocumentRecords<'_> {
+        DocumentRecords {
+            shared: &self.shared,
+            name: &self.name,
+        }
+    }
+}
+
+impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        name: &str,
+        validator: Validator<T>,
+        reporter: Reporter,
+    ) -> (Self, watch::Receiver<T>) {
+        let (value, receiver) = watch::channel(T::default());
+        let (name, started) = (name.to_owned(), shared.clock.now());
+        let this = Self {
+            shared,
+            name,
+            validator,
+            reporter,
+            value,
+            started,
+            handled: None,
+            retry_at: None,
+            voted_on: None,
+            prepared: None,
+        };
+        this.records().publish(|state| state.version = Some(0));
+        (this, receiver)
+    }
+
+    /// Runs until the member has left.
+    pub(super) async fn run(mut self) {
+        let mut documents = self.shared.documents.subscribe();
+        while !self.shared.commands.is_closed() {
+            self.update().await;
+            let _ = timeout(self.shared.timings.interval, documents.changed()).await;
+        }
+    }
+
+    pub(super) async fn update(&mut self) {
+        if self.records().cached().is_none()
+            && let Err(error) = self.records().read().await
+        {
+            self.reporter.set_degraded(format!(
+                "uses the default, because the document cannot be read: {error}"
+            ));
+        }
+        let Some(document) = self.records().cached() else {
+            return;
+        };
+        let id = Some((document.active.version, document.active.at_ms));
+        let retries = self
+            .retry_at
+            .is_some_and(|at| at <= self.shared.clock.now())
+            && self.validator.running_calls() == 0;
+        if self.handled.is_none() && !self.may_start_with(&document) {
+            self.reporter
+                .set_unhealthy("waits for the other members to confirm the active version");
+        } else if self.handled != id || retries {
+            self.handled = id;
+            self.apply(&document.active).await;
+        }
+        if self.voted_on.as_ref() != document.pending_id() {
+            self.voted_on = document.pending_id().cloned();
+            let vote = self.vote(&document).await;
+            self.records().publish(|state| state.vote = vote);
+        }
+    }
+
+    /// If a watched version crashed each process at its start, no leader would live long enough to roll it back. So a
+    /// new process first waits until it sees the others run. It also waits while they restore a lost version.
+    fn may_start_with(&self, document: &Document) -> bool {
+        if self.shared.lock().store_failure.is_some() {
+            return true;
+        }
+        let (users, timings) = (self.records().users(), self.shared.timings);
+        let mut live = users.iter().filter(|it| it.liveness < Liveness::Silent);
+        // The summary of a leader that has crashed is trusted for a lease.
+        let has_evidence =
+            self.shared.clock.now() > self.started + timings.lease + timings.interval * 3;
+        live.all(|it| it.member.config_version(&self.name) <= Some(document.active.version))
+            && document
+                .watch
+                .as_ref()
+                .is_none_or(|watch| has_evidence && watch.failure(&users, Liveness::Late).is_none())
+    }
+
+    async fn apply(&mut self, active: &Edition) {
+        let value = match self
+            .prepared
+            .take_if(|(text, _)| Some(text.as_str()) == active.text())
+        {
+            Some((_, value)) => Ok(value),
+            None => self.validator.parse(active.text()).await,
+        };
+        self.retry_at = value.is_err().then(|| self.shared.clock.now() + RETRY);
+        let version = active.version;
+        match value {
+            Ok(value) => {
+                self.value.send_replace(value);
+                self.records()
+                    .publish(|state| state.version = Some(version));
+                self.reporter
+                    .report(Outcome::healthy().detail("version", version));
+            }
+            Err(reason) => self
+                .reporter
+                .set_degraded(format!("cannot accept version {version}: {reason}")),
+        }
+    }
+
+    async fn vote(&mut self, document: &Document) -> Option<Vote> {
+        self.prepared = None;
+        let proposal = document.proposal.as_ref()?;
+        let text = proposal.edition.text();
+        let value = self.validator.parse(text).await;
+        let refusal = value.as_ref().err().map(|reason| {
+            self.shared
+                .redaction
+                .line(reason)
+                .chars()
+                .take(MAX_REFUSAL)
+                .collect()
+        });
+        self.prepared = text.map(str::to_owned).zip(value.ok());
+        Some(Vote {
+            proposal: proposal.id.clone(),
+            refusal,
+        })
+    }
+}
+
+impl<T> Drop for Subscriber<T> {
+    fn drop(&mut self) {
+        // A process that exits by a panic must still count as a user that crashed.
+        if self.handled.is_none() {
+            self.records().publish(|state| state.version = None);
+        }
+        if let Some(health) = self
+            .shared
+            .health
+            .upgrade()
+            .filter(|_| !std::thread::panicking())
+        {
+            let _ = health.unregister(&check_name(&self.name));
+        }
+    }
+}

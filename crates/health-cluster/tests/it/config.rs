@@ -1,0 +1,330 @@
+//! The shared configuration.
+
+use std::time::Duration;
+
+use health_cluster::{Cluster, Store};
+use health_core::extension::{Extension, ExtensionState};
+use health_core::{CheckStatus, Health, Probe, Reporter, ReporterSpec};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::faulty_store::{Fault, FaultyStore};
+use crate::{crash, join, node, wait_for_leadership};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A member that uses the document `limit`, and has the check `db`.
+struct User {
+    health: Health,
+    limit: watch::Receiver<u32>,
+    db: Reporter,
+}
+
+impl User {
+    async fn start(name: &str, store: &FaultyStore) -> Self {
+        let (health, is_strict) = (node(name), name == "strict");
+        let db = health.reporter(ReporterSpec::new("db")).unwrap();
+        db.set_healthy();
+        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let limit = cluster.config::<u32>("limit", move |limit| match limit {
+            100 if is_strict => Err("too high".into()),
+            101 if is_strict => panic!("a bug"),
+            102 if is_strict => loop {
+                std::thread::park();
+            },
+            _ => Ok(()),
+        });
+        Self {
+            limit: limit.await.unwrap(),
+            health,
+            db,
+        }
+    }
+
+    async fn run(&self, verb: &str, mut arguments: Value) -> Result<Value, String> {
+        arguments
+            .as_object_mut()
+            .unwrap()
+            .entry("name")
+            .or_insert("limit".into());
+        let command = self
+            .health
+            .extension_command(&format!("config-{verb}"))
+            .unwrap();
+        command
+            .run("ada", arguments)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    async fn set(&self, limit: u32) -> Result<Value, String> {
+        self.run("set", json!({"document": limit.to_string()}))
+            .await
+    }
+
+    /// The note of the active version, as the page shows it.
+    fn note(&self) -> String {
+        let rows = &self.health.extension_sections()["cluster"].rows;
+        rows.iter()
+            .find(|row| row.name == "config limit")
+            .unwrap()
+            .message
+            .clone()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.health.verdict(Probe::Ready).passing
+    }
+}
+
+async fn start(names: &str, store: &FaultyStore) -> Vec<User> {
+    let mut users = Vec::new();
+    for name in names.split(' ') {
+        users.push(User::start(name, store).await);
+    }
+    sleep(SECOND * 3).await;
+    users
+}
+
+/// Members that have changed the limit from 1 to 2, with a watch of a minute.
+async fn watching(names: &str) -> (FaultyStore, Vec<User>) {
+    let store = FaultyStore::default();
+    let users = start(names, &store).await;
+    users[1].set(1).await.unwrap();
+    users[1]
+        .run("set", json!({"document": "2", "watch_ms": 60_000}))
+        .await
+        .unwrap();
+    (store, users)
+}
+
+#[track_caller]
+fn assert_limit(users: &[User], expected: u32) {
+    for user in users {
+        assert_eq!(*user.limit.borrow(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_change_gets_a_clear_error_and_changes_nothing() {
+    let store = FaultyStore::default();
+    // The leader does not use the document.
+    let (_health, leader) = join("leader", &store.records).await;
+    wait_for_leadership(&leader).await;
+    let users = start("a strict", &store).await;
+    for (arguments, expected) in [
+        (
+            json!({"document": "100"}),
+            "refused by the member `strict`: too high",
+        ),
+        (
+            json!({"document": "101"}),
+            "`strict`: the validator panicked: a bug",
+        ),
+        (
+            json!({"document": "102"}),
+            "`strict`: the validator did not return",
+        ),
+        (json!({"document": "[]"}), "expected u32"),
+        (json!({"document": "{"}), "not valid JSON"),
+        (json!({"document": "null"}), "roll back to version 0"),
+        (
+            json!({"document": " ".repeat(65_536) + "1"}),
+            "at most 64 KiB",
+        ),
+        (
+            json!({"document": "1", "expected": 3}),
+            "expected version 3, but version 0",
+        ),
+        (
+            json!({"document": "1", "name": "limti"}),
+            "`limti`; known documents: [limit]",
+        ),
+        (json!({"document": "1", "threshold": 0.1}), "needs a watch"),
+    ] {
+        let error = users[0].run("set", arguments).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+        assert_limit(&users, 0);
+    }
+    assert_eq!(users[0].set(7).await.unwrap()["version"], 1);
+    assert_limit(&users, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_does_not_respond_aborts_a_change_but_not_a_rollback() {
+    let users = start("a b c", &FaultyStore::default()).await;
+    crash(&users[2].health).await;
+    assert_eq!(
+        users[0].set(1).await.unwrap_err(),
+        "the member `c` did not respond"
+    );
+    users[0].set(1).await.unwrap();
+    crash(&users[1].health).await;
+    assert_eq!(
+        users[0]
+            .run("rollback", json!({"version": 0}))
+            .await
+            .unwrap()["version"],
+        2
+    );
+    assert_limit(&users[..1], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
+    let store = FaultyStore::default();
+    let mut users = start("a", &store).await;
+    users[0].set(100).await.unwrap();
+    users.push(User::start("late", &store).await);
+    assert_limit(&users, 100);
+    let strict = User::start("strict", &store).await;
+    store.set(Fault::Unavailable);
+    let cut_off = User::start("cut-off", &store).await;
+    sleep(SECOND * 40).await;
+    assert_limit(&users, 100);
+    for (user, reason) in [
+        (&strict, "cannot accept version 1: too high"),
+        (&cut_off, "uses the default"),
+    ] {
+        let check = user.health.check("config:limit").unwrap();
+        assert!(
+            check.status == CheckStatus::Degraded && check.message.contains(reason),
+            "{check:?}"
+        );
+    }
+    store.set(Fault::None);
+    sleep(SECOND * 3).await;
+    assert_limit(&[cut_off], 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_history_is_bounded() {
+    let store = FaultyStore::default();
+    let users = start("a", &store).await;
+    for limit in 1..=20 {
+        users[0].set(limit).await.unwrap();
+    }
+    assert_eq!(store.list("config/").await.unwrap().len(), 17);
+    assert_eq!(
+        users[0].run("history", json!({})).await.unwrap()[0]["version"],
+        5
+    );
+    for (version, is_kept) in [(2, false), (21, false), (5, true)] {
+        assert_eq!(
+            users[0]
+                .run("rollback", json!({"version": version}))
+                .await
+                .is_ok(),
+            is_kept
+        );
+    }
+    assert_eq!(
+        users[0].run("get", json!({})).await.unwrap(),
+        json!({"name": "limit", "version": 21, "document": 5})
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_restore_a_version_that_the_store_has_lost() {
+    for prefix in ["", "config/"] {
+        let store = FaultyStore::default();
+        let mut users = start("a b", &store).await;
+        users[0].set(7).await.unwrap();
+        for (key, record) in store.list(prefix).await.unwrap() {
+            store.delete(&key, &record.version).await.unwrap();
+        }
+        users.extend(start("c", &store).await);
+        sleep(SECOND * 5).await;
+        assert_limit(&users, 7);
+        assert_eq!(users[2].set(8).await.unwrap()["version"], 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_roll_back_only_the_watched_version_and_only_once() {
+    for (wait, next, expected) in [(50, None, 1), (65, None, 2), (0, Some(3), 3)] {
+        let (_store, users) = watching("a b c").await;
+        sleep(SECOND * wait).await;
+        if let Some(next) = next {
+            assert_eq!(
+                users[0].set(next).await.unwrap()["note"],
+                "ends the watch of version 2"
+            );
+        }
+        users[1..].iter().for_each(|it| it.db.report(false));
+        sleep(SECOND * 20).await;
+        assert_limit(&users, expected);
+        assert_eq!(
+            users[2].note() == "automatic rollback to version 1: `db` fails on 2 of 3 members",
+            expected == 1
+        );
+    }
+}
+
+struct FailedShutdown;
+
+impl Extension for FailedShutdown {
+    fn state(&self, state: &mut ExtensionState) {
+        state.has_failed = true;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_crash_of_all_members_their_successors_roll_back_before_they_serve() {
+    let many = "a b c d e f g h i";
+    for (before, after, shuts_down) in [
+        ("a b", "a b", false),
+        ("a b", "x y", false),
+        (many, many, false),
+        ("a b", "a b", true),
+    ] {
+        let (store, users) = watching(before).await;
+        for user in users {
+            if shuts_down {
+                user.health.attach("shutdown", FailedShutdown).unwrap();
+                user.health.stop().await;
+            } else {
+                crash(&user.health).await;
+            }
+        }
+        let users = start(after, &store).await;
+        for _ in 0..80 {
+            for user in &users {
+                assert_eq!(*user.limit.borrow(), u32::from(user.is_ready()), "{after}");
+            }
+            sleep(SECOND / 4).await;
+        }
+        assert_limit(&users, 1);
+        assert!(users[0].note().ends_with("members crashed"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deployment_rolls_nothing_back() {
+    let (store, mut users) = watching("a b c").await;
+    for (user, name) in users.iter_mut().zip(["a", "x", "y"]) {
+        user.health.stop().await;
+        *user = User::start(name, &store).await;
+        sleep(SECOND * 8).await;
+        assert!(user.is_ready());
+    }
+    sleep(SECOND * 60).await;
+    assert_limit(&users, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_an_outage_of_the_store_only_lasting_failures_count() {
+    for (recovers, expected) in [(true, 2), (false, 1)] {
+        let (store, users) = watching("a b c").await;
+        let report = |is_healthy| users.iter().for_each(|it| it.db.report(is_healthy));
+        store.set(Fault::Unavailable);
+        report(false);
+        sleep(SECOND * 70).await;
+        store.set(Fault::None);
+        sleep(SECOND * 15).await;
+        report(recovers);
+        sleep(SECOND * 30).await;
+        assert_limit(&users, expected);
+    }
+}
