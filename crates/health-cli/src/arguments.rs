@@ -6,6 +6,8 @@ use std::time::Duration;
 use lexopt::prelude::*;
 
 use crate::http_client::{BoxError, Client, ClientOptions};
+#[cfg(feature = "lint")]
+use crate::lint::{LintOptions, parse_rule};
 use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
@@ -21,6 +23,9 @@ Usage: health probe TARGET [--wait 60s] [OPTIONS]
           change if the output is not a terminal
   lint    reviews the probes and the shutdown in Kubernetes manifests; FILE may
           be - for standard input; exit code 0 without a finding, 1 with any
+            --ignore RULE       skip this rule; may be repeated
+            --deadline TIME     how long the program's shutdown may take
+            --drain-delay TIME  how long it keeps serving after SIGTERM
 
 TARGET is one of
   http://HOST:PORT/PATH   or https://; the default path is /health
@@ -47,7 +52,7 @@ pub(crate) enum Command {
     Watch(Client, Vec<WatchedNode>),
     /// Review these files.
     #[cfg(feature = "lint")]
-    Lint(Vec<String>),
+    Lint(Vec<String>, LintOptions),
 }
 
 pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
@@ -55,6 +60,8 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let mut operands: Vec<String> = Vec::new();
     let mut client = ClientOptions::default();
     let mut wait = None;
+    #[cfg(feature = "lint")]
+    let mut lint = LintOptions::default();
     while let Some(argument) = parser.next()? {
         match argument {
             Long("help") | Short('h') => return Ok(Command::Print(HELP.to_owned())),
@@ -67,6 +74,12 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("ca-file") => client.ca_file = Some(parser.value()?.into()),
             Long("insecure") => client.insecure = true,
             Long("timeout") => client.timeout = Some(duration(&mut parser)?),
+            #[cfg(feature = "lint")]
+            Long("ignore") => lint.ignored.push(parser.value()?.parse_with(parse_rule)?),
+            #[cfg(feature = "lint")]
+            Long("deadline") => lint.deadline = Some(duration(&mut parser)?),
+            #[cfg(feature = "lint")]
+            Long("drain-delay") => lint.drain_delay = Some(duration(&mut parser)?),
             Long("wait") => wait = Some(duration(&mut parser)?),
             Value(value) if command.is_none() => command = Some(value.string()?),
             Value(value) => operands.push(value.string()?),
@@ -76,6 +89,10 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let Some(command) = command else {
         return Err("give a command: probe, watch or lint".into());
     };
+    #[cfg(feature = "lint")]
+    if command != "lint" && lint != LintOptions::default() {
+        return Err("--ignore, --deadline and --drain-delay are for lint".into());
+    }
     match (command.as_str(), operands.as_slice()) {
         ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
             target: ProbeTarget::from_str(target)?,
@@ -95,7 +112,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             ))
         }
         #[cfg(feature = "lint")]
-        ("lint", [_, ..]) => Ok(Command::Lint(operands)),
+        ("lint", [_, ..]) => Ok(Command::Lint(operands, lint)),
         ("watch", []) => Err("watch needs a target".into()),
         #[cfg(feature = "lint")]
         ("lint", []) => Err("lint needs a file, or - for standard input".into()),

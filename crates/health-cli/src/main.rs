@@ -46,8 +46,8 @@ fn run() -> Result<ExitCode, String> {
             (true, String::new())
         }
         #[cfg(feature = "lint")]
-        Command::Lint(files) => {
-            let review = lint::run(&files);
+        Command::Lint(files, options) => {
+            let review = lint::run(&files, &options);
             if !review.errors.is_empty() {
                 print(&review.text);
                 return Err(review.errors.join("; "));
