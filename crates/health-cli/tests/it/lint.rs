@@ -38,8 +38,8 @@ fn only_what_the_manifest_proves_is_reported() {
         ("grpc: {port: '${PORT}'}", ""),
         ("grpc: {port: 2379}", ""),
         ("httpGet: {path: /health, port: web}", ""),
-        ("httpGet: {port: helth}", "unknown-port"),
-        ("tcpSocket: {port: helth}", "unknown-port"),
+        ("httpGet: {port: admin}", "unknown-port"),
+        ("tcpSocket: {port: admin}", "unknown-port"),
         ("periodSeconds: 1", "invalid-probe"),
         ("grpc: {port: web}", "invalid-probe"),
         ("grpc: {port: 1}, successThreshold: 2", "invalid-probe"),
@@ -75,7 +75,7 @@ fn options_describe_the_shutdown_and_skip_rules() {
 fn findings_and_unreadable_files_have_their_exit_codes() {
     let ours = std::fs::read_to_string(OURS).unwrap();
     for (text, code) in [
-        (ours.replace("port: health", "port: helth"), 1),
+        (ours.replace("port: health", "port: admin"), 1),
         (String::new(), 2),
         ("---\n# nothing\n".to_owned(), 2),
         ("Error: no such chart".to_owned(), 2),
