@@ -12,14 +12,14 @@ use futures_util::future::BoxFuture;
 use health_core::integration::{WeakHealth, redaction};
 use health_core::{Health, ReporterSpec};
 use thiserror::Error;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, broadcast, watch};
 
 #[cfg(feature = "admin")]
 use crate::admin::{audit, commands, executor, state::Admin};
 use crate::client::StoreClient;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
-use crate::driver::{Driver, Heartbeats};
+use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
 use crate::leadership::{JobOutput, TermPublisher};
 use crate::member::MemberId;
@@ -29,6 +29,8 @@ use crate::store::{Store, Timings};
 
 /// A call to the store times out after a quarter of the lease, so the lease needs a minimum.
 const MIN_LEASE: Duration = Duration::from_millis(100);
+/// How many events a subscriber may fall behind.
+const MAX_EVENTS: usize = 256;
 /// The longest lease, and the longest interval.
 const MAX_PERIOD: Duration = Duration::from_hours(1);
 /// The shortest audit key, in bytes.
@@ -45,6 +47,8 @@ pub struct ClusterBuilder {
     lease: Option<Duration>,
     interval: Option<Duration>,
     prefers_ready: bool,
+    size: Option<usize>,
+    requires_quorum: bool,
     on_acquired: Box<dyn FnMut(u64) -> Preparation + Send>,
 }
 
@@ -69,6 +73,9 @@ pub enum JoinError {
     /// An audit key is too short.
     #[error("the audit key has {0} bytes; at least {MIN_AUDIT_KEY} are required")]
     AuditKey(usize),
+    /// The size is 0, or a quorum is required without a size.
+    #[error("a quorum needs the number of members; set `size` to at least 1")]
+    Size,
     /// The peer listener cannot start.
     #[error("cannot listen for peers on {0}: {1}")]
     Listen(String, #[source] io::Error),
@@ -98,6 +105,8 @@ impl Cluster {
             lease: None,
             interval: None,
             prefers_ready: true,
+            size: None,
+            requires_quorum: false,
             on_acquired: Box::new(|_| ready(Ok(())).boxed()),
         }
     }
@@ -154,6 +163,20 @@ impl ClusterBuilder {
         self
     }
 
+    /// The number of members that the cluster should have; unset by default. A member that sees fewer than a majority
+    /// of them reports an [incident](crate::Incident::QUORUM). Discovery never changes the size.
+    pub fn size(mut self, members: usize) -> Self {
+        self.size = Some(members);
+        self
+    }
+
+    /// Lets this member lead only while a majority of the [size](Self::size) writes heartbeats to its store; off by
+    /// default. A leader notices the loss of its majority after 5 intervals, so writes still need the epoch.
+    pub fn require_quorum(mut self) -> Self {
+        self.requires_quorum = true;
+        self
+    }
+
     /// How long a leader may act without a renewal. A leader that was killed is replaced after about that time. The
     /// store supplies the [default](Timings), usually 3 s.
     pub fn lease(mut self, lease: Duration) -> Self {
@@ -207,6 +230,7 @@ impl ClusterBuilder {
                 .push(peers::serve(socket, tls, cluster.shared.clone()).boxed());
         }
         driver.heartbeats.exchange(&cluster.shared, true).await;
+        incidents::observe(&cluster.shared);
         cluster
             .health
             .attach(NAME, ClusterExtension(Arc::clone(&cluster.shared)))?;
@@ -233,6 +257,9 @@ impl ClusterBuilder {
         incarnation: u64,
         endpoint: Option<(String, String)>,
     ) -> Result<(Cluster, Driver), JoinError> {
+        if self.size.map_or(self.requires_quorum, |size| size == 0) {
+            return Err(JoinError::Size);
+        }
         let timings = self.timings(store.timings())?;
         let health = self.health;
         let heartbeat = timings.lease * 3 + Duration::from_secs(5);
@@ -255,6 +282,9 @@ impl ClusterBuilder {
             me,
             timings,
             prefers_ready: self.prefers_ready,
+            size: self.size,
+            requires_quorum: self.requires_quorum,
+            events: broadcast::Sender::new(MAX_EVENTS),
             endpoint,
             store: StoreClient::new(Box::new(store), Arc::clone(&clock)),
             clock,

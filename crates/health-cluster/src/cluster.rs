@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use health_core::Health;
 use health_core::model::Budget;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
+use crate::event::ClusterEvent;
 use crate::leadership::{JobOutput, Leadership};
 use crate::member::Member;
 use crate::shared::{ClusterState, ElectionCommand, Shared};
@@ -99,6 +100,23 @@ impl Cluster {
     /// listed for 10 minutes, or until it is back.
     pub fn members(&self) -> Vec<Member> {
         self.state().members
+    }
+
+    /// Subscribes to joins, departures and changes of the leader, which this member observes once per interval.
+    /// A receiver that falls 256 events behind gets `Lagged`, and can catch up with [`state`](Self::state).
+    pub fn subscribe(&self) -> broadcast::Receiver<ClusterEvent> {
+        self.shared.events.subscribe()
+    }
+
+    /// Publishes the `hash` of the whole application state at `height`, such as the number of entries in a ledger.
+    /// Different hashes at one height are an [incident](crate::Incident::DIGEST), until the members agree again.
+    ///
+    /// Call it at the same heights on all members, for example after each entry; it does no I/O. A member that lags is
+    /// compared too: at its own height within 1,024 digests, and otherwise at an earlier checkpoint. After a rollback,
+    /// a lower height replaces the greater ones.
+    pub fn set_digest(&self, height: u64, hash: impl AsRef<[u8]>) {
+        let hash = hash.as_ref();
+        self.shared.lock().digests.record(height, hash);
     }
 
     /// Runs `task` in the background until the membership ends.

@@ -5,6 +5,7 @@ mod campaign;
 mod check;
 pub(crate) mod guard;
 mod heartbeats;
+pub(crate) mod incidents;
 
 use std::sync::Arc;
 
@@ -14,8 +15,6 @@ use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::clock;
-use crate::incident::{Incident, IncidentChange};
 use crate::leadership::TermPublisher;
 use crate::peers::Transport;
 use crate::roster::Source;
@@ -129,7 +128,7 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
             shared.admin.wake();
             guard::release_restart(shared, &me).await;
         }
-        log_incidents(shared);
+        incidents::observe(shared);
         sleep(interval / 4).await;
         let _ = timeout(interval * 3 / 4, shared.wake_heartbeats.notified()).await;
     }
@@ -174,32 +173,6 @@ async fn exchange_with_peers(
             state.source = source;
             drop(state);
             budgets.apply(&me.member, source);
-        }
-    }
-}
-
-/// The leader logs incidents, so each is logged once. Without a leader the first member does.
-fn log_incidents(shared: &Shared) {
-    let cluster = shared.cluster_state();
-    let first = cluster.members.iter().find(|member| member.is_present());
-    let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
-    let changes = shared.lock().incidents.observe(
-        &cluster.members,
-        is_logger,
-        shared.clock.now(),
-        clock::wall(),
-    );
-    for change in changes {
-        match change {
-            IncidentChange::Begun(Incident {
-                check, members, of, ..
-            }) => {
-                let (count, members) = (members.len(), members.join(", "));
-                tracing::warn!(check, members, "`{check}` fails on {count} of {of} members");
-            }
-            IncidentChange::Ended(check) => {
-                tracing::info!(check, "`{check}` does not fail on several members any more");
-            }
         }
     }
 }

@@ -32,6 +32,8 @@ pub(crate) struct Claim {
 pub(crate) struct Candidacy {
     /// Whether to leave a vacant lease to fitter members, for two lease periods.
     pub(crate) defers: bool,
+    /// Whether the member must not take the lease, because it is in a minority.
+    pub(crate) lacks_quorum: bool,
     /// The highest epoch in the heartbeats of the members.
     pub(crate) epoch: u64,
     /// Unix time in milliseconds: the epoch of a new record.
@@ -218,6 +220,7 @@ impl Election {
         }
         let delay = self.lease * if self.candidacy.defers { 2 } else { 0 };
         if now >= self.stepped_down_until
+            && !self.candidacy.lacks_quorum
             && self.vacant_since.is_some_and(|since| now >= since + delay)
         {
             // A lost record may have had epochs that this member never saw.

@@ -84,11 +84,9 @@ fn rows(state: ClusterState) -> Vec<Row> {
         ..
     } = state;
     let incidents = incidents.into_iter().map(|incident| {
-        let count = incident.members.len();
-        let message = format!("fails on {count} of {} members", incident.of);
         Row::new(format!("check {}", incident.check))
             .status(CheckStatus::Unhealthy)
-            .message(message)
+            .message(incident.message)
     });
     let members = members.into_iter().map(|member| {
         let role = if leader.as_ref() == Some(&member.id) {
@@ -113,6 +111,9 @@ fn rows(state: ClusterState) -> Vec<Row> {
         let maintenance = member
             .maintenance
             .map(|reason| ("maintenance".to_owned(), Field::Text(reason)));
+        let height = member
+            .height
+            .map(|height| ("height".to_owned(), Field::Text(height.to_string())));
         let figures = member.figures.into_iter();
         let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
         let row = Row::new(member.id)
@@ -127,6 +128,7 @@ fn rows(state: ClusterState) -> Vec<Row> {
             .field("seen", seen);
         let others = lag
             .into_iter()
+            .chain(height)
             .chain(phase)
             .chain(maintenance)
             .chain(figures);

@@ -10,19 +10,38 @@ use crate::member::{Member, count};
 /// A check that fails on this many members is an incident.
 const MIN_MEMBERS: usize = 2;
 
-/// A check that fails on several members.
+/// A check that fails on several members, or a fault of the cluster itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Incident {
-    /// The name of the check.
+    /// The name of the check, or one of the constants of this type.
     pub check: String,
     /// The members on which it fails.
     pub members: Vec<String>,
+    /// What is wrong, for people.
+    pub message: String,
     /// The number of running members.
     pub of: usize,
     /// When this member first observed the incident; in JSON as RFC 3339.
     #[serde(serialize_with = "rfc3339")]
     pub since: SystemTime,
+}
+
+impl Incident {
+    /// Fewer than a majority of the [size](crate::ClusterBuilder::size) are seen. Names the members that are seen.
+    pub const QUORUM: &str = "cluster:quorum";
+    /// Peers keep following another leader. Names them and this member.
+    pub const SPLIT_BRAIN: &str = "cluster:split-brain";
+    /// [Digests](crate::Cluster::set_digest) differ. Names the members outside the majority at that height.
+    pub const DIGEST: &str = "cluster:digest";
+}
+
+/// The cause of an incident that is not a check.
+#[derive(Debug)]
+pub(crate) struct ClusterFault {
+    pub(crate) check: &'static str,
+    pub(crate) members: BTreeSet<String>,
+    pub(crate) message: String,
 }
 
 /// A change to log.
@@ -40,6 +59,7 @@ pub(crate) struct Incidents {
     /// A member that becomes the logger within this time after the delay still logs the incident.
     takeover_window: Duration,
     open: BTreeMap<String, OpenIncident>,
+    pub(crate) faults: Vec<ClusterFault>,
 }
 
 #[derive(Debug)]
@@ -55,6 +75,7 @@ impl Incidents {
             log_delay,
             takeover_window,
             open: BTreeMap::new(),
+            faults: Vec::new(),
         }
     }
 
@@ -70,13 +91,26 @@ impl Incidents {
         let several = failing
             .into_iter()
             .filter(|(_, names)| names.len() >= MIN_MEMBERS);
-        let incidents = several.map(|(check, names)| Incident {
-            check: check.clone(),
-            members: names.into_iter().cloned().collect(),
-            of: count(present()),
+        let of = count(present());
+        let incident = |check: &str, members, message| Incident {
+            check: check.to_owned(),
+            members,
+            message,
+            of,
             since: self.open.get(check).map_or(wall, |open| open.since),
+        };
+        let checks = several.map(|(check, names)| {
+            let message = format!("fails on {} of {of} members", names.len());
+            incident(check, names.into_iter().cloned().collect(), message)
         });
-        incidents.collect()
+        let faults = self.faults.iter().map(|it| {
+            incident(
+                it.check,
+                it.members.iter().cloned().collect(),
+                it.message.clone(),
+            )
+        });
+        checks.chain(faults).collect()
     }
 
     /// Updates the incidents from `members`. Returns the changes to log if this member `is_logger`.

@@ -238,7 +238,7 @@ impl Leadership {
 
     /// Completes when the term `epoch` is over. Reads the clock whenever it is polled, because timers are
     /// late after a suspension.
-    async fn ended(self, epoch: u64) {
+    pub(crate) async fn ended(self, epoch: u64) {
         let mut epochs = self.watch();
         let mut noticed = pin!(async {
             loop {

@@ -66,13 +66,16 @@
 //! | `health_cluster_ready_members` | members that are ready |
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
 //! | `health_cluster_epoch` | the epoch of the leader; 0 without one |
-//! | `health_cluster_incident_members{check}` | on how many members a check fails, if they are several |
+//! | `health_cluster_incident_members{check}` | how many members an [`Incident`] names |
 //!
 //! # Features
 //!
 //! - `admin`: commands for the admin service of `health-http`, and `ClusterBuilder::audit_key`.
 //! - `config`: `Cluster::config`, documents that all members validate and share.
 //! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
+//! - `mdns`: `Mdns`, which finds them by multicast DNS.
+//! - `recovery`: `Cluster::recover` and `Cluster::serve_agent`, which respond to errors, exhausted resources and slow
+//!   responses.
 
 #[cfg(feature = "admin")]
 mod admin;
@@ -83,15 +86,23 @@ mod clock;
 mod cluster;
 #[cfg(feature = "config")]
 mod config;
+mod digest;
 mod discovery;
 mod driver;
 mod election;
+mod event;
 mod extension;
+mod findings;
 mod incident;
 mod leadership;
+#[cfg(feature = "mdns")]
+mod mdns;
 mod member;
 mod memory;
+mod partition;
 mod peers;
+#[cfg(feature = "recovery")]
+mod recovery;
 mod restart;
 mod roster;
 mod shared;
@@ -105,10 +116,15 @@ mod store;
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
 pub use discovery::{Discovery, DiscoveryError};
+pub use event::ClusterEvent;
 pub use incident::Incident;
 pub use leadership::JobOutput;
+#[cfg(feature = "mdns")]
+pub use mdns::Mdns;
 pub use member::Member;
 pub use memory::MemoryStore;
+#[cfg(feature = "recovery")]
+pub use recovery::{Recovery, RecoveryError};
 pub use shared::ClusterState;
 #[cfg(feature = "dns")]
 pub use srv::DnsSrv;

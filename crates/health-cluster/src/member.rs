@@ -8,6 +8,7 @@ use health_core::model::{Cause, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, Probe, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::digest::Digests;
 use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.
@@ -43,6 +44,26 @@ pub(crate) struct Heartbeat {
     /// The SHA-256 of the member's certificate, in hexadecimal.
     pub(crate) fingerprint: Option<String>,
     pub(crate) member: Member,
+    /// The name and the epoch of the leader whose lease the member considers valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) leader: Option<(String, u64)>,
+    /// The median latency, while the member has enough requests and a healthy error rate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency: Option<Duration>,
+    #[serde(skip_serializing_if = "Digests::is_empty")]
+    pub(crate) digests: Digests,
+}
+
+impl Heartbeat {
+    /// The heartbeat without the values that only the leader of a large cluster evaluates.
+    pub(crate) fn summarize(self) -> Self {
+        Self {
+            leader: None,
+            latency: None,
+            digests: Digests::new(),
+            ..self
+        }
+    }
 }
 
 /// Announces new records to the other members, so that they need not poll the store.
@@ -111,6 +132,9 @@ pub struct Member {
     pub address: Option<String>,
     /// The greatest replication lag that the member monitors, in seconds.
     pub lag: Option<f64>,
+    /// The height of its latest [digest](crate::Cluster::set_digest).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub height: Option<u64>,
     /// The phase of its shutdown.
     pub phase: Option<Phase>,
     /// Whether a failure began its shutdown.
@@ -158,6 +182,7 @@ impl Member {
             version: report.version.to_string(),
             address: None,
             lag: state.lag.map(|lag| lag.as_secs_f64()),
+            height: None,
             phase: state.shutdown_phase,
             has_failed: state.has_failed,
             figures: BTreeMap::new(),
@@ -179,6 +204,7 @@ impl Member {
             version: String::new(),
             address: None,
             lag: None,
+            height: None,
             phase: None,
             has_failed: false,
             figures: BTreeMap::new(),

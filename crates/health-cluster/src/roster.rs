@@ -14,6 +14,8 @@ use crate::member::{Fitness, Heartbeat, Member, MemberId};
 const FRESH_INTERVALS: u32 = 2;
 /// A member is silent after this many intervals without a heartbeat.
 const SILENT_INTERVALS: u32 = 5;
+/// While the store works, a member has queried its whole sample within this many intervals.
+const PROBED_INTERVALS: u32 = 70;
 /// A member is gone after this much silence.
 const GONE_AFTER: Duration = Duration::from_mins(10);
 /// How many responsive peers a member queries in each interval while the store is down.
@@ -65,6 +67,7 @@ impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
         let stable = |entry: &Self| Member {
             lag: None,
+            height: None,
             figures: BTreeMap::new(),
             ..entry.heartbeat.member.clone()
         };
@@ -228,7 +231,7 @@ impl Roster {
     /// All members that are not gone, for the other members.
     pub(crate) fn summary(&self, me: Heartbeat, now: Duration) -> Vec<SummaryEntry> {
         let others = self.listed().map(|(_, entry)| SummaryEntry {
-            heartbeat: entry.heartbeat.clone(),
+            heartbeat: entry.heartbeat.clone().summarize(),
             is_silent: self.is_silent(entry),
             reaches_store: self.is_within(
                 entry.stored.or(Some(entry.first_seen)),
@@ -237,7 +240,7 @@ impl Roster {
             ),
         });
         let me = SummaryEntry {
-            heartbeat: me,
+            heartbeat: me.summarize(),
             is_silent: false,
             reaches_store: true,
         };
@@ -282,6 +285,50 @@ impl Roster {
                     && (source != Source::Peers || entry.unreachable.is_none()),
             })
             .collect()
+    }
+
+    /// The heartbeat of each other member; `None` for a silent one.
+    pub(crate) fn heartbeats(&self) -> impl Iterator<Item = Option<&Heartbeat>> {
+        let current = self
+            .listed()
+            .filter(|(id, entry)| !self.is_replaced(id, entry));
+        current.map(|(_, entry)| (!self.is_silent(entry)).then_some(&entry.heartbeat))
+    }
+
+    /// The recent heartbeats that did not come in a summary, and when they arrived.
+    pub(crate) fn received(&self, now: Duration) -> impl Iterator<Item = (&Heartbeat, Duration)> {
+        let recent = self.others.values().filter(move |entry| {
+            entry.unreachable.is_none() && self.is_within(entry.received, PROBED_INTERVALS, now)
+        });
+        recent.filter_map(|entry| Some((&entry.heartbeat, entry.received?)))
+    }
+
+    /// The names of the members on this member's side of a partition, including its own.
+    pub(crate) fn seen(&self, source: Option<Source>, now: Duration) -> BTreeSet<String> {
+        self.names(|entry| match source {
+            Some(Source::Peers) => entry.unreachable.is_none() && !self.is_silent(entry),
+            _ => self.is_within(
+                entry.stored.or(Some(entry.first_seen)),
+                SILENT_INTERVALS,
+                now,
+            ),
+        })
+    }
+
+    /// Whether a majority of `size` members is proven to write to this member's store. A peer that only responds
+    /// to queries may use another copy of the store.
+    pub(crate) fn has_quorum(&self, size: usize, now: Duration) -> bool {
+        self.names(|entry| self.is_within(entry.stored, SILENT_INTERVALS, now))
+            .len()
+            > size / 2
+    }
+
+    fn names(&self, counts: impl Fn(&Entry) -> bool) -> BTreeSet<String> {
+        let others = self
+            .others
+            .iter()
+            .filter_map(|(id, entry)| counts(entry).then_some(id));
+        others.chain([&self.me]).map(|id| id.name.clone()).collect()
     }
 
     /// The members that follow this one on a ring, until [`SAMPLE`] of them are responsive. Incarnations order the

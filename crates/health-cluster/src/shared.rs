@@ -6,19 +6,24 @@ use std::time::Duration;
 
 use futures_util::future::AbortHandle;
 use health_core::Status;
+use health_core::extension::RequestStats;
 use health_core::integration::{Redaction, WeakHealth, error_chain};
 use serde::Serialize;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
 use crate::client::StoreClient;
 use crate::clock::{self, Clock};
 #[cfg(feature = "config")]
 use crate::config::document::Document;
+use crate::digest::DigestHistory;
 use crate::election::Claim;
+use crate::event::{ClusterEvent, EventTracker};
+use crate::findings::Findings;
 use crate::incident::{Incident, Incidents};
 use crate::leadership::{JobEvent, Leadership};
 use crate::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
+use crate::partition::SplitBrain;
 use crate::peers::Responder;
 use crate::roster::{Roster, Source};
 use crate::stability::Stability;
@@ -41,7 +46,7 @@ pub struct ClusterState {
     pub store: Status,
     /// All members by name, this one included.
     pub members: Vec<Member>,
-    /// The checks that fail on several members.
+    /// The checks that fail on several members, and the faults of the cluster itself.
     pub incidents: Vec<Incident>,
 }
 
@@ -62,6 +67,10 @@ pub(crate) struct Shared {
     pub(crate) me: MemberId,
     pub(crate) timings: Timings,
     pub(crate) prefers_ready: bool,
+    /// The configured number of members.
+    pub(crate) size: Option<usize>,
+    pub(crate) requires_quorum: bool,
+    pub(crate) events: broadcast::Sender<ClusterEvent>,
     /// The advertised address and the fingerprint of the peer listener.
     pub(crate) endpoint: Option<(String, String)>,
     pub(crate) clock: Arc<Clock>,
@@ -89,6 +98,10 @@ pub(crate) struct State {
     /// Stops the lookups of the expected members.
     pub(crate) discovery: Option<AbortHandle>,
     pub(crate) incidents: Incidents,
+    pub(crate) events: EventTracker,
+    pub(crate) split_brain: SplitBrain,
+    pub(crate) digests: DigestHistory,
+    pub(crate) findings: Findings,
     pub(crate) stability: Stability,
     /// The leader's claim, and when it expires.
     pub(crate) leader: Option<(Claim, Duration)>,
@@ -126,6 +139,10 @@ impl State {
             roster: Roster::new(me, interval),
             discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
+            events: EventTracker::default(),
+            split_brain: SplitBrain::default(),
+            digests: DigestHistory::default(),
+            findings: Findings::default(),
             stability: Stability::new(lease),
             notices: Notices::default(),
             leader: None,
@@ -145,6 +162,18 @@ impl State {
         self.roster.notices().chain([&self.notices])
     }
 
+    pub(crate) fn update_findings(&mut self, me: &Heartbeat) {
+        let all: Vec<_> = self.roster.heartbeats().chain([Some(me)]).collect();
+        let live: Vec<_> = all.iter().copied().flatten().collect();
+        self.findings.update(&live, all.len());
+    }
+
+    /// The leader, unless its lease has expired since the last step of the election.
+    pub(crate) fn live_leader(&self, now: Duration) -> Option<(String, u64)> {
+        let (_, expiry) = self.leader.as_ref()?;
+        self.leader().filter(|_| now < *expiry)
+    }
+
     /// The name of the leader, and its epoch.
     pub(crate) fn leader(&self) -> Option<(String, u64)> {
         let (claim, _) = self.leader.as_ref()?;
@@ -162,15 +191,34 @@ impl Shared {
         let health = self.health.upgrade();
         let member = health.map(|health| Member::new(&health, self.me.clone()));
         let config = self.lock().config.clone();
+        let height = self.lock().digests.height();
         Member {
             config,
+            height,
             address: self.endpoint.as_ref().map(|(address, _)| address.clone()),
             figures: self.lock().figures.clone(),
             ..member.unwrap_or_default()
         }
     }
 
+    pub(crate) fn requests(&self) -> Option<RequestStats> {
+        self.health.upgrade()?.extension_state().requests
+    }
+
+    /// See [`Findings::usual_latency`]; also `None` while the store fails.
+    #[cfg(feature = "recovery")]
+    pub(crate) fn usual_latency(&self) -> Option<Duration> {
+        let state = self.lock();
+        state
+            .findings
+            .usual_latency
+            .filter(|_| state.store_failure.is_none())
+    }
+
     pub(crate) fn next_heartbeat(&self) -> Heartbeat {
+        let well = self
+            .requests()
+            .filter(|it| it.errors == Some(Status::Healthy));
         let member = self.member();
         let mut state = self.lock();
         state.beat += 1;
@@ -178,7 +226,18 @@ impl Shared {
             .endpoint
             .as_ref()
             .map(|(_, fingerprint)| fingerprint.clone());
+        let digests = member.height.map(|_| {
+            let heights = state
+                .roster
+                .heartbeats()
+                .filter_map(|it| it?.member.height)
+                .collect();
+            state.digests.publish(&heights)
+        });
         Heartbeat {
+            leader: state.live_leader(self.clock.now()),
+            latency: well.and_then(|requests| requests.latency),
+            digests: digests.unwrap_or_default(),
             beat: state.beat,
             notices: state.notices.clone(),
             epoch: state.stability.epoch,

@@ -22,6 +22,8 @@ pub mod keys {
     pub const COMMANDS: &str = "command/orders";
     /// The prefix of the shared configuration, followed by `NAME`, or by `NAME/SLOT` for former versions.
     pub const CONFIG: &str = "config/";
+    /// When the cooldowns of the recovery actions end.
+    pub const COOLDOWNS: &str = "cooldowns";
     /// The members that restart.
     pub const RESTARTS: &str = "restarts";
 }

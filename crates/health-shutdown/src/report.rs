@@ -25,7 +25,8 @@ pub enum Reason {
     Signal(&'static str),
     /// The service requested the shutdown, for this reason.
     Requested(String),
-    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) says.
+    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) says, or a recovery action
+    /// restarts the process.
     Critical(String),
     /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
     Worker(String),

@@ -4,5 +4,6 @@ pub(crate) mod critical;
 pub(crate) mod failures;
 pub(crate) mod panics;
 pub(crate) mod policy;
+mod recovery;
 pub(crate) mod signals;
 pub(crate) mod supervisor;

@@ -35,6 +35,13 @@ pub(super) async fn run(
             tracing::info!("this member cannot serve; handing over to one that can");
             event = ElectionEvent::StepDown;
         }
+        if election.candidacy.lacks_quorum
+            && event == ElectionEvent::Due
+            && election.term(now).is_some()
+        {
+            tracing::warn!("this member is in a minority; stepping down");
+            event = ElectionEvent::StepDown;
+        }
         let action = election.step(event, now);
         let term = election.term(now);
         publish_leader(shared, election.leader(now), now);
@@ -116,6 +123,10 @@ fn candidacy(shared: &Shared, defers: bool) -> Candidacy {
         .filter(|(epoch, _)| Some(*epoch) == shared.lease.epoch());
     Candidacy {
         defers,
+        lacks_quorum: shared.requires_quorum
+            && shared
+                .size
+                .is_some_and(|size| !state.roster.has_quorum(size, shared.clock.now())),
         epoch: state.roster.epoch(),
         unix_ms: shared.clock.unix_ms(),
         summary: summary.map(|(_, revision)| revision),

@@ -62,11 +62,16 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(format!("the store fails: {}", failure.message))
                 .with_error(failure.error.clone());
         }
+        let faults = state.incidents.faults.iter();
+        let mut problems: Vec<_> = faults
+            .map(|fault| format!("this member {}", fault.message))
+            .collect();
         // A lost lease is waited out for one period, and unready members wait two more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
-            return Outcome::unhealthy("no member leads, although the store responds");
+            problems.insert(0, "no member leads, although the store responds".to_owned());
+            return Outcome::unhealthy(problems.join("; "));
         }
-        let mut problems = Vec::from_iter(state.stability.problem(now));
+        problems.extend(state.stability.problem(now));
         if state.roster.has_duplicate() {
             let name = &self.shared.me.name;
             problems.push(format!(

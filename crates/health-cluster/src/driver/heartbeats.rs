@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use crate::findings::Findings;
 use crate::member::{Heartbeat, Member};
 use crate::roster::{Source, SummaryEntry};
 use crate::shared::Shared;
@@ -21,6 +22,8 @@ struct Summary {
     epoch: u64,
     revision: u64,
     members: Vec<SummaryEntry>,
+    #[serde(default)]
+    findings: Findings,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +59,11 @@ impl Heartbeats {
                 .map(|error| shared.store_failure(state.store_failure.as_ref(), error));
             let source = result.ok().flatten();
             state.source = source.or(state.source);
+            match source {
+                Some(Source::Summary) => state.findings.clone_from(&self.summary.findings),
+                Some(_) => state.update_findings(&me),
+                None => {}
+            }
             source
         };
         let mut summary = None;
@@ -169,7 +177,9 @@ impl Heartbeats {
         let mut pairs = self.summary.members.iter().zip(&members);
         let is_due = self.summary_age > 2 * members.len()
             && pairs.any(|(old, new)| old.heartbeat.member != new.heartbeat.member);
+        let findings = shared.lock().findings.clone();
         if is_due
+            || self.summary.findings != findings
             || shared.lock().summary.is_none()
             || self.summary.epoch != epoch
             || self.summary.members != members
@@ -179,6 +189,7 @@ impl Heartbeats {
                     epoch,
                     revision,
                     members,
+                    findings,
                 },
                 shared.timings.interval,
             );

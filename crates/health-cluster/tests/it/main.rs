@@ -12,10 +12,15 @@ mod budget;
 #[cfg(feature = "config")]
 mod config;
 mod faulty_store;
+mod incidents;
 mod leader;
+#[cfg(all(feature = "mdns", target_os = "linux"))]
+mod mdns;
 mod memory;
 mod metrics;
 mod peers;
+#[cfg(feature = "recovery")]
+mod recovery;
 mod refusal;
 
 use std::sync::Arc;

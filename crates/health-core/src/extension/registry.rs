@@ -13,6 +13,7 @@ use super::audit::AuditLog;
 use super::command::Command;
 use super::guard::Guard;
 use super::metric::Metric;
+use super::recovery::RequestStats;
 use super::section::Section;
 use crate::isolation::{catch, catch_panic};
 use crate::model::phase::Phase;
@@ -70,6 +71,8 @@ pub struct ExtensionState {
     pub has_failed: bool,
     /// The greatest replication lag that the node monitors.
     pub lag: Option<Duration>,
+    /// How the node serves its requests, if it measures them.
+    pub requests: Option<RequestStats>,
     /// Whether the node is a member of a cluster.
     pub in_cluster: bool,
 }

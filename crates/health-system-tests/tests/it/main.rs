@@ -16,3 +16,4 @@ mod node;
 mod operations;
 mod page;
 mod process;
+mod recovery;

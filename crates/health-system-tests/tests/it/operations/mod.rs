@@ -1,6 +1,7 @@
 //! Tests the files of `docs/operations` with the programs for which they are written. Only addresses and intervals
 //! are replaced.
 
+mod agent_check;
 mod alertmanager;
 mod alerts;
 mod bare;

@@ -1,0 +1,77 @@
+//! Feeds a rate check from a tower service.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use http::Response;
+use tower_layer::Layer;
+use tower_service::Service;
+
+use super::rate::RateRecorder;
+
+impl<S> Layer<S> for RateRecorder {
+    type Service = RateService<S>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        RateService {
+            inner,
+            recorder: self.clone(),
+        }
+    }
+}
+
+/// Records each HTTP request in a [`RateRecorder`], with the time until the head of its response.
+///
+/// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency only.
+#[derive(Clone, Debug)]
+pub struct RateService<S> {
+    inner: S,
+    recorder: RateRecorder,
+}
+
+impl<S, R, B> Service<R> for RateService<S>
+where
+    S: Service<R, Response = Response<B>, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = Pin<Box<dyn Future<Output = Result<S::Response, S::Error>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: R) -> Self::Future {
+        let sample = SampleGuard {
+            recorder: self.recorder.clone(),
+            started: self.recorder.now(),
+            is_ok: true,
+        };
+        let response = self.inner.call(request);
+        Box::pin(async move {
+            let mut sample = sample;
+            let response = response.await;
+            sample.is_ok = response
+                .as_ref()
+                .is_ok_and(|it| !it.status().is_server_error());
+            drop(sample);
+            response
+        })
+    }
+}
+
+/// Records a request when it is dropped.
+struct SampleGuard {
+    recorder: RateRecorder,
+    started: Duration,
+    is_ok: bool,
+}
+
+impl Drop for SampleGuard {
+    fn drop(&mut self) {
+        let latency = self.recorder.now().saturating_sub(self.started);
+        self.recorder
+            .record(self.is_ok && !std::thread::panicking(), latency);
+    }
+}

@@ -1,0 +1,479 @@
+//! The rate check and its recorder.
+
+use std::fmt;
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use health_core::extension::{Extension, ExtensionState, RequestStats};
+use health_core::{Error, Health, Outcome, Registration, Status, check_fn};
+
+use super::sliding_window::{SampleStats, SlidingWindow};
+use crate::clock;
+use crate::duration::{HumanDuration, millis};
+use crate::invalid::InvalidCheck;
+use crate::limits::{HumanNumber, StatusLimits, fine_percent, to_f64};
+
+const NAME: &str = "rate";
+const WINDOW: Duration = Duration::from_mins(1);
+const MIN_WINDOW: Duration = Duration::from_secs(1);
+const MAX_WINDOW: Duration = Duration::from_hours(24);
+/// With fewer samples, a single error would be more than 5 %.
+const MIN_SAMPLES: u32 = 20;
+const ERROR_LIMITS: StatusLimits = StatusLimits::rising(0.01, 0.05);
+const QUANTILE: f64 = 0.95;
+/// In seconds.
+const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
+
+/// Watches the error rate and the response times of the service's own work.
+///
+/// The service records each request, or other piece of work, through a [`RateRecorder`]; the
+/// check looks at those of the last minute. The window moves in steps of a tenth of its length.
+///
+/// | | degraded | unhealthy |
+/// |---|---|---|
+/// | errors | from 1 % | from 5 % |
+/// | 95th percentile of the latency | from 1 s | from 5 s |
+/// | fewer than 20 samples | always | never |
+///
+/// For the requests of clients use [`attach`](Self::attach).
+///
+/// # Without traffic
+///
+/// Without traffic the check is degraded: nothing shows that the service works. It is not
+/// unhealthy, as a node that is out of service gets no traffic with which to recover. For a
+/// service that is often idle use [`idle_is_healthy`](Self::idle_is_healthy); too few samples
+/// with an error among them are degraded even then.
+///
+/// Registered as `rate`, passive, every 15 s, with a timeout of 5 s. Its details are
+/// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the
+/// percentiles are missing while there are no samples.
+///
+/// ```
+/// use std::time::Duration;
+/// use health_checks::passive::RateCheck;
+/// use health_core::Health;
+///
+/// let check = RateCheck::with_window(Duration::from_mins(5))?
+///     .error_limits(0.02, 0.2)?
+///     .latency_limits(0.99, Duration::from_millis(250), Duration::from_secs(2))?;
+/// let health = Health::new();
+/// let requests = check.attach(&health)?;
+///
+/// // In each handler:
+/// requests.record(true, Duration::from_millis(12));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "a check does nothing until it is registered"]
+pub struct RateCheck {
+    recorder: RateRecorder,
+    window: Duration,
+    min_samples: u32,
+    errors: StatusLimits,
+    quantile: f64,
+    latency: StatusLimits,
+    idle: Status,
+}
+
+impl Default for RateCheck {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl RateCheck {
+    /// A check over a window of one minute.
+    pub fn new() -> Self {
+        Self {
+            recorder: RateRecorder::new(WINDOW),
+            window: WINDOW,
+            min_samples: MIN_SAMPLES,
+            errors: ERROR_LIMITS,
+            quantile: QUANTILE,
+            latency: LATENCY_LIMITS,
+            idle: Status::Degraded,
+        }
+    }
+
+    /// A check over a window of `length`.
+    ///
+    /// # Errors
+    ///
+    /// `length` is not between 1 s and 24 h.
+    pub fn with_window(length: Duration) -> Result<Self, InvalidCheck> {
+        if !(MIN_WINDOW..=MAX_WINDOW).contains(&length) {
+            return Err(InvalidCheck::new(
+                NAME,
+                format!(
+                    "cannot watch a window of {}; give 1 s to 24 h",
+                    HumanDuration(length)
+                ),
+            ));
+        }
+        Ok(Self {
+            recorder: RateRecorder::new(length),
+            window: length,
+            ..Self::new()
+        })
+    }
+
+    /// Sets the minimum number of samples for a verdict; 20 by default.
+    pub fn minimum(mut self, samples: u32) -> Result<Self, InvalidCheck> {
+        if samples == 0 {
+            return Err(InvalidCheck::new(
+                NAME,
+                "cannot judge 0 samples; give a minimum of at least 1",
+            ));
+        }
+        self.min_samples = samples;
+        Ok(self)
+    }
+
+    /// Sets the error rates from which the check is degraded and unhealthy; 0.01 and 0.05 by default.
+    pub fn error_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
+        let range = f64::MIN_POSITIVE..=1.0;
+        self.errors = self.errors.set(NAME, degraded, unhealthy, range)?;
+        Ok(self)
+    }
+
+    /// Sets the quantile of the latency, and the values from which it is degraded and unhealthy;
+    /// 0.95, 1 s and 5 s by default. Latencies are accurate to 1 %, up to an hour.
+    pub fn latency_limits(
+        mut self,
+        quantile: f64,
+        degraded: Duration,
+        unhealthy: Duration,
+    ) -> Result<Self, InvalidCheck> {
+        if !(quantile > 0.0 && quantile <= 1.0) {
+            return Err(InvalidCheck::new(
+                NAME,
+                format!(
+                    "cannot judge the quantile {}; give one over 0, at most 1",
+                    HumanNumber(quantile)
+                ),
+            ));
+        }
+        let (degraded, unhealthy) = (degraded.as_secs_f64(), unhealthy.as_secs_f64());
+        let range = f64::MIN_POSITIVE..=3600.0;
+        self.latency = self.latency.set(NAME, degraded, unhealthy, range)?;
+        self.quantile = quantile;
+        Ok(self)
+    }
+
+    /// Makes too few samples healthy instead of degraded, unless there are errors among them.
+    pub fn idle_is_healthy(mut self) -> Self {
+        self.idle = Status::Healthy;
+        self
+    }
+
+    /// The handle through which the service records its work.
+    pub fn recorder(&self) -> RateRecorder {
+        self.recorder.clone()
+    }
+
+    /// Makes this the check of the node's requests, by which a cluster weights and restarts its members. Returns the
+    /// recorder, which is also a tower layer.
+    ///
+    /// The check is registered as `requests`, and runs four times per window. It is not critical, because any client
+    /// can provoke errors.
+    ///
+    /// # Errors
+    ///
+    /// The node has a check or an extension named `requests`.
+    pub fn attach(self, health: &Health) -> Result<RateRecorder, Error> {
+        let recorder = self.recorder();
+        let check = self.clone().named(RequestStats::CHECK);
+        health.register(check.interval(self.window / 4))?;
+        let extension = RequestsExtension {
+            check: self,
+            cache: Mutex::default(),
+        };
+        health.attach(RequestStats::CHECK, extension)?;
+        Ok(recorder)
+    }
+
+    fn stats(&self) -> RequestStats {
+        let counts = self.recorder.counts();
+        let has_enough = counts.samples >= self.min_samples.into();
+        let error_rate = has_enough.then(|| to_f64(counts.errors) / to_f64(counts.samples));
+        RequestStats {
+            window: self.window,
+            latency: counts.quantile(0.5).filter(|_| has_enough),
+            errors: error_rate.map(|rate| self.errors.judge(rate).0),
+        }
+    }
+
+    fn outcome(&self, counts: &SampleStats) -> Outcome {
+        let (samples, errors) = (counts.samples, counts.errors);
+        let error_rate = (samples > 0).then(|| to_f64(errors) / to_f64(samples));
+        let (status, message) = match (error_rate, counts.quantile(self.quantile)) {
+            (Some(rate), Some(latency)) if samples >= self.min_samples.into() => {
+                self.judge(rate, latency)
+            }
+            _ => self.too_few(samples, errors),
+        };
+        let quantile = |share| counts.quantile(share).map(millis);
+        Outcome::new(status, message)
+            .detail("samples", samples)
+            .detail("errors", errors)
+            .detail_if_known("error_rate", error_rate)
+            .detail_if_known("p50_ms", quantile(0.5))
+            .detail_if_known("p95_ms", quantile(0.95))
+            .detail_if_known("p99_ms", quantile(0.99))
+            .detail("window_seconds", self.window.as_secs_f64())
+    }
+
+    fn judge(&self, error_rate: f64, latency: Duration) -> (Status, String) {
+        let (by_errors, error_limit) = self.errors.judge(error_rate);
+        let (by_latency, latency_limit) = self.latency.judge(latency.as_secs_f64());
+        let errors = format!(
+            "{} % errors, limit {} %",
+            fine_percent(error_rate),
+            fine_percent(error_limit)
+        );
+        let latency = format!(
+            "{} % within {}, limit {latency_limit} s",
+            fine_percent(self.quantile),
+            HumanDuration(latency)
+        );
+        (by_errors.max(by_latency), format!("{errors}; {latency}"))
+    }
+
+    fn too_few(&self, samples: u64, errors: u64) -> (Status, String) {
+        let status = if errors > 0 {
+            self.idle.max(Status::Degraded)
+        } else {
+            self.idle
+        };
+        let window = HumanDuration(self.window);
+        let message = match (samples, errors) {
+            (0, _) => format!("no traffic within {window}, nothing to judge"),
+            (_, 0) => format!(
+                "{samples} samples within {window}, too few to judge; {} are enough",
+                self.min_samples
+            ),
+            _ => format!(
+                "{errors} errors in {samples} samples within {window}, too few to judge; {} are enough",
+                self.min_samples
+            ),
+        };
+        (status, message)
+    }
+}
+
+impl From<RateCheck> for Registration {
+    fn from(check: RateCheck) -> Self {
+        // Summing up the window takes about ten microseconds, so no thread is needed.
+        check_fn(NAME, move |_| {
+            ready(check.outcome(&check.recorder.counts()))
+        })
+        .description("error rate and response times of the service's own work")
+        .interval(Duration::from_secs(15))
+        .timeout(Duration::from_secs(5))
+        .passive()
+    }
+}
+
+health_core::registration_options!(RateCheck);
+
+struct RequestsExtension {
+    check: RateCheck,
+    /// The latest result and its expiry. Summing up the window blocks the recorder, so readers share a result.
+    cache: Mutex<Option<(RequestStats, Duration)>>,
+}
+
+impl Extension for RequestsExtension {
+    fn state(&self, state: &mut ExtensionState) {
+        let now = self.check.recorder.now();
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.take_if(|(_, expiry)| *expiry <= now);
+        let expiry = now + (self.check.window / 10).min(Duration::from_secs(1));
+        state.requests = Some(cache.get_or_insert_with(|| (self.check.stats(), expiry)).0);
+    }
+}
+
+/// Records the results of the service's work. Clones record into the same window. As a tower layer it records
+/// [HTTP requests](super::RateService).
+///
+/// Recording takes less than a microsecond and needs no runtime. It uses at most 150 KB.
+///
+/// ```
+/// use std::time::{Duration, Instant};
+/// use health_checks::passive::RateCheck;
+///
+/// let check = RateCheck::new();
+/// let requests = check.recorder();
+/// let begin = Instant::now();
+/// let answer: Result<(), std::io::Error> = Ok(());
+/// requests.record(answer.is_ok(), begin.elapsed());
+/// ```
+#[derive(Clone)]
+pub struct RateRecorder {
+    origin: Instant,
+    window: Arc<Mutex<SlidingWindow>>,
+}
+
+impl RateRecorder {
+    fn new(window: Duration) -> Self {
+        Self {
+            origin: clock::instant(),
+            window: Arc::new(Mutex::new(SlidingWindow::new(window))),
+        }
+    }
+
+    /// Records one piece of work: whether it succeeded, and how long it took. A latency over an
+    /// hour counts as an hour.
+    pub fn record(&self, ok: bool, latency: Duration) {
+        let now = self.now();
+        self.window().record(now, ok, latency);
+    }
+
+    fn counts(&self) -> SampleStats {
+        let now = self.now();
+        self.window().counts(now)
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        clock::instant().saturating_duration_since(self.origin)
+    }
+
+    fn window(&self) -> MutexGuard<'_, SlidingWindow> {
+        self.window.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for RateRecorder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RateRecorder").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `samples` of this latency, `errors` of which failed.
+    fn outcome(check: &RateCheck, samples: u32, errors: u32, latency_ms: u64) -> Outcome {
+        let recorder = RateRecorder::new(WINDOW);
+        for number in 0..samples {
+            recorder.record(number >= errors, Duration::from_millis(latency_ms));
+        }
+        check.outcome(&recorder.counts())
+    }
+
+    #[test]
+    fn judged_by_errors_and_latency() {
+        use Status::{Degraded, Healthy, Unhealthy};
+        let usual = RateCheck::new();
+        let any = RateCheck::new().minimum(1).unwrap();
+        let never = RateCheck::new().error_limits(1.0, 1.0).unwrap();
+        for (check, samples, errors, latency, status) in [
+            (&usual, 1000, 0, 10, Healthy),
+            (&usual, 1000, 9, 10, Healthy),
+            (&usual, 1000, 10, 10, Degraded),
+            (&usual, 1000, 49, 10, Degraded),
+            (&usual, 1000, 50, 10, Unhealthy),
+            (&usual, 1000, 1000, 10, Unhealthy),
+            (&usual, 20, 0, 0, Healthy),
+            (&usual, 20, 0, 980, Healthy),
+            (&usual, 20, 0, 1010, Degraded),
+            (&usual, 20, 0, 5100, Unhealthy),
+            (&usual, 20, 1, 1010, Unhealthy),
+            (&any, 1, 0, 10, Healthy),
+            (&any, 1, 1, 10, Unhealthy),
+            (&never, 20, 19, 10, Healthy),
+            (&never, 20, 20, 10, Unhealthy),
+        ] {
+            let outcome = outcome(check, samples, errors, latency);
+            assert_eq!(
+                outcome.status(),
+                status,
+                "{samples} {errors} {latency}: {}",
+                outcome.message()
+            );
+            assert_eq!(outcome.details()["samples"], samples);
+            assert_eq!(outcome.details()["errors"], errors);
+        }
+    }
+
+    #[test]
+    fn too_few_samples_prove_nothing() {
+        use Status::{Degraded, Healthy};
+        for (samples, errors, usual, idle, message) in [
+            (
+                0,
+                0,
+                Degraded,
+                Healthy,
+                "no traffic within 60 s, nothing to judge",
+            ),
+            (
+                19,
+                0,
+                Degraded,
+                Healthy,
+                "19 samples within 60 s, too few to judge; 20 are enough",
+            ),
+            (
+                19,
+                19,
+                Degraded,
+                Degraded,
+                "19 errors in 19 samples within 60 s, too few to judge; 20 are enough",
+            ),
+        ] {
+            for (check, status) in [
+                (RateCheck::new(), usual),
+                (RateCheck::new().idle_is_healthy(), idle),
+            ] {
+                let outcome = outcome(&check, samples, errors, 10);
+                assert_eq!((outcome.status(), outcome.message()), (status, message));
+            }
+        }
+        let nothing = outcome(&RateCheck::new(), 0, 0, 0);
+        for key in ["error_rate", "p50_ms", "p99_ms"] {
+            assert!(!nothing.details().contains_key(key), "{key}");
+        }
+    }
+
+    #[test]
+    fn messages() {
+        let outcome = outcome(&RateCheck::new(), 1000, 23, 512);
+        assert_eq!(outcome.status(), Status::Degraded);
+        assert!(
+            outcome
+                .message()
+                .starts_with("2.3 % errors, limit 1 %; 95 % within 51"),
+            "{}",
+            outcome.message()
+        );
+        assert!(outcome.message().ends_with(" ms, limit 1 s"));
+    }
+
+    #[test]
+    fn invalid_limits_are_refused() {
+        let (ms, secs) = (Duration::from_millis, Duration::from_secs);
+        let check = RateCheck::new;
+        for refused in [
+            RateCheck::with_window(ms(999)),
+            RateCheck::with_window(Duration::MAX),
+            check().minimum(0),
+            check().error_limits(0.0, 0.5),
+            check().error_limits(0.5, 0.4),
+            check().error_limits(f64::NAN, 0.4),
+            check().error_limits(0.5, 1.1),
+            check().latency_limits(0.0, secs(1), secs(2)),
+            check().latency_limits(1.1, secs(1), secs(2)),
+            check().latency_limits(f64::NAN, secs(1), secs(2)),
+            check().latency_limits(0.5, secs(2), secs(1)),
+            check().latency_limits(0.5, secs(0), secs(1)),
+            check().latency_limits(0.5, secs(1), secs(3601)),
+        ] {
+            let refused = refused.unwrap_err().to_string();
+            assert!(refused.starts_with("rate: "), "{refused}");
+        }
+        assert!(RateCheck::with_window(secs(1)).is_ok());
+        assert!(check().latency_limits(1.0, ms(1), ms(1)).is_ok());
+    }
+}

@@ -1,0 +1,102 @@
+//! Finds the expected members by multicast DNS.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+
+use async_trait::async_trait;
+use health_core::Health;
+use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
+use tokio::sync::watch;
+
+use crate::discovery::{Discovery, DiscoveryError, MAX_EXPECTED};
+
+/// The TXT key of the node id, which may be too long for the name of an instance.
+const ID: &str = "id";
+
+/// Node ids by the names of their instances.
+type Instances = BTreeMap<String, String>;
+
+/// Announces this node on the local network, and discovers the nodes that announce the same service.
+///
+/// ```no_run
+/// # use health_cluster::{Cluster, DiscoveryError, Mdns};
+/// # fn example(health: &health_core::Health, cluster: &Cluster) -> Result<(), DiscoveryError> {
+/// cluster.expect_members(Mdns::announce(health, "shop")?);
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct Mdns(watch::Receiver<Instances>);
+
+impl Mdns {
+    /// Announces the node id under `_SERVICE._udp.local.` on all interfaces, until the node stops or the value is
+    /// dropped. Uses a dedicated thread.
+    ///
+    /// # Errors
+    ///
+    /// `service` is not 1 to 15 letters, digits and hyphens, or the responder cannot start.
+    pub fn announce(health: &Health, service: &str) -> Result<Self, DiscoveryError> {
+        if !(1..=15).contains(&service.len())
+            || !service
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || it == '-')
+        {
+            return Err(format!(
+                "the mDNS service is {service:?}; use 1 to 15 letters, digits and hyphens"
+            )
+            .into());
+        }
+        let (domain, id) = (
+            format!("_{service}._udp.local."),
+            health.report().node_id.clone(),
+        );
+        let instance = format!("{:016x}", RandomState::new().hash_one(&id));
+        let host = format!("{instance}.local.");
+        let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;
+        let daemon = DaemonGuard(ServiceDaemon::new()?);
+        daemon.0.register(info.enable_addr_auto())?;
+        let (sender, instances) = watch::channel(Instances::new());
+        health.spawn(async move {
+            if let Ok(events) = daemon.0.browse(&domain) {
+                tokio::select! {
+                    () = sender.closed() => {}
+                    () = collect(events, &sender) => {}
+                }
+            }
+            drop(daemon);
+        });
+        Ok(Self(instances))
+    }
+}
+
+#[async_trait]
+impl Discovery for Mdns {
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+        self.0
+            .has_changed()
+            .map_err(|_| "the mDNS responder has stopped")?;
+        Ok(self.0.borrow().values().cloned().collect())
+    }
+}
+
+async fn collect(events: Receiver<ServiceEvent>, instances: &watch::Sender<Instances>) {
+    while let Ok(event) = events.recv_async().await {
+        instances.send_modify(|instances| match event {
+            ServiceEvent::ServiceResolved(service) if instances.len() < MAX_EXPECTED => {
+                if let Some(id) = service.get_property_val_str(ID) {
+                    instances.insert(service.fullname.clone(), id.to_owned());
+                }
+            }
+            ServiceEvent::ServiceRemoved(_, name) => drop(instances.remove(&name)),
+            _ => {}
+        });
+    }
+}
+
+/// Withdraws the announcement and ends the thread when it is dropped.
+struct DaemonGuard(ServiceDaemon);
+
+impl Drop for DaemonGuard {
+    fn drop(&mut self) {
+        let _ = self.0.shutdown();
+    }
+}

@@ -1,0 +1,48 @@
+//! Detects a split brain: members that follow different leaders for longer than a failover explains. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::member::{Heartbeat, MemberId};
+use crate::store::Timings;
+
+/// The name of a leader, and its epoch.
+type Leader = (String, u64);
+
+#[derive(Debug, Default)]
+pub(crate) struct SplitBrain {
+    /// Since when a peer disagrees: the peer, this member's leader, and the peer's leader.
+    disputes: BTreeMap<(MemberId, Leader, Leader), Duration>,
+}
+
+impl SplitBrain {
+    /// Returns the other leader of each peer that keeps following one. `peers` has the latest heartbeats, and when
+    /// they arrived.
+    pub(crate) fn observe<'a>(
+        &mut self,
+        ours: Option<&Leader>,
+        peers: impl Iterator<Item = (&'a Heartbeat, Duration)>,
+        timings: Timings,
+        now: Duration,
+    ) -> BTreeMap<String, String> {
+        // A peer follows a former leader for at most a lease, and its heartbeat takes time to arrive.
+        let failover = timings.lease * 2 + timings.interval * 3;
+        let before = std::mem::take(&mut self.disputes);
+        let mut confirmed = BTreeMap::new();
+        for (peer, received) in peers {
+            let Some((ours, theirs)) = ours
+                .zip(peer.leader.as_ref())
+                .filter(|(ours, theirs)| ours != theirs)
+            else {
+                continue;
+            };
+            let dispute = (peer.member.member_id(), ours.clone(), theirs.clone());
+            let since = before.get(&dispute).copied().unwrap_or(now);
+            self.disputes.insert(dispute, since);
+            if received > since + failover {
+                confirmed.insert(peer.member.id.clone(), theirs.0.clone());
+            }
+        }
+        confirmed
+    }
+}

@@ -1,0 +1,101 @@
+//! Reports a weight to the load balancer, in HAProxy's agent-check protocol.
+
+use std::io::Write;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::options::RecoveryError;
+use crate::cluster::Cluster;
+use crate::findings::LATENCY_NOISE;
+use crate::peers;
+use crate::shared::Shared;
+
+/// In percent. A slow member needs requests to show that it has recovered.
+const MIN_WEIGHT: u8 = 10;
+const FULL_WEIGHT: u8 = 100;
+
+impl Cluster {
+    /// The share of its usual traffic that this member should get: from 10 to 100 percent.
+    ///
+    /// The weight falls in proportion once the member's median latency exceeds twice that of the majority, plus 10 ms.
+    /// It is 100 while the member has too few requests to judge, while the store is down, and unless most members are
+    /// [well](crate::Recovery::on_errors).
+    pub fn weight(&self) -> u8 {
+        current_weight(&self.shared)
+    }
+
+    /// Responds to HAProxy's `agent-check` on `address` with the [weight](Self::weight), until the member leaves.
+    /// Returns the bound address. The listener reads nothing, and reveals only the weight. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// The node does not measure its requests, or the listener cannot start.
+    pub async fn serve_agent(&self, address: &str) -> Result<SocketAddr, RecoveryError> {
+        self.shared.requests().ok_or(RecoveryError::NoRequests)?;
+        let failed = |error| RecoveryError::Listen(address.to_owned(), error);
+        let listener = peers::bind(address).await.map_err(failed)?;
+        let bound = listener.local_addr().map_err(failed)?;
+        let shared = self.shared.clone();
+        self.spawn(async move {
+            let mut next_audit = Duration::ZERO;
+            let mut was_lowered = false;
+            loop {
+                let Ok(mut stream) = listener.accept().await.and_then(|(it, _)| it.into_std())
+                else {
+                    // The process may be out of file descriptors.
+                    sleep(Duration::from_millis(50)).await;
+                    continue;
+                };
+                let (weight, now) = (current_weight(&shared), shared.clock.now());
+                // The socket does not block, and the line fits into its empty buffer.
+                let _ = stream.write_all(format!("{weight}%\n").as_bytes());
+                // A weight that flaps must not displace other entries of the audit log.
+                if was_lowered != (weight < FULL_WEIGHT) && now >= next_audit {
+                    (was_lowered, next_audit) = (!was_lowered, now + Duration::from_mins(1));
+                    shared.audit(
+                        &shared.me.name,
+                        "recovery: set the weight",
+                        &format!("{weight}%"),
+                    );
+                }
+            }
+        });
+        Ok(bound)
+    }
+}
+
+fn current_weight(shared: &Shared) -> u8 {
+    let own = shared.requests().and_then(|requests| requests.latency);
+    own.zip(shared.usual_latency())
+        .map_or(FULL_WEIGHT, |(own, usual)| weight(own, usual))
+}
+
+fn weight(own: Duration, usual: Duration) -> u8 {
+    let tolerated = 2 * (usual.as_micros() + LATENCY_NOISE.as_micros());
+    let percent = 100 * tolerated / own.as_micros().max(1);
+    u8::try_from(percent)
+        .unwrap_or(FULL_WEIGHT)
+        .clamp(MIN_WEIGHT, FULL_WEIGHT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_weight_falls_with_the_latency_to_a_minimum() {
+        let ms = Duration::from_millis;
+        for (own, usual, expected) in [
+            (0, 0, 100),
+            (9, 1, 100),
+            (5000, 5000, 100),
+            (50, 20, 100),
+            (100, 20, 50),
+            (60_000, 20, 10),
+        ] {
+            assert_eq!(weight(ms(own), ms(usual)), expected, "{own} {usual}");
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Shows the recovery actions on the page and in the metrics.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use health_core::extension::{Extension, Field, Metric, Row, Section};
+
+/// The actions of this member, by check.
+#[derive(Default)]
+pub(super) struct RecoveryExtension(Mutex<BTreeMap<String, ActionState>>);
+
+#[derive(Default)]
+pub(super) struct ActionState {
+    /// The share of the running members on which the check fails.
+    pub(super) failing: f64,
+    pub(super) runs: u32,
+    /// The time, the symptom and the result of the latest run.
+    pub(super) latest: String,
+}
+
+impl RecoveryExtension {
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ActionState>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Extension for RecoveryExtension {
+    fn metrics(&self) -> Vec<Metric> {
+        let actions = self.lock();
+        vec![
+            Metric::gauge(
+                "health_cluster_failing_ratio",
+                "The share of the running members on which a check fails.",
+            )
+            .series(
+                ["check"],
+                actions.iter().map(|(check, it)| ([check], it.failing)),
+            ),
+            Metric::counter(
+                "health_cluster_recoveries_total",
+                "Recovery actions that this member has run.",
+            )
+            .series(
+                ["check"],
+                actions.iter().map(|(check, it)| ([check], it.runs.into())),
+            ),
+        ]
+    }
+
+    fn section(&self) -> Option<Section> {
+        let actions = self.lock();
+        let rows = actions.iter().map(|(check, it)| {
+            Row::new(check)
+                .message(&it.latest)
+                .field("runs", Field::Number(it.runs.into()))
+        });
+        Some(Section::new("Recovery", rows))
+    }
+}

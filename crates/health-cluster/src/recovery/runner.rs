@@ -1,0 +1,239 @@
+//! Runs a recovery action when its symptom lasts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::extension::{CriticalFailure, Guard, Symptom};
+use health_core::integration::{catch_panic, error_chain};
+use health_core::{Error, Status};
+use tokio::time::{sleep, timeout};
+
+use super::extension::{ActionState, RecoveryExtension};
+use super::options::{Recovery, RecoveryError, Trigger};
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::member::Member;
+use crate::shared::Shared;
+use crate::store::keys;
+
+const NAME: &str = "recovery";
+/// A lasting symptom queries the store once in this many intervals.
+const RETRY_INTERVALS: u32 = 5;
+
+/// When each cooldown ends, as Unix time in milliseconds.
+type Cooldowns = BTreeMap<String, u64>;
+
+impl Cluster {
+    /// Enables a recovery action. Each run is in the audit log and on the page. An action that fails, hangs or panics
+    /// affects nothing else. No action starts while the store is down.
+    ///
+    /// # Errors
+    ///
+    /// The check is not registered, or has an action already.
+    pub fn recover(&self, recovery: Recovery) -> Result<(), RecoveryError> {
+        let check = recovery.check.clone();
+        if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {
+            return Err(RecoveryError::NoRequests);
+        }
+        if self.health.check(&check).is_none() {
+            return Err(Error::UnknownCheck(check).into());
+        }
+        // All actions share the extension of the first.
+        let _ = self.health.attach(NAME, RecoveryExtension::default());
+        let extension = self
+            .health
+            .extension::<RecoveryExtension>()
+            .ok_or_else(|| Error::Taken(NAME.to_owned()))?;
+        let mut actions = extension.lock();
+        if actions.contains_key(&check) {
+            return Err(RecoveryError::Duplicate(check));
+        }
+        actions.insert(check, ActionState::default());
+        drop(actions);
+        self.spawn(
+            Runner {
+                shared: Arc::clone(&self.shared),
+                started: (self.shared.clock.unix_ms(), self.shared.clock.now()),
+                extension,
+                recovery,
+            }
+            .run(),
+        );
+        Ok(())
+    }
+}
+
+struct Runner {
+    shared: Arc<Shared>,
+    extension: Arc<RecoveryExtension>,
+    recovery: Recovery,
+    /// When the runner started, as Unix time in milliseconds and by the monotonic clock.
+    started: (u64, Duration),
+}
+
+impl Runner {
+    async fn run(self) {
+        let interval = self.shared.timings.interval;
+        let mut due = None;
+        loop {
+            sleep(interval).await;
+            let Some(symptom) = self.observe() else {
+                due = None;
+                continue;
+            };
+            let now = self.shared.clock.now();
+            if now >= *due.get_or_insert_with(|| now + self.delay()) {
+                due = Some(now + interval * RETRY_INTERVALS);
+                if self.acquire(&symptom).await == Some(true) {
+                    self.act(symptom).await;
+                    due = None;
+                }
+            }
+        }
+    }
+
+    /// How long a symptom must last. By then the other members have reported a shared failure, and a single burst of
+    /// errors has left the window.
+    fn delay(&self) -> Duration {
+        let requests = self
+            .shared
+            .requests()
+            .filter(|_| self.recovery.trigger == Trigger::Errors);
+        let timings = self.shared.timings;
+        requests.map_or(Duration::ZERO, |it| it.window) + timings.interval * 3 + timings.lease
+    }
+
+    /// Updates the metric, and returns the symptom if this member should respond to it.
+    #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+    fn observe(&self) -> Option<Symptom> {
+        let (shared, check) = (&self.shared, self.recovery.check.clone());
+        let mut running = shared.cluster_state().members;
+        running.retain(Member::is_present);
+        let failing = running.iter().filter(|it| it.failing.contains(&check));
+        let mut members: Vec<_> = failing.map(|it| it.id.clone()).collect();
+        let share = members.len() as f64 / running.len().max(1) as f64;
+        self.show(|state| state.failing = share);
+        let applies = match self.recovery.trigger {
+            Trigger::Exhaustion => share >= 0.5 && shared.lease.epoch().is_some(),
+            Trigger::Errors => {
+                members.retain(|name| *name == shared.me.name);
+                // The restart guard keeps a reservation only while the check fails.
+                !members.is_empty()
+                    && shared.requests()?.errors == Some(Status::Unhealthy)
+                    && shared.usual_latency().is_some()
+            }
+        };
+        applies.then_some(Symptom { check, members })
+    }
+
+    /// Starts the cooldown if the action may run. `None` after a veto or a failure of the store.
+    async fn acquire(&self, symptom: &Symptom) -> Option<bool> {
+        let Self {
+            shared, recovery, ..
+        } = self;
+        let (limit, now) = (shared.timings.interval, self.unix_ms());
+        let is_local = recovery.trigger == Trigger::Errors;
+        let mode = if recovery.is_dry_run {
+            "dry-run"
+        } else {
+            "run"
+        };
+        let member = if is_local { &shared.me.name } else { "" };
+        let key = format!("{mode}/{}/{member}", recovery.check);
+        if is_local && !recovery.is_dry_run {
+            // A member in its cooldown must not take the turn of another one.
+            let stored = shared
+                .store
+                .get::<Cooldowns>(keys::COOLDOWNS, limit)
+                .await
+                .ok()?;
+            if stored.is_some_and(|(_, ends)| ends.get(&key) > Some(&now)) {
+                return Some(false);
+            }
+            let failure = CriticalFailure {
+                node_id: member.to_owned(),
+                check: symptom.check.clone(),
+                runs: 1,
+                lasted: self.delay(),
+                message: symptom.to_string(),
+            };
+            shared.permit(&failure).await.ok()?;
+        }
+        let end = add(now, recovery.cooldown);
+        let start = |ends: &mut Cooldowns| {
+            ends.retain(|_, end| *end > now);
+            let is_over = !ends.contains_key(&key);
+            ends.entry(key.clone()).or_insert(end);
+            is_over
+        };
+        shared
+            .store
+            .update(keys::COOLDOWNS, limit, start)
+            .await
+            .ok()
+    }
+
+    /// Unix time that never goes back, so that setting the clock back does not extend a cooldown.
+    fn unix_ms(&self) -> u64 {
+        let (clock, (unix_ms, at)) = (&self.shared.clock, self.started);
+        add(unix_ms, clock.now().saturating_sub(at)).max(clock.unix_ms())
+    }
+
+    async fn act(&self, symptom: Symptom) {
+        let Self {
+            shared, recovery, ..
+        } = self;
+        if recovery.is_dry_run {
+            return self.record(&symptom, "dry run");
+        }
+        self.record(&symptom, "started");
+        self.show(|state| state.runs += 1);
+        let deposed = shared
+            .lease
+            .clone()
+            .ended(shared.lease.epoch().unwrap_or_default());
+        let result = catch_panic(|| async {
+            let action = timeout(recovery.timeout, recovery.action.recover(symptom.clone()));
+            tokio::select! {
+                biased;
+                () = deposed, if recovery.trigger == Trigger::Exhaustion => "cancelled: this member stopped leading".to_owned(),
+                result = action => match result {
+                    Ok(Ok(())) => "done".to_owned(),
+                    Ok(Err(error)) => format!("failed: {}", error_chain(&*error)),
+                    Err(_) => format!("timed out after {:?}", recovery.timeout),
+                },
+            }
+        });
+        let result = result
+            .await
+            .unwrap_or_else(|panic| format!("panicked: {panic}"));
+        self.record(&symptom, &result);
+    }
+
+    fn record(&self, symptom: &Symptom, result: &str) {
+        self.shared.audit(
+            &self.shared.me.name,
+            &format!("recovery: {symptom}"),
+            result,
+        );
+        let time = humantime::format_rfc3339_seconds(clock::wall());
+        self.show(|state| state.latest = format!("{time}: {symptom}: {result}"));
+    }
+
+    fn show(&self, change: impl FnOnce(&mut ActionState)) {
+        if let Some(state) = self.extension.lock().get_mut(&self.recovery.check) {
+            change(state);
+        }
+    }
+}
+
+fn add(unix_ms: u64, time: Duration) -> u64 {
+    unix_ms.saturating_add(time.as_millis().try_into().unwrap_or(u64::MAX))
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.extension.lock().remove(&self.recovery.check);
+    }
+}

@@ -1,0 +1,76 @@
+//! The leader's action for exhausted resources.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use health_cluster::{MemoryStore, Recovery};
+use health_core::{ReporterSpec, check_fn};
+use tokio::time::sleep;
+
+use super::{join, wait_for_leadership};
+
+const MINUTE: Duration = Duration::from_mins(1);
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_acts_once_per_cooldown_across_a_failover() {
+    let (store, runs) = (MemoryStore::new(), Arc::new(AtomicU32::new(0)));
+    let mut members = Vec::new();
+    for name in ["a", "b", "c", "d"] {
+        let (health, cluster) = join(name, &store).await;
+        let memory = health.reporter(ReporterSpec::new("memory")).unwrap();
+        memory.set_healthy();
+        let runs = runs.clone();
+        let scale = move |_| {
+            runs.fetch_add(1, Ordering::Relaxed);
+            async { Ok(()) }
+        };
+        cluster
+            .recover(Recovery::on_exhaustion("memory", scale).cooldown(MINUTE * 2))
+            .unwrap();
+        members.push((health, cluster, memory));
+    }
+    for (failing, ratio, expected) in [(0, 0.25, 0), (1, 0.5, 1), (2, 0.75, 1), (3, 1.0, 2)] {
+        members
+            .iter()
+            .find(|it| it.1.is_leader())
+            .inspect(|it| it.1.step_down());
+        members[failing].2.set_unhealthy("full");
+        sleep(MINUTE).await;
+        let metrics = members[0].0.extension_metrics();
+        let metric = metrics
+            .iter()
+            .find(|it| it.name == "health_cluster_failing_ratio")
+            .unwrap();
+        assert_eq!(
+            (metric.samples[0].value, runs.load(Ordering::Relaxed)),
+            (ratio, expected)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_faulty_action_harms_nothing() {
+    let panics = || Recovery::on_exhaustion("memory", |_| async { panic!("a bug") });
+    for (recovery, result) in [
+        (panics(), "panicked: a bug"),
+        (panics().dry_run(), "dry run"),
+        (
+            Recovery::on_exhaustion("memory", |_| pending()),
+            "timed out after 30s",
+        ),
+    ] {
+        let (health, cluster) = join("a", &MemoryStore::new()).await;
+        let epoch = wait_for_leadership(&cluster).await;
+        assert!(cluster.recover(panics()).is_err(), "there is no such check");
+        health
+            .register(check_fn("memory", |_| async { false }))
+            .unwrap();
+        cluster.recover(recovery).unwrap();
+        sleep(MINUTE).await;
+        let shown = &health.extension_sections()["recovery"].rows[0].message;
+        assert!(shown.ends_with(result), "{shown}");
+        assert_eq!(cluster.epoch(), Some(epoch));
+    }
+}

@@ -1,0 +1,17 @@
+//! Begins a shutdown as a recovery action.
+
+use async_trait::async_trait;
+use health_core::CheckError;
+use health_core::extension::{RecoveryAction, Symptom};
+
+use crate::report::Reason;
+use crate::shutdown::Shutdown;
+
+/// Shuts down gracefully with exit code 70, so that the supervisor restarts the process.
+#[async_trait]
+impl RecoveryAction for Shutdown {
+    async fn recover(&self, symptom: Symptom) -> Result<(), CheckError> {
+        self.inner.begin(Reason::Critical(symptom.to_string()));
+        Ok(())
+    }
+}

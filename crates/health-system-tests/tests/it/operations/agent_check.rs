@@ -1,0 +1,92 @@
+//! HAProxy in front of three members, with the backend of the cluster guide.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use axum::{Router, routing::get};
+use health_checks::passive::RateCheck;
+use health_cluster::{Cluster, MemoryStore};
+use health_core::Health;
+use tokio::net::TcpListener;
+
+use super::program::{Program, free_address};
+use crate::process::Directory;
+
+/// Starts a member that responds with its name. Returns the address part of its `server` line.
+async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>) -> String {
+    let health = Health::builder().node_id(name).build();
+    let check = RateCheck::with_window(Duration::from_secs(2)).unwrap();
+    let requests = check.minimum(3).unwrap().attach(&health).unwrap();
+    let cluster = Cluster::builder(&health)
+        .interval(Duration::from_millis(200))
+        .join(store)
+        .await
+        .unwrap();
+    let agent = cluster.serve_agent("127.0.0.1:0").await.unwrap();
+    let handler = move || async move {
+        tokio::time::sleep(Duration::from_millis(delay_ms.load(Ordering::Relaxed))).await;
+        name
+    };
+    let app = Router::new().route("/", get(handler)).layer(requests);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    health.spawn(async move {
+        let _member = cluster;
+        axum::serve(listener, app).await.unwrap();
+    });
+    health.start().unwrap();
+    format!("{address} agent-port {}", agent.port())
+}
+
+/// How many of 60 concurrent requests `c` serves.
+fn served_by_c(front: &str) -> usize {
+    let streams = [(); 60].map(|()| {
+        let mut stream = TcpStream::connect(front).unwrap();
+        stream.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
+        stream
+    });
+    let responses = streams.map(|mut stream| {
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.contains(" 200 "), "{response}");
+        response
+    });
+    responses.iter().filter(|it| it.ends_with('c')).count()
+}
+
+#[test]
+fn the_share_of_a_slow_member_falls_and_returns() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (store, delay_ms) = (MemoryStore::new(), Arc::<AtomicU64>::default());
+    let guide = include_str!("../../../../../docs/cluster.md");
+    let backend = guide
+        .split("```")
+        .find_map(|block| block.strip_prefix("haproxy"));
+    let mut backend = backend
+        .unwrap()
+        .replace("agent-inter 2s", "agent-inter 100ms");
+    for (name, delay_ms) in [
+        ("a", Arc::default()),
+        ("b", Arc::default()),
+        ("c", delay_ms.clone()),
+    ] {
+        let server = runtime.block_on(start(name, store.clone(), delay_ms));
+        backend = backend.replace(&format!("shop-{name}:8080 agent-port 7801"), &server);
+    }
+    let (directory, front) = (Directory::new("agent-check"), free_address());
+    let config = format!(
+        "global\nmaxconn 200\ndefaults\nmode http\ntimeout server 30s\nfrontend front\nbind {front}\ndefault_backend shop\n{backend}"
+    );
+    std::fs::write(directory.path("haproxy.cfg"), config).unwrap();
+    let mut proxy = Program::start(&directory, "haproxy", &["-db", "-f", "haproxy.cfg"]);
+    proxy.wait("the frontend", || TcpStream::connect(&front).is_ok());
+    for (delay, share) in [(0, 19..=21), (500, 1..=5), (0, 19..=21)] {
+        delay_ms.store(delay, Ordering::Relaxed);
+        proxy.wait(&format!("`c` serves {share:?} of 60"), || {
+            share.contains(&served_by_c(&front))
+        });
+    }
+}
