@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use lexopt::prelude::*;
 
+use crate::admin::{AdminOptions, AdminRequest};
 use crate::http_client::{BoxError, Client, ClientOptions};
 #[cfg(feature = "lint")]
 use crate::lint::{LintOptions, parse_rule};
@@ -16,6 +17,16 @@ pub(crate) const HELP: &str = "\
 Usage: health probe TARGET [--wait 60s] [OPTIONS]
        health watch TARGET... [OPTIONS]
        health lint FILE...
+       health members URL
+       health maintenance on|off URL [--member ID] [--reason TEXT] [--for 30m]
+                                     [--force]
+       health step-down URL
+       health config get|history URL NAME
+       health config set URL NAME FILE [--expected VERSION] [--watch 60s]
+                                       [--threshold 0.5]
+       health config rollback URL NAME VERSION
+       health audit show URL
+       health audit verify URL [--head NUMBER:MAC]
 
   probe   sends one request; exit code 0 if the service passes, 1 if not
             --wait TIME     retry for this long, until the service passes
@@ -26,6 +37,16 @@ Usage: health probe TARGET [--wait 60s] [OPTIONS]
             --ignore RULE       skip this rule; may be repeated
             --deadline TIME     how long the program's shutdown may take
             --drain-delay TIME  how long it keeps serving after SIGTERM
+
+URL is the admin service of any member: http://, https:// or unix:SOCKET. These
+commands take OPTIONS, wait for the effect, and print a table or --json. Exit
+code 0 if done, 1 if refused or failed.
+  --member ID             the target [default: the member at URL]
+  --force                 even if no member stays ready, or the store is down
+  --expected VERSION      refuse unless this version is active
+  --watch TIME            roll back if, within this time, a check starts to fail
+                          on more than the share --threshold of the members
+  --head NUMBER:MAC       a head from the members' logs; detects a cut-off end
 
 TARGET is one of
   http://HOST:PORT/PATH   or https://; the default path is /health
@@ -48,6 +69,7 @@ pub(crate) enum Command {
     /// Print this text.
     Print(String),
     Probe(ProbeOptions),
+    Admin(AdminRequest),
     /// Show these nodes.
     Watch(Client, Vec<WatchedNode>),
     /// Review these files.
@@ -59,6 +81,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let mut command = None;
     let mut operands: Vec<String> = Vec::new();
     let mut client = ClientOptions::default();
+    let mut admin = AdminOptions::default();
     let mut wait = None;
     #[cfg(feature = "lint")]
     let mut lint = LintOptions::default();
@@ -81,19 +104,37 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             #[cfg(feature = "lint")]
             Long("drain-delay") => lint.drain_delay = Some(duration(&mut parser)?),
             Long("wait") => wait = Some(duration(&mut parser)?),
+            Long("json") => admin.json = true,
+            Long("member") => admin.set("member", parser.value()?.string()?),
+            Long("reason") => admin.set("reason", parser.value()?.string()?),
+            Long("for") => admin.set("for_ms", milliseconds(&mut parser)?),
+            Long("force") => admin.set("force", true),
+            Long("expected") => admin.set("expected", parser.value()?.parse::<u64>()?),
+            Long("watch") => admin.set("watch_ms", milliseconds(&mut parser)?),
+            Long("threshold") => {
+                admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?)
+            }
+            Long("head") => admin.set("head", parser.value()?.string()?),
             Value(value) if command.is_none() => command = Some(value.string()?),
             Value(value) => operands.push(value.string()?),
             _ => return Err(argument.unexpected()),
         }
     }
     let Some(command) = command else {
-        return Err("give a command: probe, watch or lint".into());
+        return Err("give a command".into());
     };
     #[cfg(feature = "lint")]
     if command != "lint" && lint != LintOptions::default() {
         return Err("--ignore, --deadline and --drain-delay are for lint".into());
     }
     match (command.as_str(), operands.as_slice()) {
+        ("members" | "maintenance" | "step-down" | "config" | "audit", _) if wait.is_none() => {
+            let request = AdminRequest::new(&command, &operands, admin, &client);
+            request.map(Command::Admin).map_err(lexopt::Error::Custom)
+        }
+        ("probe" | "watch" | "lint", _) if admin != AdminOptions::default() => {
+            Err(format!("{command} takes no options of the operators' commands").into())
+        }
         ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
             target: ProbeTarget::from_str(target)?,
             client: client.build(Duration::from_secs(1))?,
@@ -117,6 +158,13 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         #[cfg(feature = "lint")]
         ("lint", []) => Err("lint needs a file, or - for standard input".into()),
         _ => Err(format!("there is no command `{command}`").into()),
+    }
+}
+
+fn milliseconds(parser: &mut lexopt::Parser) -> Result<u64, lexopt::Error> {
+    match u64::try_from(duration(parser)?.as_millis()) {
+        Ok(milliseconds @ 1..) => Ok(milliseconds),
+        _ => Err("the time is zero or too long".into()),
     }
 }
 

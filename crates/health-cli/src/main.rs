@@ -1,5 +1,6 @@
 //! The command `health`.
 
+mod admin;
 mod arguments;
 mod clock;
 mod grpc;
@@ -24,7 +25,7 @@ fn main() -> ExitCode {
     match run() {
         Ok(code) => code,
         Err(error) => {
-            let _ = writeln!(io::stderr(), "health: {}", one_line(&error, usize::MAX));
+            print_error(&error);
             ExitCode::from(2)
         }
     }
@@ -35,6 +36,10 @@ fn run() -> Result<ExitCode, String> {
         .map_err(|error| format!("{error}; see health --help"))?;
     let (passing, text) = match command {
         Command::Print(text) => (true, text),
+        Command::Admin(request) => {
+            let output = block_on(request.send())?.inspect_err(|reason| print_error(reason));
+            (output.is_ok(), output.unwrap_or_default())
+        }
         Command::Probe(probe) => {
             let result = block_on(probe::run(&probe))?;
             let line = format!("{}: {}", probe.target, result.reason);
@@ -57,6 +62,10 @@ fn run() -> Result<ExitCode, String> {
     };
     print(&text);
     Ok(ExitCode::from(u8::from(!passing)))
+}
+
+fn print_error(error: &str) {
+    let _ = writeln!(io::stderr(), "health: {}", one_line(error, usize::MAX));
 }
 
 fn print(text: &str) {

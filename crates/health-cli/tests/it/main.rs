@@ -5,6 +5,7 @@
     reason = "tests: a helper that panics fails the test that called it"
 )]
 
+mod admin;
 #[cfg(feature = "lint")]
 mod lint;
 mod probe;

@@ -1,0 +1,284 @@
+//! The operators' commands, against members with real stores.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use health_cluster::{Cluster, MemoryStore, Store};
+use health_core::{Health, Probe};
+use health_http::admin::{AdminError, AdminServer};
+use health_postgres::PostgresStore;
+use health_testkit::authority::Authority;
+use health_testkit::harness::until;
+use health_testkit::postgres;
+use health_testkit::server::{Server, free_port};
+use tempfile::TempDir;
+
+const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
+
+struct Node {
+    health: Health,
+    url: String,
+    /// Has a token file for each role, and one named `wrong`.
+    directory: TempDir,
+}
+
+impl Node {
+    fn new(id: &str) -> Self {
+        let directory = TempDir::new().unwrap();
+        let health = Health::builder()
+            .node_id(id)
+            .maintenance_file(directory.path().join("down"))
+            .build();
+        health.start().unwrap();
+        let url = format!("unix:{}/socket", directory.path().display());
+        let node = Self {
+            health,
+            url,
+            directory,
+        };
+        for name in ROLES.iter().chain(&["wrong"]) {
+            node.write(name, &format!("secret-{name}\n"));
+        }
+        node.write(
+            "operators",
+            &ROLES
+                .map(|role| format!("the-{role} {role} secret-{role}"))
+                .join("\n"),
+        );
+        node.server().serve(&node.url).unwrap().detach();
+        node
+    }
+
+    fn server(&self) -> AdminServer {
+        AdminServer::new(&self.health, self.directory.path().join("operators"))
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.directory.path().join(file), text).unwrap();
+    }
+
+    /// Runs `health` with the words of `line`, and checks its exit code and its output.
+    #[track_caller]
+    fn expect(&self, token: &str, line: &str, code: i32, part: &str) -> String {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_health"));
+        command
+            .current_dir(&self.directory)
+            .args(line.replace("URL", &self.url).split(' '));
+        if !token.is_empty() {
+            command.args(["--token-file", token]);
+        }
+        let output = command.output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(
+            output.status.code() == Some(code) && text.contains(part),
+            "{token}: {line}: {text}"
+        );
+        assert!(!text.contains("secret-"), "{text}");
+        text
+    }
+
+    fn is_ready(&self) -> bool {
+        self.health.verdict(Probe::Ready).passing
+    }
+}
+
+async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
+    let nodes = ["a", "b"].map(Node::new);
+    for node in &nodes {
+        let builder = Cluster::builder(&node.health).interval(Duration::from_millis(400));
+        let cluster = builder
+            .audit_key([7; 16])
+            .join(store().await)
+            .await
+            .unwrap();
+        let validate = |_: &u32| Ok::<_, String>(());
+        cluster.config("limit", validate).await.unwrap();
+        node.write("document", "7");
+        until("a leader", || cluster.state().leader.is_some());
+    }
+    nodes
+}
+
+fn operate([a, b]: &[Node; 2]) {
+    a.expect(
+        "operator",
+        "maintenance on URL --member b --reason disk --for 30m",
+        0,
+        "disk",
+    );
+    assert!(!b.is_ready());
+    a.expect(
+        "viewer",
+        "members URL --json",
+        0,
+        r#""maintenance": "disk""#,
+    );
+    b.expect(
+        "operator",
+        "maintenance on URL --member a",
+        1,
+        "no ready member",
+    );
+    b.expect("operator", "maintenance on URL --member c", 1, "unknown");
+    b.expect("operator", "maintenance off URL", 0, "yes");
+    b.expect("operator", "step-down URL", 0, "LEADER");
+    b.expect("viewer", "audit show URL", 0, r#"reason="disk""#);
+    a.expect("viewer", "audit verify URL", 0, "intact");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_command_requires_its_role() {
+    let store = MemoryStore::new();
+    let [a, _b] = pair(async || store.clone()).await;
+    for (line, required) in [
+        ("members URL", 0),
+        ("audit show URL", 0),
+        ("audit verify URL", 0),
+        ("config set URL limit document --expected 0", 2),
+        ("config rollback URL limit 0", 2),
+        (
+            "config set URL limit document --watch 1s --threshold 0.5",
+            2,
+        ),
+        ("config get URL limit", 0),
+        ("config history URL limit", 0),
+        ("step-down URL", 1),
+        ("maintenance on URL", 1),
+        ("maintenance off URL", 1),
+    ] {
+        a.expect("", line, 1, "token");
+        a.expect("wrong", line, 1, "token");
+        for (rank, role) in ROLES.into_iter().enumerate() {
+            let (code, part) = if rank < required {
+                (1, "requires the role")
+            } else {
+                (0, "")
+            };
+            a.expect(role, line, code, part);
+        }
+    }
+    let log = a.expect("viewer", "audit show URL", 0, "the-viewer");
+    assert_eq!(log.matches("`maintenance` requires").count(), 1, "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_work_on_sqlite() {
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("cluster.db");
+    operate(&pair(async || health_sqlite::SqliteStore::open(&file).await.unwrap()).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_work_on_etcd() {
+    let url = |port| format!("http://127.0.0.1:{port}");
+    let server = Server::start(move |directory, port| {
+        let mut etcd = Command::new("etcd");
+        etcd.current_dir(directory)
+            .args([
+                "--listen-client-urls",
+                &url(port),
+                "--advertise-client-urls",
+                &url(port),
+            ])
+            .args(["--listen-peer-urls", &url(free_port())]);
+        etcd
+    });
+    operate(&pair(async || health_etcd::EtcdStore::connect(&url(server.port)).unwrap()).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() {
+    let server = postgres::start().await;
+    let address = postgres::address("app", server.port);
+    let nodes = pair(async || PostgresStore::connect(&address).unwrap()).await;
+    operate(&nodes);
+    let ([a, _], sql) = (&nodes, postgres::client(server.port).await);
+
+    sql.batch_execute("BEGIN; LOCK health_cluster")
+        .await
+        .unwrap();
+    a.expect("operator", "maintenance on URL", 1, "--force");
+    assert!(a.is_ready());
+    a.expect(
+        "operator",
+        "maintenance on URL --force --reason outage",
+        0,
+        "outage",
+    );
+    sql.batch_execute("COMMIT").await.unwrap();
+    a.expect(
+        "viewer",
+        "audit show URL",
+        0,
+        r#"done maintenance="outage""#,
+    );
+
+    a.expect("viewer", "audit verify URL --head 999:00", 1, "cut off");
+    let edit = "UPDATE health_cluster SET version = version + 1, \
+        value = convert_to(replace(convert_from(value, 'UTF8'), 'disk', 'fan'), 'UTF8') WHERE key LIKE 'audit/%'";
+    sql.batch_execute(edit).await.unwrap();
+    a.expect("viewer", "audit verify URL", 1, "entry 2 was changed");
+    postgres::end(server);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn maintenance_works_without_a_cluster_and_does_not_override_the_file() {
+    let node = Node::new("a");
+    node.expect("admin", "maintenance on URL --member b", 1, "other members");
+    node.expect("admin", "maintenance off URL --for 1s", 2, "--for");
+    node.expect("admin", "maintenance on URL", 0, "operator");
+    assert!(!node.is_ready());
+    node.expect("admin", "maintenance off URL", 0, "yes");
+    node.write("down", "");
+    until("maintenance", || !node.is_ready());
+    node.expect("admin", "maintenance off URL", 1, "maintenance file");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_applies_at_once_despite_a_malformed_line() {
+    let node = Node::new("a");
+    node.write("operators", "typo\nann admin secret-wrong");
+    node.expect("admin", "maintenance on URL", 1, "token");
+    node.expect("wrong", "maintenance on URL", 0, "");
+    node.write("operators", "");
+    node.expect("wrong", "maintenance on URL", 1, "token");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_outlives_its_client() {
+    let store = MemoryStore::new();
+    let [a, b] = pair(async || store.clone()).await;
+    let mut client =
+        std::os::unix::net::UnixStream::connect(a.directory.path().join("socket")).unwrap();
+    let request = "POST /commands/maintenance HTTP/1.1\r\nauthorization: Bearer secret-admin\r\n\
+        content-length: 24\r\n\r\n{\"on\":true,\"member\":\"b\"}";
+    std::io::Write::write_all(&mut client, request.as_bytes()).unwrap();
+    drop(client);
+    until("the result", || {
+        a.expect("viewer", "audit show URL", 0, "").contains("done")
+    });
+    assert!(!b.is_ready());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_cross_the_network_only_with_verified_tls() {
+    let (mut node, authority) = (Node::new("a"), Authority::new());
+    assert!(matches!(
+        node.server().serve("0.0.0.0:0"),
+        Err(AdminError::NeedsTls(_))
+    ));
+    let identity = authority.issue("localhost", 30);
+    let server = node
+        .server()
+        .tls(identity.certificate.as_bytes(), identity.key.as_bytes());
+    let server = server.unwrap().serve("localhost:0").unwrap();
+    node.url = format!(
+        "https://localhost:{}",
+        server.local_addr().tcp().unwrap().port()
+    );
+    node.write("ca", &authority.root);
+    node.expect("admin", "maintenance on URL", 1, "certificate");
+    node.expect("admin", "maintenance on URL --ca-file ca", 0, "");
+    node.expect("admin", "maintenance off URL --insecure", 0, "");
+}
