@@ -39,7 +39,7 @@ pub(crate) fn observe(shared: &Shared) {
                 tracing::warn!(check, members = members.join(", "), "`{check}` {message}");
             }
             IncidentChange::Ended(check) => {
-                tracing::info!(check, "the incident of `{check}` has ended")
+                tracing::info!(check, "the incident of `{check}` has ended");
             }
         }
     }
