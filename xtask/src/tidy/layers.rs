@@ -21,12 +21,13 @@ const SYSTEM_TESTS: &str = "health-system-tests";
 /// What several crates of servers are built on.
 const SERVERS: &str = "health-sqlx";
 
-/// The layer of a crate in `crates/`: the core, the jobs, and then one crate for each server.
+/// The layer of a crate in `crates/`: the core, the jobs, one crate for each server, and then the command.
 fn layer(name: &str) -> usize {
     match name {
         "health-core" => 0,
         job if JOBS.contains(&job) => 1,
         SERVERS => 2,
+        "health-cli" => 4,
         _ => 3,
     }
 }
