@@ -112,7 +112,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("expected") => admin.set("expected", parser.value()?.parse::<u64>()?),
             Long("watch") => admin.set("watch_ms", milliseconds(&mut parser)?),
             Long("threshold") => {
-                admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?)
+                admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?);
             }
             Long("head") => admin.set("head", parser.value()?.string()?),
             Value(value) if command.is_none() => command = Some(value.string()?),
