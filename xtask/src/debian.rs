@@ -59,6 +59,7 @@ pub(crate) const PEERS: &[&Need] = &[
         "postgresql",
         &["sh", "-c", "ls /usr/lib/postgresql/*/bin/postgres"],
     ),
+    &server("pgbouncer", &["pgbouncer", "--version"]),
     &server("redis-server", &["redis-server", "--version"]),
     &server("mariadb-server", &["mariadbd", "--version"]),
     &server("etcd-server", &["etcd", "--version"]),

@@ -10,7 +10,7 @@ use health_checks::server::{
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
-use crate::connection::{ConnectionSource, unexpected_answer};
+use crate::connection::{ConnectionSource, is_off, unexpected_answer};
 use crate::replication::Channel;
 
 /// Checks that a MySQL or MariaDB server answers `SELECT 1`. Optionally it also checks that the server
@@ -122,7 +122,16 @@ impl MysqlCheck {
         deadline: Instant,
     ) -> Result<(), ServerError> {
         let sql = "SELECT @@global.read_only, @@global.innodb_read_only, @@global.max_connections, @@version";
-        let variables = self.source.query(sql, deadline).await?;
+        let Expectations {
+            writable: expects_writes,
+            role: expected_role,
+            ..
+        } = self.expectations;
+        let variables = if expects_writes || expected_role == Some(DatabaseRole::Primary) {
+            self.source.query_primary(sql, deadline).await?
+        } else {
+            self.source.query(sql, deadline).await?
+        };
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
         state.writable = Some(writable(&read_only, &innodb_read_only));
@@ -164,7 +173,6 @@ impl Check for MysqlCheck {
 /// Whether ordinary users can write. `read_only` of recent MariaDB has more values than on and off;
 /// only off allows writes.
 fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str> {
-    let is_off = |value: &str| value == "0" || value.eq_ignore_ascii_case("off");
     if !is_off(innodb_read_only) {
         Err("innodb_read_only is on; check whether it is the server that takes writes")
     } else if !is_off(read_only) {

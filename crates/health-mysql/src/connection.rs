@@ -23,7 +23,8 @@ use health_checks::server::{ErrorKind, ServerError};
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.
 ///
-/// A connection whose query gets no answer in time is closed, not returned to its pool.
+/// A connection whose query gets no answer in time is closed, not returned to its pool. So is a
+/// connection to a read-only server where a primary is expected.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
@@ -33,8 +34,63 @@ impl ConnectionSource {
         sql: &str,
         deadline: Instant,
     ) -> Result<ResultSet, ServerError> {
-        self.0.query(sql, deadline).await
+        self.0.query(sql, deadline, |_| true).await
     }
+
+    /// Sends a query whose first column is `@@global.read_only`. Closes a connection to a read-only
+    /// server, so that the next one follows a failover.
+    pub(crate) async fn query_primary(
+        &self,
+        sql: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
+        let keep: Keep = |result| {
+            let read_only = result
+                .as_ref()
+                .ok()
+                .and_then(|it| it.value::<String>(0).ok());
+            read_only.is_none_or(|it| is_off(&it))
+        };
+        self.0.query(sql, deadline, keep).await
+    }
+
+    /// Sends `SELECT {selection}`, for which the server waits at most 1 s for a lock.
+    #[cfg(feature = "lag")]
+    pub(crate) async fn select(
+        &self,
+        selection: &str,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
+        // MariaDB executes the first comment, and MySQL the second.
+        let sql = format!(
+            "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */ \
+             SELECT /*+ MAX_EXECUTION_TIME(1000) */ {selection}"
+        );
+        self.query(&sql, deadline).await
+    }
+
+    /// Sends an idempotent write, for which the server waits at most 1 s for a lock.
+    #[cfg(feature = "lag")]
+    pub(crate) async fn write(&self, sql: &str, deadline: Instant) -> Result<(), ServerError> {
+        // MySQL has no per-statement timeout for writes. An error skips the statement that restores
+        // the session, so the connection is then closed.
+        let sql = format!(
+            "SET @health_table_wait = @@lock_wait_timeout, @health_row_wait = @@innodb_lock_wait_timeout; \
+             SET lock_wait_timeout = 1, innodb_lock_wait_timeout = 1; \
+             {sql}; \
+             SET lock_wait_timeout = @health_table_wait, innodb_lock_wait_timeout = @health_row_wait; \
+             SET @health_table_wait = NULL, @health_row_wait = NULL"
+        );
+        self.0.query(&sql, deadline, Result::is_ok).await.map(drop)
+    }
+}
+
+/// Decides by the result of a query whether its connection is used again.
+type Keep = fn(&Result<ResultSet, ServerError>) -> bool;
+
+/// Whether a system variable is off.
+pub(crate) fn is_off(value: &str) -> bool {
+    value == "0" || value.eq_ignore_ascii_case("off")
 }
 
 /// Omits the address, which may contain a password.
@@ -46,7 +102,12 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError>;
+    async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+        keep: Keep,
+    ) -> Result<ResultSet, ServerError>;
 }
 
 /// The answer to a query.
@@ -105,6 +166,7 @@ fn classify_code(code: u16) -> ErrorKind {
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,
         // Interrupted, or longer than MySQL's or MariaDB's limit.
         1317 | 3024 | 1969 => ErrorKind::Cancelled,
+        1205 => ErrorKind::Locked,
         1129 => ErrorKind::Specific(
             "blocks this host after too many connection errors; find their cause, and run `mysqladmin flush-hosts`",
         ),

@@ -8,7 +8,7 @@ use health_checks::server::{
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
-use crate::connection::{ConnectionSource, ResultSet};
+use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 
 /// Checks that a PostgreSQL server answers a query. Optionally it also checks that the server
 /// accepts writes, its role, and how many of its connections are in use.
@@ -116,9 +116,11 @@ health_core::registration_options!(PostgresCheck);
 #[async_trait]
 impl Check for PostgresCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let query = self
-            .source
-            .query(sql(self.expectations), server::deadline(cx));
+        let query = self.source.query(
+            sql(self.expectations),
+            target(self.expectations),
+            server::deadline(cx),
+        );
         let state = query.await.and_then(|answer| {
             state(&answer).ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))
         });
@@ -128,8 +130,6 @@ impl Check for PostgresCheck {
         }
     }
 }
-
-const PING: &str = "SELECT 1";
 
 const STATE: &str =
     "SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('transaction_read_only')";
@@ -155,6 +155,15 @@ fn sql(expectations: Expectations) -> &'static str {
         STATE
     } else {
         PING
+    }
+}
+
+fn target(expectations: Expectations) -> Target {
+    match expectations.role {
+        _ if expectations.writable => Target::Writable,
+        Some(DatabaseRole::Primary) => Target::Primary,
+        Some(DatabaseRole::Replica) => Target::Standby,
+        None => Target::Any,
     }
 }
 

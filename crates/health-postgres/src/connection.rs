@@ -4,16 +4,28 @@
 mod client;
 #[cfg(feature = "deadpool")]
 mod deadpool;
+#[cfg(any(feature = "cluster", feature = "tokio-postgres"))]
+pub(crate) mod dedicated;
 #[cfg(feature = "tokio-postgres")]
-mod own;
+pub(crate) mod own;
 #[cfg(feature = "sqlx")]
 mod sqlx;
 
 use std::fmt;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{self, ErrorKind, ServerError};
+
+/// How long the server lets a check or a lag source wait for a lock.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The only query that takes no lock.
+pub(crate) const PING: &str = "SELECT 1";
+
+pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
+    "takes no writes; check whether it is a standby, or `default_transaction_read_only` is on",
+);
 
 /// The source of connections for a check or a lag source. These types convert into it:
 ///
@@ -29,6 +41,9 @@ use health_checks::server::{ErrorKind, ServerError};
 /// A connection of a pool whose query gets no answer in time is closed, not returned. A client
 /// cannot be replaced: it has at most one query in flight, and once its connection has ended,
 /// every query fails.
+///
+/// The server waits at most 500 ms for a lock; no setting outlasts the query. A connection to a
+/// server in another role than expected is closed, so that the next one follows a failover.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
@@ -39,19 +54,71 @@ impl ConnectionSource {
     pub(crate) async fn query(
         &self,
         sql: &str,
+        target: Target,
         deadline: Instant,
     ) -> Result<ResultSet, ServerError> {
-        self.0.query(sql, deadline).await
+        if sql == PING {
+            return self.0.query(sql, target, deadline).await;
+        }
+        let remaining = deadline.saturating_duration_since(server::now());
+        let timeouts = timeouts(LOCK_TIMEOUT.min(remaining / 2), remaining);
+        let sql = format!("{timeouts}; {sql}; {}", target.sql());
+        let mut response = self.0.query(&sql, target, deadline).await?;
+        response.rows.pop();
+        Ok(response)
+    }
+}
+
+/// Sets server-side timeouts, because a server keeps waiting for a lock after its client has left.
+/// They end with the implicit transaction that the statements of one query share.
+pub(crate) fn timeouts(lock: Duration, statement: Duration) -> String {
+    // Zero disables a timeout.
+    let [lock, statement] = [lock, statement].map(|it| it.as_millis().clamp(1, i32::MAX as u128));
+    format!("SET LOCAL lock_timeout = {lock}; SET LOCAL statement_timeout = {statement}")
+}
+
+/// The kind of server that a query is meant for, like libpq's `target_session_attrs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    Any,
+    Primary,
+    Standby,
+    Writable,
+}
+
+#[allow(dead_code, reason = "without a feature there is no connection")]
+impl Target {
+    /// Selects whether the server is of this kind.
+    pub(crate) fn sql(self) -> &'static str {
+        match self {
+            Self::Any => "SELECT true",
+            Self::Primary => "SELECT NOT pg_catalog.pg_is_in_recovery()",
+            Self::Standby => "SELECT pg_catalog.pg_is_in_recovery()",
+            Self::Writable => "SELECT pg_catalog.current_setting('transaction_read_only') = 'off'",
+        }
     }
 
-    /// Like [`query`](Self::query), but sends `sql` at most once, because it changes data.
-    #[cfg(feature = "cluster")]
-    pub(crate) async fn write(
-        &self,
-        sql: &str,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
-        self.0.write(sql, deadline).await
+    /// Whether the result of a query that ends with [`sql`](Self::sql) shows another kind of server.
+    pub(crate) fn is_missed(self, result: &Result<ResultSet, ServerError>) -> bool {
+        match result {
+            Ok(response) => {
+                matches!(response.rows.last().map(Vec::as_slice), Some([Some(it)]) if it == "f")
+            }
+            Err(error) => *error.kind() == self.mismatch(),
+        }
+    }
+
+    /// The error for another kind of server.
+    fn mismatch(self) -> ErrorKind {
+        match self {
+            Self::Primary => ErrorKind::Specific(
+                "is a standby where a primary is expected; check whether it failed over, or correct the address",
+            ),
+            Self::Standby => ErrorKind::Specific(
+                "is a primary where a standby is expected; check whether it failed over, or correct the address",
+            ),
+            Self::Any | Self::Writable => READ_ONLY,
+        }
     }
 }
 
@@ -64,13 +131,13 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError>;
-
-    /// Never sends `sql` a second time, because the server may have carried it out.
-    #[cfg(feature = "cluster")]
-    async fn write(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        self.query(sql, deadline).await
-    }
+    /// Closes the connection if the result misses `target`.
+    async fn query(
+        &self,
+        sql: &str,
+        target: Target,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError>;
 }
 
 /// The columns of a row as text; `None` is NULL.
@@ -95,11 +162,10 @@ fn classify_sqlstate(code: &str) -> ErrorKind {
         "57P03" => ErrorKind::NotReady,
         "57P01" | "57P02" | "57P04" | "57P05" => ErrorKind::Ended,
         "57014" => ErrorKind::Cancelled,
-        "25006" => ErrorKind::Specific(
-            "refuses writes; check whether it is a standby, or `default_transaction_read_only` is on",
-        ),
+        "55P03" => ErrorKind::Locked,
+        "25006" => READ_ONLY,
         "42501" => ErrorKind::Permission(
-            "grant it CONNECT on the database, pg_monitor to read the replication lag, and CREATE on the schema to store a cluster",
+            "grant it CONNECT on the database, and pg_monitor to read the replication lag",
         ),
         // A code is five letters and digits. Anything else that a server sends is not shown.
         _ if code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {

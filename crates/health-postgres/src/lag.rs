@@ -35,7 +35,7 @@ use health_checks::server::{self, ErrorKind, ServerError};
 use health_lag::SourceError;
 
 use crate::NAME;
-use crate::connection::{ConnectionSource, TextRow};
+use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Selects the position of a primary and the log file that it is in. On a standby both are NULL.
 macro_rules! leader_sql {
@@ -58,8 +58,12 @@ pub use standby::PostgresStandby;
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-async fn query(source: &ConnectionSource, sql: &'static str) -> Result<Vec<TextRow>, SourceError> {
-    let answer = source.query(sql, server::now() + TIMEOUT).await;
+async fn query(
+    source: &ConnectionSource,
+    sql: &'static str,
+    target: Target,
+) -> Result<Vec<TextRow>, SourceError> {
+    let answer = source.query(sql, target, server::now() + TIMEOUT).await;
     Ok(answer.map_err(source_error)?.rows)
 }
 

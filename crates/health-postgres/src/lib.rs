@@ -1,6 +1,6 @@
 //! PostgreSQL: a health check of a server, the lag of its replicas, and the store of a cluster.
 //!
-//! All of them use the pool or client of the service, or a connection of their own:
+//! Checks and lag sources use the service's pool or client, or a dedicated connection:
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "deadpool"))]
@@ -14,6 +14,9 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! The `connect` constructors also take several hosts: `postgres://user@db1:5432,db2:5432/shop`.
+//! `sqlx` cannot parse such a URL.
 //!
 //! For TLS see [`ConnectionSource::connect_with`]. For any other pool write a closure, with
 //! [`check_fn_with_state`](health_core::check_fn_with_state).
@@ -30,6 +33,8 @@ mod store;
 
 pub use check::PostgresCheck;
 pub use connection::ConnectionSource;
+#[cfg(feature = "cluster")]
+pub use connection::dedicated::PostgresConnector;
 pub use health_checks::InvalidCheck;
 pub use health_checks::server::DatabaseRole;
 #[cfg(feature = "cluster")]

@@ -1,38 +1,48 @@
 //! The records of a cluster in a table.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_checks::server::{ErrorKind, ServerError};
+use health_cluster::{Record, Records, Store, StoreError, Version, keys};
 #[cfg(feature = "tokio-postgres")]
-use health_checks::InvalidCheck;
-use health_checks::server::{self, ErrorKind, ServerError};
-use health_cluster::{Record, Records, Store, StoreError, Version};
+use {
+    crate::connection::own::{HostConnector, parse},
+    health_checks::InvalidCheck,
+    tokio_postgres::tls::{MakeTlsConnect, TlsConnect},
+    tokio_postgres::{Config, NoTls, Socket},
+};
 
 use crate::NAME;
-use crate::connection::{ConnectionSource, ResultSet, TextRow};
+use crate::connection::dedicated::{DedicatedConnection, PostgresConnector};
+use crate::connection::{READ_ONLY, Target, TextRow, timeouts};
 
-/// The timeout of a call, in case the caller sets none.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A heartbeat has one writer. A locked one must not delay the other calls on its connection for long.
+const HEARTBEAT_LOCK_TIMEOUT: Duration = Duration::from_millis(250);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longer than the server's timeouts, so that a connection is replaced only if it is silent.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The advisory lock lets members create the table concurrently without an error. It is
-/// released at the end of the transaction, which all statements of one query share.
-const CREATE_TABLE: &str = "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('health_cluster')); \
-    CREATE TABLE IF NOT EXISTS health_cluster (\
-    cluster bytea, key bytea, version bigserial, value bytea NOT NULL, PRIMARY KEY (cluster, key))";
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS health_cluster (\
+    cluster bytea, key bytea, version bigint NOT NULL, value bytea NOT NULL, PRIMARY KEY (cluster, key))";
 
-/// A member cancels a write that is not answered, but the server keeps running it: while another
-/// transaction locks the record, each attempt would occupy one more connection.
-const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '1s'";
+/// Versions are the server's time in microseconds. A sequence would repeat its values after
+/// `DROP TABLE`, a crash or a failover.
+const NOW: &str = "(EXTRACT(epoch FROM pg_catalog.clock_timestamp()) * 1000000)::bigint";
 
-/// The SQLSTATE `undefined_table`.
-const NO_TABLE: &str = "SQLSTATE 42P01";
-/// The SQLSTATE `serialization_failure`: under `default_transaction_isolation`, another transaction
-/// wrote first, and this one wrote nothing.
-const NOT_SERIALIZABLE: &str = "SQLSTATE 40001";
+const UNDEFINED_TABLE: &str = "42P01";
+/// The SQLSTATEs of a `CREATE TABLE` that lost the race with another member.
+const ALREADY_CREATED: [&str; 3] = ["23505", "42710", "42P07"];
 
-/// The records of a cluster in PostgreSQL, through everything that converts into a
-/// [`ConnectionSource`]. Each call is one round trip.
+const GRANT_CREATE: &str = "the table health_cluster is missing: grant CREATE on the schema, \
+    or create the table as the documentation of PostgresStore shows";
+const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
+    and SELECT, INSERT, UPDATE and DELETE on the table health_cluster";
+
+/// The records of a cluster in PostgreSQL. Each call is one round trip.
 ///
 /// ```
 /// # #[cfg(feature = "sqlx")]
@@ -46,15 +56,36 @@ const NOT_SERIALIZABLE: &str = "SQLSTATE 40001";
 /// # Ok(()) }
 /// ```
 ///
-/// While a pool of the service has no free connection, the member cannot reach its cluster. If that
-/// happens, give the store a connection of its own, with [`ConnectionSource::connect`].
+/// # Connections
+///
+/// The store opens two dedicated connections: one for the lease, and one for all other records. It
+/// takes none from a pool, so it also works while the pool is exhausted or closed. The server waits
+/// at most 1 s for a lock, and a connection that is silent for 3 s is replaced. Queries leave no
+/// session state behind, as `PgBouncer` requires in transaction mode.
+///
+/// PostgreSQL has no timeout for a commit that waits for a synchronous standby. Such a commit keeps
+/// its server process: at most three for the whole cluster.
 ///
 /// # The table
 ///
 /// All clusters of a database share the table `health_cluster`, in the first schema of the
-/// `search_path`. The first call creates it, which needs `CREATE` on the schema. If another user
-/// creates it, grant the service `SELECT`, `INSERT`, `UPDATE` and `DELETE` on the table, and `USAGE` on
-/// the sequence `health_cluster_version_seq`. To read it:
+/// `search_path`. The first call creates it, which needs `CREATE` on the schema. For a role without
+/// that privilege, here `app`, add this migration:
+///
+/// ```sql
+/// CREATE TABLE health_cluster (
+///     cluster bytea,
+///     key bytea,
+///     version bigint NOT NULL,
+///     value bytea NOT NULL,
+///     PRIMARY KEY (cluster, key)
+/// );
+/// GRANT SELECT, INSERT, UPDATE, DELETE ON health_cluster TO app;
+/// ```
+///
+/// A missing privilege, a wrong password and an unknown database are [`StoreError::Refused`].
+///
+/// To read the table:
 ///
 /// ```sql
 /// SELECT encode(key, 'escape'), version, encode(value, 'escape') FROM health_cluster WHERE cluster = 'shop';
@@ -62,16 +93,20 @@ const NOT_SERIALIZABLE: &str = "SQLSTATE 40001";
 ///
 /// # Failover
 ///
-/// A standby is refused, because its records may be old. After a failover the new primary is used
-/// as soon as the connections lead to it. If the address has several hosts, add
-/// `target_session_attrs=read-write`. With **asynchronous replication the new primary may lack the
+/// The store closes a connection to a standby or a read-only server, and resolves the address again.
+/// For a URL with several hosts use `connect` or `connect_with`, which find the primary. With a pool
+/// its driver selects the host: `sqlx` takes only one, and `deadpool` tries one after the other and
+/// needs `target_session_attrs=read-write`.
+///
+/// With **asynchronous replication the new primary may lack the
 /// last writes**. Then a leader may get an epoch that another one already had. If that matters, list
 /// the standby in `synchronous_standby_names`.
 ///
 /// # Only the latest leader writes
 ///
 /// A leader that was suspended may not know yet that there is a new one. So compare its epoch in the
-/// transaction in which it writes. A table of the service holds the highest epoch that has written:
+/// transaction in which it writes. A table of the service holds the highest epoch that has written.
+/// It needs a `bigint`, because epochs start at the Unix time in milliseconds:
 ///
 /// ```sql
 /// CREATE TABLE scheduler (epoch bigint NOT NULL);
@@ -98,26 +133,51 @@ const NOT_SERIALIZABLE: &str = "SQLSTATE 40001";
 ///
 /// The row is locked until the transaction ends. So the transactions of two leaders never overlap, and
 /// what the new leader reads after its `UPDATE` is not changed by the old one.
-#[derive(Debug)]
 pub struct PostgresStore {
-    source: ConnectionSource,
+    lease: DedicatedConnection,
+    others: DedicatedConnection,
     cluster: String,
 }
 
 impl PostgresStore {
-    /// Queries through a pool or client of the service: see [`ConnectionSource`]. The name of the
+    /// Connects with the settings of the service's pool: see [`PostgresConnector`]. The name of the
     /// cluster is `default`.
-    pub fn new(source: impl Into<ConnectionSource>) -> Self {
+    pub fn new(pool: impl Into<PostgresConnector>) -> Self {
+        let PostgresConnector(connector) = pool.into();
         Self {
-            source: source.into(),
+            lease: DedicatedConnection::new(Arc::clone(&connector)),
+            others: DedicatedConnection::new(connector),
             cluster: "default".to_owned(),
         }
     }
 
-    /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    /// Connects in the first call, without TLS, to the primary among the hosts of
+    /// `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        ConnectionSource::connect(address).map(Self::new)
+        Self::connect_with(parse(address)?, NoTls)
+    }
+
+    /// Like [`connect`](Self::connect), with a TLS connector as for
+    /// [`ConnectionSource::connect_with`](crate::ConnectionSource::connect_with).
+    ///
+    /// # Errors
+    ///
+    /// Fails if `config` has no host, or its hosts, addresses and ports differ in number.
+    #[cfg(feature = "tokio-postgres")]
+    pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidCheck>
+    where
+        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+        T::Stream: Send,
+        T::TlsConnect: Send,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
+        let connector = Arc::new(HostConnector::new(config, tls)?);
+        Ok(Self::new(PostgresConnector(connector)))
     }
 
     /// The name of the cluster. Services that share a database need different names.
@@ -126,160 +186,176 @@ impl PostgresStore {
         self
     }
 
-    /// The records, or only that of `key`.
-    async fn select(&self, key: Option<&str>) -> Result<Records, StoreError> {
+    /// The condition that selects the record of `key`.
+    fn has_key(&self, key: &str) -> String {
+        format!(
+            "cluster = {} AND key = {}",
+            literal(&self.cluster),
+            literal(key)
+        )
+    }
+
+    fn has_version(&self, key: &str, version: &Version) -> Result<String, StoreError> {
+        let version: i64 = version.as_str().parse().map_err(|_| StoreError::Conflict)?;
+        Ok(format!("{} AND version = {version}", self.has_key(key)))
+    }
+
+    async fn select(&self, key: &str, condition: &str) -> Result<Records, StoreError> {
         let sql = format!(
-            "SELECT pg_catalog.pg_is_in_recovery(); {}",
-            read_sql(&self.cluster, key)
+            "SELECT pg_catalog.encode(key, 'hex'), version, pg_catalog.encode(value, 'hex') \
+             FROM health_cluster WHERE {condition}"
         );
-        let deadline = server::now() + TIMEOUT;
-        let mut answer = self.source.query(&sql, deadline).await;
-        if is_error(&answer, NO_TABLE) {
-            self.create_table().await?;
-            answer = self.source.query(&sql, deadline).await;
-        }
-        let answer = answer.map_err(unavailable)?;
-        let (is_standby, rows) = answer.rows.split_first().ok_or_else(unexpected_answer)?;
-        match is_standby.first() {
-            Some(Some(is_standby)) if is_standby == "f" => records(rows),
-            Some(Some(is_standby)) if is_standby == "t" => {
-                Err(unavailable(ServerError::new(ErrorKind::Specific(
-                    "is a standby where a primary is expected; check whether it failed over, or correct the address",
-                ))))
-            }
+        let rows = self.run(key, &sql).await?;
+        let records: Option<_> = rows.iter().map(record).collect();
+        records.ok_or_else(unexpected_answer)
+    }
+
+    /// Runs a statement that changes the record of `key` unless there is a conflict.
+    async fn change(&self, key: &str, sql: &str) -> Result<Version, StoreError> {
+        let rows = self.run(key, &format!("{sql} RETURNING version")).await?;
+        match rows.first().ok_or(StoreError::Conflict)?.as_slice() {
+            [Some(version)] => Ok(Version::new(version)),
             _ => Err(unexpected_answer()),
         }
     }
 
-    /// Sends `sql`, which changes a record.
-    async fn change(&self, sql: &str) -> Result<ResultSet, StoreError> {
-        let deadline = server::now() + TIMEOUT;
-        let mut answer = self.source.write(sql, deadline).await;
-        if is_error(&answer, NO_TABLE) {
-            self.create_table().await?;
-            answer = self.source.write(sql, deadline).await;
+    /// Runs a statement, and creates the table if it is missing.
+    async fn run(&self, key: &str, sql: &str) -> Result<Vec<TextRow>, StoreError> {
+        let mut rows = self.send(key, sql).await;
+        if rows.as_ref().err().and_then(sqlstate) == Some(UNDEFINED_TABLE) {
+            if let Err(error) = self.send(key, CREATE_TABLE).await
+                && !sqlstate(&error).is_some_and(|code| ALREADY_CREATED.contains(&code))
+            {
+                return Err(store_error(error, GRANT_CREATE));
+            }
+            rows = self.send(key, sql).await;
         }
-        if is_error(&answer, NOT_SERIALIZABLE) {
-            return Err(StoreError::Conflict);
-        }
-        answer.map_err(unavailable)
+        rows.map_err(|error| store_error(error, GRANT_ACCESS))
     }
 
-    async fn create_table(&self) -> Result<(), StoreError> {
-        let deadline = server::now() + TIMEOUT;
-        let created = self.source.query(CREATE_TABLE, deadline).await;
-        created.map(drop).map_err(unavailable)
+    /// Sends one transaction, with the connection and the settings that suit `key`.
+    async fn send(&self, key: &str, sql: &str) -> Result<Vec<TextRow>, ServerError> {
+        let connection = if key == keys::LEADER {
+            &self.lease
+        } else {
+            &self.others
+        };
+        let settings = if key.starts_with(keys::MEMBERS) {
+            timeouts(HEARTBEAT_LOCK_TIMEOUT, STATEMENT_TIMEOUT)
+                + "; SET LOCAL synchronous_commit = off"
+        } else {
+            timeouts(LOCK_TIMEOUT, STATEMENT_TIMEOUT)
+        };
+        // Under a stricter `default_transaction_isolation`, calls for different keys would conflict.
+        let sql = format!(
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; {settings}; {sql}; {}",
+            Target::Writable.sql()
+        );
+        let response = connection.execute(sql, RESPONSE_TIMEOUT).await;
+        // The records of a standby may be out of date.
+        if Target::Writable.is_missed(&response) {
+            return Err(ServerError::new(READ_ONLY));
+        }
+        let mut rows = response?.rows;
+        rows.pop();
+        Ok(rows)
+    }
+}
+
+impl fmt::Debug for PostgresStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresStore")
+            .field("cluster", &self.cluster)
+            .finish_non_exhaustive()
     }
 }
 
 #[async_trait]
 impl Store for PostgresStore {
-    async fn read(&self) -> Result<Records, StoreError> {
-        self.select(None).await
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        Ok(self.select(key, &self.has_key(key)).await?.remove(key))
     }
 
-    async fn read_one(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        Ok(self.select(Some(key)).await?.remove(key))
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        let (cluster, start) = (literal(&self.cluster), literal(prefix));
+        // UTF-8 never contains this byte.
+        let end = literal([prefix.as_bytes(), &[0xff]].concat());
+        let condition = format!("cluster = {cluster} AND key >= {start} AND key < {end}");
+        self.select(prefix, &condition).await
     }
 
-    async fn write(
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
-    ) -> Result<Version, StoreError> {
-        let sql = write_sql(&self.cluster, key, expected, value);
-        let answer = self.change(&format!("{LOCK_TIMEOUT}; {sql}")).await?;
-        version(answer.rows.first().ok_or(StoreError::Conflict)?)
-    }
-
-    async fn write_and_read(
-        &self,
-        key: &str,
-        expected: Option<Version>,
+        expected: Option<&Version>,
         value: &[u8],
-    ) -> Result<Records, StoreError> {
-        // All statements are one transaction. Under a stricter `default_transaction_isolation`
-        // those of several members would conflict. The commit does not wait for the disk: if the
-        // server crashes, the member writes its record again.
-        let sql = format!(
-            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL synchronous_commit = off; {LOCK_TIMEOUT}; {}; {}",
-            write_sql(&self.cluster, key, expected, Some(value)),
-            read_sql(&self.cluster, None)
-        );
-        let answer = self.change(&sql).await?;
-        match answer.rows.split_first() {
-            // The first row is the new version, if the record was written. A standby refuses the write.
-            Some((written, rows)) if written.len() == 1 => records(rows),
-            _ => Err(StoreError::Conflict),
-        }
+    ) -> Result<Version, StoreError> {
+        let value = literal(value);
+        let sql = match expected {
+            Some(version) => format!(
+                "UPDATE health_cluster SET version = GREATEST(version + 1, {NOW}), value = {value} WHERE {}",
+                self.has_version(key, version)?
+            ),
+            None => format!(
+                "INSERT INTO health_cluster (cluster, key, version, value) \
+                 VALUES ({}, {}, {NOW}, {value}) ON CONFLICT (cluster, key) DO NOTHING",
+                literal(&self.cluster),
+                literal(key)
+            ),
+        };
+        self.change(key, &sql).await
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        let condition = self.has_version(key, expected)?;
+        let sql = format!("DELETE FROM health_cluster WHERE {condition}");
+        self.change(key, &sql).await.map(drop)
     }
 }
 
-fn unavailable(error: ServerError) -> StoreError {
-    StoreError::Unavailable(error.into_error(NAME))
+/// Decides whether an operator must act. `grant` is the remedy for a missing privilege.
+fn store_error(error: ServerError, grant: &'static str) -> StoreError {
+    let kind = match (error.kind(), sqlstate(&error)) {
+        (ErrorKind::Permission(_), _) => ErrorKind::Permission(grant),
+        (kind, _) if kind.is_permanent() => kind.clone(),
+        (_, Some("3F000")) => ErrorKind::Specific(
+            "has no schema for the table health_cluster; correct the search_path, or grant USAGE on the schema",
+        ),
+        // A column, a type or the primary key differs.
+        (_, Some("23502" | "22003" | "42703" | "42804" | "42883" | "42P10")) => {
+            ErrorKind::Specific(
+                "has a table health_cluster with another definition; create it as the documentation of PostgresStore shows",
+            )
+        }
+        _ => return StoreError::Unavailable(error.into_error(NAME)),
+    };
+    let refusal = match error.into_parts(NAME) {
+        (_, Some(source)) => ServerError::with_error(kind, source),
+        (_, None) => ServerError::new(kind),
+    };
+    StoreError::Refused(refusal.into_error(NAME))
 }
 
 fn unexpected_answer() -> StoreError {
-    unavailable(ServerError::new(ErrorKind::UnexpectedAnswer))
+    StoreError::Unavailable(ServerError::new(ErrorKind::UnexpectedAnswer).into_error(NAME))
 }
 
-fn is_error(answer: &Result<ResultSet, ServerError>, code: &str) -> bool {
-    let kind = answer.as_ref().err().map(ServerError::kind);
-    matches!(kind, Some(ErrorKind::Code(answer)) if answer == code)
-}
-
-fn read_sql(cluster: &str, key: Option<&str>) -> String {
-    let mut sql = format!(
-        "SELECT pg_catalog.encode(key, 'hex'), version, pg_catalog.encode(value, 'hex') \
-         FROM health_cluster WHERE cluster = {}",
-        literal(cluster.as_bytes())
-    );
-    if let Some(key) = key {
-        // Writing to a string cannot fail.
-        let _ = write!(sql, " AND key = {}", literal(key.as_bytes()));
-    }
-    sql
-}
-
-/// Returns the version of the write, or no row if the record is not as expected.
-fn write_sql(cluster: &str, key: &str, expected: Option<Version>, value: Option<&[u8]>) -> String {
-    const NEXT: &str =
-        "pg_catalog.nextval(pg_catalog.pg_get_serial_sequence('health_cluster', 'version'))";
-    let (cluster, key) = (literal(cluster.as_bytes()), literal(key.as_bytes()));
-    let record = format!("cluster = {cluster} AND key = {key}");
-    match (expected, value.map(literal)) {
-        (None, Some(value)) => format!(
-            "INSERT INTO health_cluster (cluster, key, value) VALUES ({cluster}, {key}, {value}) \
-             ON CONFLICT DO NOTHING RETURNING version"
-        ),
-        (Some(Version(version)), Some(value)) => format!(
-            "UPDATE health_cluster SET version = DEFAULT, value = {value} \
-             WHERE {record} AND version = {version} RETURNING version"
-        ),
-        (Some(Version(version)), None) => format!(
-            "DELETE FROM health_cluster WHERE {record} AND version = {version} RETURNING {NEXT}"
-        ),
-        (None, None) => {
-            format!("SELECT {NEXT} WHERE NOT EXISTS (SELECT FROM health_cluster WHERE {record})")
-        }
+/// The SQLSTATE of an error that has no more specific kind.
+fn sqlstate(error: &ServerError) -> Option<&str> {
+    match error.kind() {
+        ErrorKind::Code(code) => code.strip_prefix("SQLSTATE "),
+        _ => None,
     }
 }
 
 /// Encodes arbitrary bytes as an SQL expression.
-fn literal(bytes: &[u8]) -> String {
+fn literal(bytes: impl AsRef<[u8]>) -> String {
     let mut sql = "pg_catalog.decode('".to_owned();
-    for byte in bytes {
+    for byte in bytes.as_ref() {
         // Writing to a string cannot fail.
         let _ = write!(sql, "{byte:02x}");
     }
     sql + "', 'hex')"
-}
-
-/// The records in the answer to [`read_sql`].
-fn records(rows: &[TextRow]) -> Result<Records, StoreError> {
-    let records = rows.iter().map(record);
-    records.collect::<Option<_>>().ok_or_else(unexpected_answer)
 }
 
 fn record(row: &TextRow) -> Option<(String, Record)> {
@@ -287,7 +363,7 @@ fn record(row: &TextRow) -> Option<(String, Record)> {
         return None;
     };
     let record = Record {
-        version: Version(version.parse().ok()?),
+        version: Version::new(version),
         value: decode_hex(value)?,
     };
     Some((String::from_utf8(decode_hex(key)?).ok()?, record))
@@ -298,11 +374,4 @@ fn decode_hex(hex: &str) -> Option<Vec<u8>> {
     digits
         .map(|byte| u8::from_str_radix(str::from_utf8(byte).ok()?, 16).ok())
         .collect()
-}
-
-fn version(row: &TextRow) -> Result<Version, StoreError> {
-    let version = row
-        .first()
-        .and_then(|version| version.as_ref()?.parse().ok());
-    version.map(Version).ok_or_else(unexpected_answer)
 }

@@ -7,7 +7,9 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{Either, select};
-use health_checks::server::{ErrorKind, ServerError, Stage, timed, with_connection, within};
+use health_checks::server::{
+    ErrorKind, ServerError, Stage, timed, with_connection_kept_if, within,
+};
 use sqlx::error::DatabaseError;
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Database, Error, Executor, Pool, raw_sql};
@@ -31,16 +33,45 @@ pub async fn query<DB: Database>(
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
+    query_and_keep_if(
+        pool,
+        sql,
+        deadline,
+        classify,
+        |rows, latency_ms| (rows, latency_ms),
+        |_| true,
+    )
+    .await
+}
+
+/// Like [`query`], but converts the response with `parse`, and closes the connection unless `keep`
+/// accepts the result.
+pub async fn query_and_keep_if<DB: Database, T>(
+    pool: &Pool<DB>,
+    sql: &str,
+    deadline: Instant,
+    classify: Classify,
+    parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
+    keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+) -> Result<T, ServerError>
+where
+    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
+{
     let sql = AssertSqlSafe(sql.to_owned());
-    let query = with_connection(
+    let query = with_connection_kept_if(
         acquire(pool, deadline, classify).await?,
         |connection| drop(connection.detach()),
-        async |connection: &mut PoolConnection<DB>| {
-            timed(raw_sql(sql).fetch_all(&mut **connection)).await
+        async |connection: &mut PoolConnection<DB>| match timed(
+            raw_sql(sql).fetch_all(&mut **connection),
+        )
+        .await
+        {
+            Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
+            Err(error) => Err(server_error(error, classify)),
         },
+        keep,
     );
-    let answer = within(deadline, Stage::Query, query).await?;
-    answer.map_err(|error| server_error(error, classify))
+    within(deadline, Stage::Query, query).await?
 }
 
 /// Acquires a connection from `pool`.

@@ -15,17 +15,29 @@ pub async fn with_connection<C, T>(
     close: fn(C),
     query: impl AsyncFnOnce(&mut C) -> T,
 ) -> T {
+    with_connection_kept_if(connection, close, query, |_| true).await
+}
+
+/// Like [`with_connection`], but also closes the connection unless `keep` accepts the response.
+pub async fn with_connection_kept_if<C, T>(
+    connection: C,
+    close: fn(C),
+    query: impl AsyncFnOnce(&mut C) -> T,
+    keep: impl FnOnce(&T) -> bool,
+) -> T {
     let mut borrowed = Borrowed {
         connection: None,
         close,
     };
     let answer = query(borrowed.connection.insert(connection)).await;
-    borrowed.connection = None;
+    if keep(&answer) {
+        borrowed.connection = None;
+    }
     answer
 }
 
 struct Borrowed<C> {
-    /// `None` once the query is answered.
+    /// `None` once the connection is back in its pool.
     connection: Option<C>,
     close: fn(C),
 }

@@ -31,6 +31,8 @@ pub enum ErrorKind {
     Ended,
     /// The server cancelled the query.
     Cancelled,
+    /// The server stopped waiting for a lock.
+    Locked,
     /// The user lacks a privilege; the text says what grants it.
     Permission(&'static str),
     /// The TLS handshake failed.
@@ -65,6 +67,14 @@ impl ErrorKind {
             io::ErrorKind::InvalidData => Self::UnexpectedAnswer,
             _ => Self::Unreachable,
         }
+    }
+
+    /// Whether the error lasts until an operator acts.
+    pub fn is_permanent(&self) -> bool {
+        matches!(
+            self,
+            Self::Credentials | Self::NoDatabase | Self::Permission(_)
+        )
     }
 
     /// The message about the server `name`: its state and the remedy.
@@ -107,6 +117,9 @@ impl ErrorKind {
                 "closed the connection; check whether it is running, and see its log".into()
             }
             Self::Cancelled => "cancelled the query; check its time limit for queries".into(),
+            Self::Locked => {
+                "timed out waiting for a lock; end the transaction that holds it".into()
+            }
             Self::Permission(remedy) => format!("denies this user the permission; {remedy}").into(),
             Self::UnexpectedAnswer => "gives an unexpected answer; correct its address".into(),
             Self::TimedOut(Stage::Connect) => {

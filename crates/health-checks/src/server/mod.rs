@@ -59,6 +59,7 @@
 
 mod connection;
 mod credentials;
+mod endpoints;
 mod error;
 mod expectations;
 
@@ -68,8 +69,11 @@ use health_core::{Check, CheckContext, Registration};
 
 pub use crate::limits::{StatusLimits, percent, to_f64};
 pub use crate::resolver::Resolver;
-pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
+pub use connection::{
+    IdleConnections, InFlight, QueryFuture, with_connection, with_connection_kept_if,
+};
 pub use credentials::Credentials;
+pub use endpoints::connect_to_any;
 pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{
     Assessment, ConnectionUsage, DatabaseRole, Expectations, ServerState, judge, worst,

@@ -5,14 +5,16 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use async_trait::async_trait;
+use futures_util::FutureExt as _;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, Resolver, ServerError, Stage, timed, within,
+    ErrorKind, IdleConnections, Resolver, ServerError, Stage, connect_to_any, timed,
+    with_connection_kept_if, within,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
 
-use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_code};
+use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
 use crate::NAME;
 
 impl From<Pool> for ConnectionSource {
@@ -37,7 +39,8 @@ impl ConnectionSource {
     ///
     /// The connection is made in the first query and then kept. If the server has closed it, the
     /// next query makes a new one. Host names are resolved on a thread of its own, so that a name
-    /// server that hangs blocks neither the runtime nor its shutdown.
+    /// server that hangs blocks neither the runtime nor its shutdown. The addresses of a name are
+    /// tried in order; a silent one delays the next by 250 ms.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         // The client's error is discarded, because it may contain the password.
         let opts = Opts::from_url(url).map_err(|_| {
@@ -52,13 +55,26 @@ impl ConnectionSource {
 
 #[async_trait]
 impl Executor for Pool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
+    async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+        keep: Keep,
+    ) -> Result<ResultSet, ServerError> {
         let connection = within(deadline, Stage::Pool, self.get_conn()).await?;
-        let mut connection = connection.map_err(server_error)?;
-        // The pool closes a connection that comes back while an answer is outstanding.
-        let answer = query_on(&mut connection, sql, deadline).await?;
-        answer.map_err(server_error)
+        let query = with_connection_kept_if(
+            connection.map_err(server_error)?,
+            close,
+            async |connection: &mut Conn| send(connection, sql).await,
+            keep,
+        );
+        within(deadline, Stage::Query, query).await?
     }
+}
+
+/// The first poll marks the connection as closed, so that its pool discards it.
+fn close(connection: Conn) {
+    connection.disconnect().now_or_never();
 }
 
 struct OwnConnection {
@@ -69,19 +85,32 @@ struct OwnConnection {
 
 #[async_trait]
 impl Executor for OwnConnection {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        if let Some(mut connection) = self.idle.take()
-            && let Ok(answer) = query_on(&mut connection, sql, deadline).await?
-        {
-            self.idle.keep(connection);
-            return Ok(answer);
+    async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+        keep: Keep,
+    ) -> Result<ResultSet, ServerError> {
+        loop {
+            let kept = self.idle.take();
+            let is_reused = kept.is_some();
+            let mut connection = match kept {
+                Some(connection) => connection,
+                None => within(deadline, Stage::Connect, self.connect()).await??,
+            };
+            let result = within(deadline, Stage::Query, send(&mut connection, sql)).await?;
+            match result.as_ref().map_err(ServerError::kind) {
+                Ok(_) | Err(ErrorKind::Locked | ErrorKind::Cancelled) => {
+                    if keep(&result) {
+                        self.idle.keep(connection);
+                    }
+                    return result;
+                }
+                // The server may have closed the connection since the last query.
+                Err(_) if is_reused => {}
+                Err(_) => return result,
+            }
         }
-        // There is no connection yet, or the server has closed it since the last query.
-        let mut connection = within(deadline, Stage::Connect, self.connect()).await??;
-        let answer = query_on(&mut connection, sql, deadline).await?;
-        let answer = answer.map_err(server_error)?;
-        self.idle.keep(connection);
-        Ok(answer)
     }
 }
 
@@ -89,7 +118,14 @@ impl OwnConnection {
     async fn connect(&self) -> Result<Conn, ServerError> {
         let opts = self.resolved().await;
         let opts = opts.map_err(|error| ServerError::with_error(ErrorKind::Unreachable, error))?;
-        Conn::new(opts).await.map_err(server_error)
+        let Some(addresses) = opts.resolved_ips() else {
+            return Conn::new(opts).await.map_err(server_error);
+        };
+        connect_to_any(addresses, |address| {
+            let opts = OptsBuilder::from_opts(opts.clone()).resolved_ips(Some(vec![*address]));
+            async { Conn::new(opts).await.map_err(server_error) }
+        })
+        .await
     }
 
     /// The options with the addresses of the host. The client would look them up in tokio's blocking
@@ -107,18 +143,13 @@ impl OwnConnection {
     }
 }
 
-/// The outer error is a timeout.
-async fn query_on(
-    connection: &mut Conn,
-    sql: &str,
-    deadline: Instant,
-) -> Result<Result<ResultSet, Error>, ServerError> {
+async fn send(connection: &mut Conn, sql: &str) -> Result<ResultSet, ServerError> {
     let query = connection.query::<mysql_async::Row, _>(sql);
-    let answer = within(deadline, Stage::Query, timed(query)).await?;
-    Ok(answer.map(|(rows, latency_ms)| ResultSet {
+    let (rows, latency_ms) = timed(query).await.map_err(server_error)?;
+    Ok(ResultSet {
         rows: rows.iter().map(row).collect(),
         latency_ms,
-    }))
+    })
 }
 
 fn row(row: &mysql_async::Row) -> TextRow {

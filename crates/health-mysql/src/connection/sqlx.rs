@@ -8,7 +8,7 @@ use sqlx::error::DatabaseError;
 use sqlx::mysql::{MySqlDatabaseError, MySqlPool, MySqlRow};
 use sqlx::{Column as _, Row as _};
 
-use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_code};
+use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
 
 impl From<MySqlPool> for ConnectionSource {
     fn from(pool: MySqlPool) -> Self {
@@ -18,12 +18,17 @@ impl From<MySqlPool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for MySqlPool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        let (rows, latency_ms) = health_sqlx::query(self, sql, deadline, classify).await?;
-        Ok(ResultSet {
+    async fn query(
+        &self,
+        sql: &str,
+        deadline: Instant,
+        keep: Keep,
+    ) -> Result<ResultSet, ServerError> {
+        let parse = |rows: Vec<MySqlRow>, latency_ms| ResultSet {
             rows: rows.iter().map(row).collect(),
             latency_ms,
-        })
+        };
+        health_sqlx::query_and_keep_if(self, sql, deadline, classify, parse, keep).await
     }
 }
 

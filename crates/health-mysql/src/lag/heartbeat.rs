@@ -10,7 +10,7 @@ use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::{deadline, query, source_error, unexpected_answer, value};
 use crate::NAME;
-use crate::connection::{ConnectionSource, NO_TABLE};
+use crate::connection::{ConnectionSource, NO_TABLE, is_off};
 
 /// The format of `pt-heartbeat`. Its texts sort by time.
 const FORMAT: &str = "'%Y-%m-%dT%H:%i:%s.%f'";
@@ -25,7 +25,8 @@ const FORMAT: &str = "'%Y-%m-%dT%H:%i:%s.%f'";
 /// `DATETIME(6)`, in the row with the primary's id in `server_id`. With [`write`](Self::write) this
 /// source writes the time itself in each poll. A heartbeat that stands still for 10 s is an error.
 ///
-/// The user needs `SELECT` on the table on both servers.
+/// The user needs `SELECT` on the table on both servers. A server waits at most 1 s for a lock on the
+/// table; no setting outlasts the query.
 ///
 /// ```
 /// # #[cfg(feature = "mysql_async")] {
@@ -97,11 +98,11 @@ impl MysqlHeartbeat {
     /// Reads the heartbeat of the primary `id` from a server; `None` if there is none.
     async fn read(&self, source: &ConnectionSource, id: u64) -> Result<Option<u64>, SourceError> {
         let sql = format!(
-            "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', CAST(REPLACE(ts, 'T', ' ') AS \
+            "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', CAST(REPLACE(ts, 'T', ' ') AS \
              DATETIME(6))) FROM {} WHERE server_id = {id}",
             self.table
         );
-        let answer = match source.query(&sql, deadline()).await {
+        let answer = match source.select(&sql, deadline()).await {
             Ok(answer) => answer,
             Err(error) if matches!(error.kind(), &NO_TABLE | ErrorKind::NoDatabase) => {
                 return Ok(None);
@@ -127,7 +128,10 @@ impl MysqlHeartbeat {
                 "CREATE TABLE IF NOT EXISTS {table} (ts VARCHAR(26) NOT NULL, \
                  server_id INT UNSIGNED NOT NULL PRIMARY KEY)"
             );
-            query(&self.primary, &create).await?;
+            self.primary
+                .write(&create, deadline())
+                .await
+                .map_err(source_error)?;
         }
         let next = format!(
             "SELECT DATE_FORMAT(next, {FORMAT}), TIMESTAMPDIFF(MICROSECOND, '1970-01-01', next) \
@@ -147,7 +151,10 @@ impl MysqlHeartbeat {
             "INSERT INTO {table} (ts, server_id) VALUES ('{text}', {id}) \
              ON DUPLICATE KEY UPDATE ts = GREATEST(ts, '{text}')"
         );
-        query(&self.primary, &write).await?;
+        self.primary
+            .write(&write, deadline())
+            .await
+            .map_err(source_error)?;
         Ok(next)
     }
 
@@ -174,10 +181,14 @@ impl LagSource for MysqlHeartbeat {
     /// Reads the replica, then the primary, and writes last. So the replica has the time between two polls
     /// to apply a heartbeat, and the position of the leader is that of the moment of the write.
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let sql = "SELECT @@global.server_id, @@global.read_only";
-        let answer = query(&self.primary, sql).await?;
-        let (id, read_only): (u64, String) = (value(&answer, 0)?, value(&answer, 1)?);
-        if self.writes && !matches!(read_only.as_str(), "0" | "OFF") {
+        let sql = "SELECT @@global.read_only, @@global.server_id";
+        let answer = self
+            .primary
+            .query_primary(sql, deadline())
+            .await
+            .map_err(source_error)?;
+        let (read_only, id): (String, u64) = (value(&answer, 0)?, value(&answer, 1)?);
+        if self.writes && !is_off(&read_only) {
             return Err(SourceError::new(
                 "the primary is read-only, and no heartbeat is written; check whether it failed over",
             ));

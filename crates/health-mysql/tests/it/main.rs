@@ -11,6 +11,8 @@
 
 mod check;
 mod conformance;
+mod failover;
 mod lag;
+mod locks;
 mod pools;
 mod port_checks;

@@ -7,10 +7,9 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, InFlight, ServerError, Stage, timed, within};
-use tokio::sync::Mutex;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_sqlstate};
+use super::{ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate};
 
 impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
@@ -22,7 +21,6 @@ impl From<Arc<Client>> for ConnectionSource {
     fn from(client: Arc<Client>) -> Self {
         Self(Box::new(SharedClient {
             client,
-            query_lock: Mutex::new(()),
             in_flight: InFlight::default(),
         }))
     }
@@ -30,15 +28,17 @@ impl From<Arc<Client>> for ConnectionSource {
 
 struct SharedClient {
     client: Arc<Client>,
-    /// Held during a query, because a member of a cluster queries from two tasks.
-    query_lock: Mutex<()>,
     in_flight: InFlight<Result<Vec<SimpleQueryMessage>, tokio_postgres::Error>>,
 }
 
 #[async_trait]
 impl Executor for SharedClient {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        let _guard = within(deadline, Stage::Query, self.query_lock.lock()).await?;
+    async fn query(
+        &self,
+        sql: &str,
+        _: Target,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         within(deadline, Stage::Query, self.in_flight.wait()).await?;
         let (client, sql) = (self.client.clone(), sql.to_owned());
         let query = Box::pin(async move { client.simple_query(&sql).await });

@@ -4,11 +4,14 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use deadpool_postgres::{Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{ErrorKind, ServerError, Stage, timed, with_connection, within};
+use health_checks::server::{
+    ErrorKind, ServerError, Stage, timed, with_connection_kept_if, within,
+};
 use tokio::time::timeout_at;
+use tokio_postgres::Client;
 
 use super::client::{rows, server_error};
-use super::{ConnectionSource, Executor, ResultSet};
+use super::{ConnectionSource, Executor, ResultSet, Target};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -18,25 +21,37 @@ impl From<Pool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for Pool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
+    async fn query(
+        &self,
+        sql: &str,
+        target: Target,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
         let Ok(connection) = timeout_at(deadline.into(), self.get()).await else {
             let pool = self.status();
             let is_full = pool.size >= pool.max_size;
             let stage = if is_full { Stage::Pool } else { Stage::Connect };
             return Err(ServerError::new(ErrorKind::TimedOut(stage)));
         };
-        let query = with_connection(
+        let query = with_connection_kept_if(
             connection.map_err(pool_error)?,
             |connection| drop(Object::take(connection)),
-            async |connection: &mut Object| connection.simple_query(sql).await,
+            async |connection: &mut Object| send(connection, sql).await,
+            |result| !target.is_missed(result),
         );
-        let (messages, latency_ms) = timed(within(deadline, Stage::Query, query)).await?;
-        Ok(ResultSet {
-            rows: rows(&messages.map_err(server_error)?),
-            latency_ms,
-            tls: None,
-        })
+        within(deadline, Stage::Query, query).await?
     }
+}
+
+async fn send(client: &Client, sql: &str) -> Result<ResultSet, ServerError> {
+    let (messages, latency_ms) = timed(client.simple_query(sql))
+        .await
+        .map_err(server_error)?;
+    Ok(ResultSet {
+        rows: rows(&messages),
+        latency_ms,
+        tls: None,
+    })
 }
 
 fn pool_error(error: PoolError) -> ServerError {
@@ -48,4 +63,41 @@ fn pool_error(error: PoolError) -> ServerError {
         _ => ErrorKind::Pool,
     };
     ServerError::with_error(kind, error)
+}
+
+#[cfg(feature = "cluster")]
+mod connector {
+    use std::sync::Arc;
+
+    use deadpool::managed::Manager as _;
+    use deadpool_postgres::ClientWrapper;
+
+    use super::{Pool, ResultSet, ServerError, Target, async_trait, send, server_error};
+    use crate::connection::dedicated::{Connect, PostgresConnector, Session};
+
+    impl From<Pool> for PostgresConnector {
+        fn from(pool: Pool) -> Self {
+            Self(Arc::new(pool))
+        }
+    }
+
+    #[async_trait]
+    impl Connect for Pool {
+        async fn connect(&self, _: Target) -> Result<Box<dyn Session>, ServerError> {
+            let mut client = self.manager().create().await.map_err(server_error)?;
+            self.manager().detach(&mut client);
+            Ok(Box::new(client))
+        }
+    }
+
+    #[async_trait]
+    impl Session for ClientWrapper {
+        async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+            send(self, sql).await
+        }
+
+        fn has_ended(&self) -> bool {
+            self.is_closed()
+        }
+    }
 }

@@ -1,52 +1,28 @@
-//! A connection of our own, which is made in the first query and kept for the next ones.
+//! Opens connections with `tokio-postgres`, to one of the hosts of an address.
 
 use std::any::TypeId;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
-use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage, timed, within,
-};
-use tokio::sync::Mutex;
+use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any, timed};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
 
 use super::client::{rows, server_error};
-use super::{ConnectionSource, Executor, ResultSet};
+use super::dedicated::{Connect, DedicatedConnection, Session};
+use super::{ConnectionSource, ResultSet, Target};
 use crate::NAME;
-
-/// The timeout of a connection attempt.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a call waits to reuse the connection of the previous call. After that it opens another
-/// connection, so that a slow call does not hold up the others.
-const MAX_WAIT: Duration = Duration::from_millis(20);
 
 impl ConnectionSource {
     /// A connection of its own without TLS, to `postgres://user:password@host:port/database` or
     /// `host=… user=… dbname=…`. Otherwise like [`connect_with`](Self::connect_with).
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        // The client's error is discarded, because it may hold the password.
-        let config: Config = address.parse().map_err(|_| {
-            InvalidCheck::new(
-                NAME,
-                "cannot use the address; give postgres://user:password@host:port/database, or host=… user=… dbname=…",
-            )
-        })?;
-        if config.get_ssl_mode() == SslMode::Require {
-            return Err(InvalidCheck::new(
-                NAME,
-                "the address requires TLS; give a TLS connector to ConnectionSource::connect_with",
-            ));
-        }
-        Self::connect_with(config, NoTls)
+        Self::connect_with(parse(address)?, NoTls)
     }
 
     /// A connection of its own. `tls` is a connector such as `MakeRustlsConnect` of
@@ -54,11 +30,53 @@ impl ConnectionSource {
     /// without TLS is queried without it.
     ///
     /// The connection is made in the first query and then kept. If the server has closed it, the
-    /// next query makes a new one. Of several hosts the first that accepts is used. The server sees
+    /// next query makes a new one. The server sees
     /// it as `health-check` unless the configuration has an `application_name`. Host names are
     /// resolved on a thread of its own, so that a resolver that hangs blocks neither the runtime
     /// nor its shutdown.
-    pub fn connect_with<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
+    ///
+    /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
+    /// next by 250 ms. The first that accepts, and has the role that the check or lag source expects,
+    /// is used.
+    pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidCheck>
+    where
+        T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+        T::Stream: Send,
+        T::TlsConnect: Send,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
+        let connector = Arc::new(HostConnector::new(config, tls)?);
+        Ok(Self(Box::new(DedicatedConnection::new(connector))))
+    }
+}
+
+/// Parses the address of a connection without TLS.
+pub(crate) fn parse(address: &str) -> Result<Config, InvalidCheck> {
+    // The client's error is discarded, because it may hold the password.
+    let config: Config = address.parse().map_err(|_| {
+            InvalidCheck::new(
+                NAME,
+                "cannot use the address; give postgres://user:password@host:port/database, or host=… user=… dbname=…",
+            )
+        })?;
+    if config.get_ssl_mode() == SslMode::Require {
+        return Err(InvalidCheck::new(
+            NAME,
+            "the address requires TLS; give a TLS connector to ConnectionSource::connect_with or PostgresStore::connect_with",
+        ));
+    }
+    Ok(config)
+}
+
+pub(crate) struct HostConnector {
+    /// Each host has a resolver, so that a lookup that hangs does not block the others.
+    hosts: Vec<(Config, Resolver)>,
+    /// Connects to one address.
+    open: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, Error>> + Send + Sync>,
+}
+
+impl HostConnector {
+    pub(crate) fn new<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
         T::Stream: Send,
@@ -72,7 +90,7 @@ impl ConnectionSource {
         if TypeId::of::<T>() == TypeId::of::<NoTls>() && config.get_ssl_mode() == SslMode::Prefer {
             config.ssl_mode(SslMode::Disable);
         }
-        let connect = move |config: Config| -> QueryFuture<Result<Connection, Error>> {
+        let open = move |config: Config| -> QueryFuture<Result<Connection, Error>> {
             let is_used = Arc::new(AtomicBool::new(false));
             let tls = TlsObserver {
                 tls: tls.clone(),
@@ -89,36 +107,68 @@ impl ConnectionSource {
                 })
             })
         };
-        let connector = Connector {
-            hosts: split_by_host(&config)?,
-            connect: Box::new(connect),
-            resolver: Resolver::default(),
-        };
-        Ok(Self(Box::new(OwnConnection {
-            connector: Arc::new(connector),
-            connecting: InFlight::default(),
-            idle: IdleConnections::default(),
-            query_lock: Mutex::default(),
-        })))
+        let hosts = split_by_host(&config)?.into_iter();
+        Ok(Self {
+            hosts: hosts.map(|host| (host, Resolver::default())).collect(),
+            open: Box::new(open),
+        })
+    }
+
+    async fn connect_to_host(
+        &self,
+        (host, resolver): &(Config, Resolver),
+        target: Target,
+    ) -> Result<Connection, ServerError> {
+        let addresses = resolve(host, resolver)
+            .await
+            .map_err(|error| ServerError::with_error(ErrorKind::Unreachable, error))?;
+        let has_choice = self.hosts.len() > 1 || addresses.len() > 1;
+        let target = if has_choice { target } else { Target::Any };
+        connect_to_any(&addresses, |address| {
+            self.connect_to_address(address, target)
+        })
+        .await
+    }
+
+    async fn connect_to_address(
+        &self,
+        address: &Config,
+        target: Target,
+    ) -> Result<Connection, ServerError> {
+        let mut connection = (self.open)(address.clone()).await.map_err(server_error)?;
+        if target != Target::Any {
+            let response = connection.send(target.sql()).await;
+            if target.is_missed(&response) {
+                return Err(ServerError::new(target.mismatch()));
+            }
+            response?;
+        }
+        Ok(connection)
     }
 }
 
-struct OwnConnection {
-    connector: Arc<Connector>,
-    /// The connection attempt, which outlives a cancelled call. On a busy server connecting may
-    /// take longer than a call, and would otherwise start over each time.
-    connecting: InFlight<Result<Connection, ServerError>>,
-    idle: IdleConnections<Connection>,
-    /// Held during a call, so that the next one can use the same connection. See [`MAX_WAIT`].
-    query_lock: Mutex<()>,
+#[async_trait]
+impl Connect for HostConnector {
+    async fn connect(&self, target: Target) -> Result<Box<dyn Session>, ServerError> {
+        let connection = connect_to_any(&self.hosts, |host| self.connect_to_host(host, target));
+        Ok(Box::new(connection.await?))
+    }
 }
 
-struct Connector {
-    /// One configuration for each host.
-    hosts: Vec<Config>,
-    /// Connects to one host.
-    connect: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, Error>> + Send + Sync>,
-    resolver: Resolver,
+/// One configuration for each address of the host. The client would resolve the name in the blocking
+/// pool of the runtime, where each lookup that hangs occupies a thread.
+async fn resolve(host: &Config, resolver: &Resolver) -> io::Result<Vec<Config>> {
+    let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) else {
+        return Ok(vec![host.clone()]);
+    };
+    let port = host.get_ports().first().copied().unwrap_or_default();
+    let addresses = resolver.addresses(name, port).await?;
+    let configs = addresses.iter().map(|address| {
+        let mut config = host.clone();
+        config.hostaddr(address.ip());
+        config
+    });
+    Ok(configs.collect())
 }
 
 struct Connection {
@@ -129,116 +179,23 @@ struct Connection {
 }
 
 #[async_trait]
-impl Executor for OwnConnection {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        let _guard = timeout(MAX_WAIT, self.query_lock.lock()).await;
-        if let Some(kept) = self.idle.take()
-            && let Ok(answer) = self.query_on(kept, sql, deadline).await?
-        {
-            return Ok(answer);
-        }
-        // There is no connection yet, or the server has closed it since the last query.
-        self.query_on_new_connection(sql, deadline).await
+impl Session for Connection {
+    async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+        let (messages, latency_ms) = timed(self.query(sql)).await.map_err(server_error)?;
+        Ok(ResultSet {
+            rows: rows(&messages),
+            latency_ms,
+            // What the connector of the service verifies is not known here.
+            tls: Some(if self.uses_tls {
+                "as configured"
+            } else {
+                "none"
+            }),
+        })
     }
 
-    #[cfg(feature = "cluster")]
-    async fn write(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        let _guard = timeout(MAX_WAIT, self.query_lock.lock()).await;
-        let kept = self.idle.take();
-        match kept.filter(|connection| !connection.client.is_closed()) {
-            Some(kept) => {
-                let answer = self.query_on(kept, sql, deadline).await?;
-                answer.map_err(server_error)
-            }
-            None => self.query_on_new_connection(sql, deadline).await,
-        }
-    }
-}
-
-impl OwnConnection {
-    async fn query_on_new_connection(
-        &self,
-        sql: &str,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
-        let connection = within(deadline, Stage::Connect, self.connect()).await??;
-        let answer = self.query_on(connection, sql, deadline).await?;
-        answer.map_err(server_error)
-    }
-
-    /// Keeps the connection if it answers, and closes it otherwise. The outer error is a timeout.
-    async fn query_on(
-        &self,
-        mut connection: Connection,
-        sql: &str,
-        deadline: Instant,
-    ) -> Result<Result<ResultSet, Error>, ServerError> {
-        let query = within(deadline, Stage::Query, connection.query(sql));
-        let (messages, latency_ms) = timed(query).await?;
-        Ok(messages.map(|messages| {
-            let uses_tls = connection.uses_tls;
-            self.idle.keep(connection);
-            ResultSet {
-                rows: rows(&messages),
-                latency_ms,
-                // What the connector of the service verifies is not known here.
-                tls: Some(if uses_tls { "as configured" } else { "none" }),
-            }
-        }))
-    }
-
-    /// Continues the attempt of an earlier call, if there is one.
-    async fn connect(&self) -> Result<Connection, ServerError> {
-        if let Some(Ok(connection)) = self.connecting.wait().await {
-            return Ok(connection);
-        }
-        let connector = Arc::clone(&self.connector);
-        let attempt = async move {
-            let late = |_| Err(ServerError::new(ErrorKind::TimedOut(Stage::Connect)));
-            let connected = timeout(CONNECT_TIMEOUT, connector.connect()).await;
-            connected.unwrap_or_else(late)
-        };
-        self.connecting.run(Box::pin(attempt)).await
-    }
-}
-
-impl Connector {
-    async fn connect(&self) -> Result<Connection, ServerError> {
-        let mut last = ServerError::new(ErrorKind::Unreachable);
-        for host in &self.hosts {
-            let connected = match self.resolve(host).await {
-                Ok(config) => (self.connect)(config).await.map_err(server_error),
-                Err(error) => Err(ServerError::with_error(ErrorKind::Unreachable, error)),
-            };
-            match connected {
-                Ok(connection) => return Ok(connection),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    /// Adds the addresses of the host. Without them the client resolves its name in the blocking
-    /// pool of the runtime, where each lookup that hangs occupies a thread.
-    async fn resolve(&self, host: &Config) -> io::Result<Config> {
-        let mut config = host.clone();
-        if let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) {
-            let port = host.get_ports().first().copied().unwrap_or_default();
-            for (index, address) in self
-                .resolver
-                .addresses(name, port)
-                .await?
-                .iter()
-                .enumerate()
-            {
-                // The client pairs each address with a name, for which it verifies the certificate.
-                if index > 0 {
-                    config.host(name);
-                }
-                config.hostaddr(address.ip());
-            }
-        }
-        Ok(config)
+    fn has_ended(&self) -> bool {
+        self.client.is_closed()
     }
 }
 
@@ -267,8 +224,6 @@ impl<T: MakeTlsConnect<Socket>> MakeTlsConnect<Socket> for TlsObserver<T> {
     type Error = T::Error;
 
     fn make_tls_connect(&mut self, domain: &str) -> Result<Self::TlsConnect, T::Error> {
-        // The client tries a new address. The previous attempt may have used TLS.
-        self.is_used.store(false, Ordering::Relaxed);
         Ok(TlsObserver {
             tls: self.tls.make_tls_connect(domain)?,
             is_used: self.is_used.clone(),

@@ -8,7 +8,7 @@ use sqlx::Row as _;
 use sqlx::error::DatabaseError;
 use sqlx::postgres::{PgPool, PgRow};
 
-use super::{ConnectionSource, Executor, ResultSet, TextRow, classify_sqlstate};
+use super::{ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate};
 
 impl From<PgPool> for ConnectionSource {
     fn from(pool: PgPool) -> Self {
@@ -18,13 +18,22 @@ impl From<PgPool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for PgPool {
-    async fn query(&self, sql: &str, deadline: Instant) -> Result<ResultSet, ServerError> {
-        let (rows, latency_ms) = health_sqlx::query(self, sql, deadline, classify).await?;
-        Ok(ResultSet {
-            rows: rows.iter().map(columns).collect(),
-            latency_ms,
-            tls: None,
-        })
+    async fn query(
+        &self,
+        sql: &str,
+        target: Target,
+        deadline: Instant,
+    ) -> Result<ResultSet, ServerError> {
+        let keep = |result: &_| !target.is_missed(result);
+        health_sqlx::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
+    }
+}
+
+fn result_set(rows: Vec<PgRow>, latency_ms: f64) -> ResultSet {
+    ResultSet {
+        rows: rows.into_iter().map(|row| columns(&row)).collect(),
+        latency_ms,
+        tls: None,
     }
 }
 
@@ -36,4 +45,73 @@ fn classify(error: &dyn DatabaseError) -> ErrorKind {
 fn columns(row: &PgRow) -> TextRow {
     let text = |column| Some(row.try_get_raw(column).ok()?.as_str().ok()?.to_owned());
     (0..row.len()).map(text).collect()
+}
+
+#[cfg(feature = "cluster")]
+mod connector {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use health_checks::server::{Stage, timed};
+    use sqlx::{
+        AssertSqlSafe, ConnectOptions as _, Connection as _, Error, Executor as _, PgConnection,
+        raw_sql,
+    };
+
+    use super::{
+        ErrorKind, PgPool, ResultSet, ServerError, Target, async_trait, classify, result_set,
+    };
+    use crate::connection::dedicated::{Connect, PostgresConnector, Session};
+
+    /// A pool pauses for up to a fifth of this time between its attempts.
+    const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
+
+    impl From<PgPool> for PostgresConnector {
+        fn from(pool: PgPool) -> Self {
+            Self(Arc::new(pool))
+        }
+    }
+
+    async fn open(pool: &PgPool) -> Result<PgConnection, Error> {
+        let options = pool.connect_options();
+        // A pool retries a refused connection, and reports a timeout. A direct attempt finds the cause.
+        options.connect().await?.close().await?;
+        // Only a pool can run `after_connect`, which may set the role or the `search_path`.
+        let temporary = pool
+            .options()
+            .clone()
+            .min_connections(0)
+            .max_lifetime(None)
+            .idle_timeout(None)
+            .acquire_timeout(ACQUIRE_TIMEOUT)
+            .connect_lazy_with((*options).clone());
+        Ok(temporary.acquire().await?.detach())
+    }
+
+    #[async_trait]
+    impl Connect for PgPool {
+        async fn connect(&self, _: Target) -> Result<Box<dyn Session>, ServerError> {
+            match open(self).await {
+                Ok(connection) => Ok(Box::new(connection)),
+                Err(Error::PoolTimedOut) => {
+                    Err(ServerError::new(ErrorKind::TimedOut(Stage::Connect)))
+                }
+                Err(error) => Err(health_sqlx::server_error(error, classify)),
+            }
+        }
+    }
+
+    #[async_trait]
+    impl Session for PgConnection {
+        async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+            match timed(self.fetch_all(raw_sql(AssertSqlSafe(sql.to_owned())))).await {
+                Ok((rows, latency_ms)) => Ok(result_set(rows, latency_ms)),
+                Err(error) => Err(health_sqlx::server_error(error, classify)),
+            }
+        }
+
+        fn has_ended(&self) -> bool {
+            false
+        }
+    }
 }

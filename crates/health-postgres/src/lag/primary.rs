@@ -12,7 +12,7 @@ use health_checks::server;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::{leader, position, query, text, unexpected_answer};
-use crate::connection::{ConnectionSource, TextRow};
+use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// The standbys are read first, so that they cannot appear ahead of the primary. Subscribers are
 /// left out, by the type of their slot. `reply_time` is read as JSON, as PostgreSQL has it from 12 on.
@@ -150,7 +150,7 @@ impl PostgresPrimary {
 #[async_trait]
 impl LagSource for PostgresPrimary {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let rows = query(&self.source, SQL).await?;
+        let rows = query(&self.source, SQL, Target::Primary).await?;
         self.readings(&rows, server::now())
     }
 }

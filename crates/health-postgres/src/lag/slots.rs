@@ -6,7 +6,7 @@ use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::{boolean, leader, number, position, query, text, unexpected_answer};
-use crate::connection::{ConnectionSource, TextRow};
+use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
 /// table. Columns that not every version has are read as JSON.
@@ -89,7 +89,7 @@ impl PostgresSlots {
 #[async_trait]
 impl LagSource for PostgresSlots {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let rows = query(&self.source, SQL).await?;
+        let rows = query(&self.source, SQL, Target::Primary).await?;
         self.readings(&rows)
     }
 }

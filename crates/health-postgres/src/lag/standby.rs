@@ -8,7 +8,7 @@ use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::{boolean, number, position, query, text, unexpected_answer};
-use crate::connection::{ConnectionSource, TextRow};
+use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// The applied position is read first, so that it cannot exceed the received one. Columns that not every
 /// version has are read as JSON. The age of the last message is measured by the clock of the standby
@@ -130,7 +130,7 @@ impl PostgresStandby {
 #[async_trait]
 impl LagSource for PostgresStandby {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let rows = query(&self.source, SQL).await?;
+        let rows = query(&self.source, SQL, Target::Standby).await?;
         Ok(Readings::new().follower(self.reading(&rows)?))
     }
 }

@@ -13,14 +13,21 @@
 mod check;
 mod conformance;
 mod connection;
+mod failover;
 mod lag;
+mod locks;
+mod proxy;
 mod slots;
 mod store;
 mod tls;
 
-use health_postgres::{ConnectionSource, PostgresCheck};
+use std::time::Duration;
+
+use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
+use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres::address;
 use sqlx::postgres::{PgPool, PgPoolOptions};
+use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, NoTls};
 
 fn connect(port: u16) -> PostgresCheck {
@@ -46,6 +53,34 @@ fn pools(address: &str, size: u8) -> [ConnectionSource; 2] {
         deadpool(address, size.into()).into(),
         sqlx(address, size.into()).into(),
     ]
+}
+
+/// A store of each kind, each with a separate cluster.
+fn stores(address: &str) -> [PostgresStore; 3] {
+    [
+        PostgresStore::connect(address).unwrap().cluster("address"),
+        PostgresStore::new(deadpool(address, 1)).cluster("deadpool"),
+        PostgresStore::new(sqlx(address, 1)).cluster("sqlx"),
+    ]
+}
+
+/// How often each of [`stores`] logs in to open one connection.
+const LOGINS: [usize; 3] = [1, 1, 2];
+
+/// The timeout of a call with a lease of 300 ms.
+const SHORT: Duration = Duration::from_millis(75);
+
+/// Repeats a call until it returns a value. Each attempt is dropped after [`SHORT`].
+async fn retry<T>(call: impl AsyncFn() -> Option<T>) -> T {
+    let attempts = async {
+        loop {
+            if let Ok(Some(value)) = timeout(SHORT, call()).await {
+                return value;
+            }
+            sleep(SHORT).await;
+        }
+    };
+    timeout(WAIT_LIMIT, attempts).await.unwrap()
 }
 
 async fn run(client: &Client, sql: &str) {

@@ -1,18 +1,19 @@
 //! The store of a cluster: the suite of every store, and what is special about PostgreSQL.
 
+use std::os::unix::fs::MetadataExt as _;
+use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
-use health_cluster::{Store, StoreError};
-use health_postgres::{ConnectionSource, PostgresStore};
+use ::sqlx::{Executor as _, postgres::PgPoolOptions};
+use health_cluster::{Store, StoreError, keys::LEADER};
+use health_postgres::PostgresStore;
 use health_testkit::cluster;
-use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres::{self, address};
-use health_testkit::server::PASSWORD;
+use health_testkit::server::{PASSWORD, Server};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
-use crate::{deadpool, run, sqlx};
+use crate::proxy::Proxy;
+use crate::{SHORT, deadpool, retry, run, sqlx, stores};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_conforms_through_each_source() {
@@ -20,70 +21,132 @@ async fn the_store_conforms_through_each_source() {
     let address = address("app", server.port);
     // A stricter default isolation level must not make the members conflict.
     let strict = format!("{address}?options=-c%20default_transaction_isolation%3Dserializable");
-    let own = || ConnectionSource::connect(&strict).unwrap();
-    let (deadpool, sqlx) = (deadpool(&address, 3), sqlx(&address, 3));
-    let client = postgres::client(server.port).await;
-    let sources: [(&str, &dyn Fn() -> ConnectionSource); 4] = [
-        // A client does not reconnect after an outage.
-        ("client", &|| client.clone().into()),
-        ("own", &own),
-        ("deadpool", &|| deadpool.clone().into()),
-        ("sqlx", &|| sqlx.clone().into()),
-    ];
-    for (kind, source) in sources {
-        cluster::conforms(async |name| {
-            let store = PostgresStore::new(source()).cluster(format!("{kind}-{name}"));
-            Arc::new(store) as Arc<dyn Store>
-        })
-        .await;
-        if kind != "client" {
-            cluster::survives_outages(&mut server, Arc::new(PostgresStore::new(source()))).await;
-        }
+    for kind in 0..3 {
+        let store = |name| {
+            let store = stores(&strict).into_iter().nth(kind).unwrap();
+            Arc::new(store.cluster(format!("{kind}-{name}"))) as Arc<dyn Store>
+        };
+        cluster::conforms(async |name| store(name)).await;
+        cluster::survives_outages(&mut server, store("outages")).await;
     }
     postgres::end(server);
 }
 
 #[tokio::test]
-async fn a_locked_record_does_not_use_up_the_connections() {
+async fn the_pool_may_be_exhausted_or_closed() {
     let server = postgres::start().await;
-    let store = PostgresStore::connect(&address("app", server.port)).unwrap();
-    let version = store.write("leader", None, Some(b"1")).await.unwrap();
-    let mut operator = postgres::open(&address("app", server.port)).await.unwrap();
-    let transaction = operator.transaction().await.unwrap();
-    let lock = "SELECT FROM health_cluster FOR UPDATE";
-    transaction.execute(lock, &[]).await.unwrap();
-    for _ in 0..5 {
-        let write = store.write("leader", Some(version), Some(b"2"));
-        assert!(timeout(Duration::from_millis(50), write).await.is_err());
-    }
-    let admin = postgres::admin(server.port).await;
-    let freed = async {
-        while postgres::connections(&admin).await > 1 {
-            sleep(Duration::from_millis(50)).await;
-        }
+    let address = address("app", server.port);
+    let (deadpool, sqlx) = (deadpool(&address, 1), sqlx(&address, 1));
+    let new_stores_work = async || {
+        PostgresStore::new(deadpool.clone())
+            .get(LEADER)
+            .await
+            .unwrap();
+        PostgresStore::new(sqlx.clone()).get(LEADER).await.unwrap();
     };
-    timeout(WAIT_LIMIT, freed).await.unwrap();
-    transaction.rollback().await.unwrap();
+    let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
+    new_stores_work().await;
+    drop(taken);
+    deadpool.close();
+    sqlx.close().await;
+    new_stores_work().await;
     postgres::end(server);
 }
 
-/// A member calls the store from two tasks, here through the client of the service.
 #[tokio::test]
-async fn a_server_that_hangs_gets_one_query_of_a_member() {
+async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
     let server = postgres::start().await;
-    let store = PostgresStore::new(postgres::client(server.port).await);
-    // Each query that the server runs takes a version.
-    let call = || store.write("no such key", None, None);
-    let before = call().await.unwrap();
-    server.suspend();
-    for _ in 0..10 {
-        let limit = Duration::from_millis(20);
-        let calls = tokio::join!(timeout(limit, call()), timeout(limit, call()));
-        assert!(matches!(calls, (Err(_), Err(_))), "{calls:?}");
+    let client = postgres::client(server.port).await;
+    run(&client, "CREATE SCHEMA shop").await;
+    let pool = PgPoolOptions::new()
+        .after_connect(|connection, _| {
+            Box::pin(async move { connection.execute("SET search_path = shop").await.map(drop) })
+        })
+        .connect_lazy(&address("expired", server.port))
+        .unwrap();
+    let store = PostgresStore::new(pool.clone());
+    pool.set_connect_options(address("app", server.port).parse().unwrap());
+    store.get(LEADER).await.unwrap();
+    run(&client, "SELECT FROM shop.health_cluster").await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_session_that_pgbouncer_shares_keeps_its_settings() {
+    let server = postgres::start().await;
+    let upstream = server.port;
+    let pooler = Server::start(move |directory, port| {
+        let config = format!(
+            "[databases]\nservice = host=127.0.0.1 port={upstream} user=app password={PASSWORD}\n\
+             [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
+             auth_type = any\npool_mode = transaction\ndefault_pool_size = 1\n\
+             ignore_startup_parameters = extra_float_digits\n"
+        );
+        let path = directory.join("pgbouncer.ini");
+        std::fs::write(&path, config).unwrap();
+        let mut command = Command::new("pgbouncer");
+        // It refuses to run as root.
+        if path.metadata().unwrap().uid() == 0 {
+            command.arg("--user=nobody");
+        }
+        command.arg(path);
+        command
+    });
+    for store in stores(&address("app", pooler.port)) {
+        store.put(LEADER, None, b"").await.unwrap();
+        store.put("member/a/1", None, b"").await.unwrap();
     }
-    server.resume();
-    let after = call().await.unwrap();
-    assert_eq!(after.0 - before.0, 2, "one query in flight, and the last");
+    let changed = "SELECT FROM pg_settings WHERE setting <> reset_val AND name ~ 'timeout|commit'";
+    let client = postgres::client(pooler.port).await;
+    assert_eq!(client.execute(changed, &[]).await.unwrap(), 0);
+    postgres::end(server);
+}
+
+async fn assert_refused(address: &str, words: &str) {
+    for store in stores(address) {
+        let error = retry(async || store.get(LEADER).await.err()).await;
+        assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+        assert!(error.to_string().contains(words), "{error}");
+        assert!(!format!("{error:?}").contains(PASSWORD), "{error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_login_is_reported_even_if_it_takes_longer_than_a_call() {
+    let server = postgres::start().await;
+    let address = address("app", Proxy::start(server.port, SHORT * 2).1);
+    assert_refused(&address.replace('@', "x@"), "correct the credentials").await;
+    assert_refused(&format!("{address}x"), "no such database").await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_role_without_create_works_after_the_documented_migration() {
+    let docs = include_str!("../../src/store.rs").replace("///", "");
+    let migration = docs.split("```").find_map(|it| it.strip_prefix("sql"));
+    let (create, grant) = migration.unwrap().split_once(';').unwrap();
+    let server = postgres::start().await;
+    let owner = postgres::open(&address("postgres", server.port))
+        .await
+        .unwrap();
+    let address = address("app", server.port);
+    run(&owner, "ALTER DATABASE service OWNER TO postgres").await;
+    run(&owner, "REVOKE ALL ON SCHEMA public FROM PUBLIC").await;
+    assert_refused(&address, "grant USAGE").await;
+    run(&owner, "GRANT USAGE ON SCHEMA public TO app").await;
+    assert_refused(&address, "grant CREATE").await;
+    run(&owner, create).await;
+    assert_refused(&address, "SELECT, INSERT, UPDATE and DELETE").await;
+    run(&owner, grant).await;
+    for store in stores(&address) {
+        let large = vec![0xff; 256 * 1_024];
+        let version = store.put(LEADER, None, b"").await.unwrap();
+        let version = store.put(LEADER, Some(&version), &large).await.unwrap();
+        assert_eq!(store.get(LEADER).await.unwrap().unwrap().value, large);
+        store.delete(LEADER, &version).await.unwrap();
+    }
+    run(&owner, "ALTER TABLE health_cluster DROP version").await;
+    assert_refused(&address, "another definition").await;
     postgres::end(server);
 }
 
@@ -97,15 +160,14 @@ async fn members_create_the_table_at_the_same_time() {
             let store = PostgresStore::connect(&address).unwrap();
             members.spawn(async move {
                 store
-                    .write(&member.to_string(), None, Some(b""))
+                    .put(&format!("member/{member}"), None, b"")
                     .await
                     .unwrap();
-                store.read().await.unwrap()
             });
         }
         members.join_all().await;
         let store = PostgresStore::connect(&address).unwrap();
-        assert_eq!(store.read().await.unwrap().len(), 5);
+        assert_eq!(store.list("member/").await.unwrap().len(), 5);
         let service = postgres::client(server.port).await;
         run(&service, "DROP TABLE health_cluster").await;
     }
@@ -113,43 +175,17 @@ async fn members_create_the_table_at_the_same_time() {
 }
 
 #[tokio::test]
-async fn a_standby_is_refused_until_it_is_promoted() {
-    let mut primary = postgres::start().await;
-    let store = PostgresStore::connect(&address("app", primary.port)).unwrap();
-    let version = store.write("leader", None, Some(b"a")).await.unwrap();
-    let standby = postgres::start_standby(&primary);
-    let admin = postgres::admin(standby.port).await;
-    let store = PostgresStore::connect(&address("app", standby.port)).unwrap();
-    for error in [
-        store.read().await.unwrap_err(),
-        store.read_one("no such key").await.unwrap_err(),
-        store
-            .write("leader", Some(version), None)
-            .await
-            .unwrap_err(),
-    ] {
-        assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
-    }
-
-    let (first, second) = (primary.port, standby.port);
-    let both = format!(
-        "postgres://app:{PASSWORD}@127.0.0.1:{first},127.0.0.1:{second}/service?target_session_attrs=read-write"
-    );
-    let store = PostgresStore::connect(&both).unwrap();
-    assert_eq!(store.read().await.unwrap()["leader"].version, version);
-    primary.kill();
-    run(&admin, "SELECT pg_promote()").await;
-    assert_eq!(store.read().await.unwrap()["leader"].version, version);
-    let next = store
-        .write("leader", Some(version), Some(b"b"))
-        .await
-        .unwrap();
-    assert!(next > version);
-    drop(admin);
-    postgres::end(standby);
-    // Its fast shutdown frees the shared memory.
-    primary.restart();
-    postgres::end(primary);
+async fn versions_do_not_repeat_after_the_table_was_dropped() {
+    let server = postgres::start().await;
+    let store = PostgresStore::connect(&address("app", server.port)).unwrap();
+    let before = store.put(LEADER, None, b"a").await.unwrap();
+    run(
+        &*postgres::client(server.port).await,
+        "DROP TABLE health_cluster",
+    )
+    .await;
+    assert_ne!(store.put(LEADER, None, b"b").await.unwrap(), before);
+    postgres::end(server);
 }
 
 /// The `UPDATE` in the documentation of the store.

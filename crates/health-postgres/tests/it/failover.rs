@@ -1,0 +1,111 @@
+//! One bad host, address or connection is not an outage.
+
+use std::net::{Ipv6Addr, TcpListener};
+use std::time::Duration;
+
+use health_cluster::{Store, StoreError, keys::LEADER};
+use health_core::CheckState;
+use health_lag::LagSource;
+use health_postgres::lag::PostgresSlots;
+use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
+use health_testkit::assertions::assert_failed_with;
+use health_testkit::harness::Monitored;
+use health_testkit::postgres::{self, address};
+use health_testkit::raw;
+use health_testkit::server::PASSWORD;
+
+use crate::proxy::Proxy;
+use crate::{LOGINS, SHORT, pools, retry, run, stores};
+
+#[tokio::test]
+async fn connections_leave_a_standby_when_the_address_moves() {
+    let primary = postgres::start().await;
+    let [creator, ..] = stores(&address("app", primary.port));
+    creator.get(LEADER).await.unwrap();
+    let standby = postgres::start_standby(&primary);
+    drop(postgres::admin(standby.port).await);
+    let (proxy, port) = Proxy::start(standby.port, Duration::ZERO);
+    let address = address("app", port);
+    for store in stores(&address) {
+        proxy.move_to(standby.port);
+        for error in [
+            store.get(LEADER).await.unwrap_err(),
+            store.put("a", None, b"").await.unwrap_err(),
+        ] {
+            assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
+            assert!(error.to_string().contains("standby"), "{error}");
+        }
+        proxy.move_to(primary.port);
+        store.get(LEADER).await.unwrap();
+        store.put("a", None, b"").await.unwrap();
+    }
+    let dedicated = ConnectionSource::connect(&address).unwrap();
+    for source in pools(&address, 1).into_iter().chain([dedicated]) {
+        proxy.move_to(standby.port);
+        let check = Monitored::start(PostgresCheck::new(source).expect_writable());
+        assert_failed_with(&*check.run_now().await, "takes no writes");
+        proxy.move_to(primary.port);
+        check.run_until("the primary", CheckState::healthy).await;
+        check.stop().await;
+    }
+    postgres::end(standby);
+    postgres::end(primary);
+}
+
+#[tokio::test]
+async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
+    let primary = postgres::start().await;
+    let standby = postgres::start_standby(&primary);
+    let admin = postgres::admin(standby.port).await;
+    let silent = raw::serve(|stream| raw::hang(&stream));
+    let hosts = [silent, standby.port, primary.port].map(|port| format!("127.0.0.1:{port}"));
+    let url = format!("postgres://app:{PASSWORD}@{}/service", hosts.join(","));
+    let store = PostgresStore::connect(&url).unwrap();
+    let slots = PostgresSlots::connect(&url).unwrap();
+    let check = Monitored::start(
+        PostgresCheck::connect(&url)
+            .unwrap()
+            .expect_writable()
+            .timeout(SHORT)
+            .thresholds(1, 1),
+    );
+    let all_work = async || {
+        retry(async || store.get(LEADER).await.ok()).await;
+        retry(async || slots.poll().await.ok()).await;
+        check.run_until("the primary", CheckState::healthy).await;
+    };
+    all_work().await;
+    let version = store.put(LEADER, None, b"a").await.unwrap();
+    postgres::end(primary);
+    run(&admin, "SELECT pg_promote()").await;
+    all_work().await;
+    store.put(LEADER, Some(&version), b"b").await.unwrap();
+    check.stop().await;
+    postgres::end(standby);
+}
+
+#[tokio::test]
+async fn a_silent_address_of_a_name_is_skipped() {
+    let server = postgres::start().await;
+    // The first address of `localhost`. Without IPv6 it fails instead of being silent.
+    let _silent = TcpListener::bind((Ipv6Addr::LOCALHOST, server.port));
+    let url = address("app", server.port).replace("127.0.0.1", "localhost");
+    let store = PostgresStore::connect(&url).unwrap();
+    retry(async || store.get(LEADER).await.ok()).await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_slow_connection_attempt_continues_and_a_blackholed_connection_is_replaced() {
+    let server = postgres::start().await;
+    let (proxy, port) = Proxy::start(server.port, SHORT * 4);
+    for (store, logins) in stores(&address("app", port)).into_iter().zip(LOGINS) {
+        for _ in 0..2 {
+            let before = proxy.accepted();
+            retry(async || store.get(LEADER).await.ok()).await;
+            assert_eq!(proxy.accepted() - before, logins, "{store:?}");
+            proxy.blackhole_existing();
+        }
+    }
+    postgres::end(server);
+}
