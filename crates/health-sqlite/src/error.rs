@@ -15,6 +15,21 @@ pub(crate) fn is_busy(error: &Error) -> bool {
     error.is_some_and(|error| matches!(code(error), 5 | 6))
 }
 
+/// Whether the error lasts until an operator acts: a wrong schema, a full disk, or a file that is
+/// read-only, damaged or missing.
+#[cfg(feature = "cluster")]
+pub(crate) fn is_permanent(error: &Error) -> bool {
+    let error = error.as_database_error();
+    error.is_some_and(|error| matches!(code(error), 1 | 3 | 8 | 11 | 13 | 14 | 26))
+}
+
+/// Whether a table is missing. SQLite has no separate code for that.
+#[cfg(feature = "cluster")]
+pub(crate) fn is_missing_table(error: &Error) -> bool {
+    let error = error.as_database_error();
+    error.is_some_and(|error| error.message().starts_with("no such table"))
+}
+
 /// The [primary result code](https://www.sqlite.org/rescode.html), which is the low byte.
 fn code(error: &dyn DatabaseError) -> u32 {
     let code = error.code().and_then(|code| code.parse::<u32>().ok());

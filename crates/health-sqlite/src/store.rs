@@ -7,12 +7,12 @@ use async_trait::async_trait;
 use health_checks::server::{self, ErrorKind, ServerError};
 use health_cluster::{Record, Records, Store, StoreError, Version};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
-use sqlx::{ConnectOptions, Error, query_as, query_scalar, raw_sql};
+use sqlx::{ConnectOptions, Connection, Error, query_as, raw_sql};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::NAME;
-use crate::error::{is_busy, sqlite_error};
+use crate::error::{is_busy, is_missing_table, is_permanent, sqlite_error};
 use crate::file_system::{file_id, network_file_system};
 
 /// How long a call waits for the lock of another member.
@@ -20,22 +20,23 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long opening waits for members that open the file at the same time.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `AUTOINCREMENT` never uses a number again, also not after its row was deleted. To delete a record
-/// is to write NULL, so that this write has a version too.
-const CREATE_TABLE: &str = "\
-    CREATE TABLE IF NOT EXISTS health_cluster (\
-    version INTEGER PRIMARY KEY AUTOINCREMENT, cluster TEXT NOT NULL, key TEXT NOT NULL, value BLOB, \
-    UNIQUE (cluster, key)); \
-    CREATE TRIGGER IF NOT EXISTS health_cluster_delete AFTER INSERT ON health_cluster \
-    WHEN new.value IS NULL BEGIN DELETE FROM health_cluster WHERE version = new.version; END";
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS health_cluster (\
+    cluster TEXT NOT NULL, key TEXT NOT NULL, version INTEGER NOT NULL, value BLOB NOT NULL, \
+    PRIMARY KEY (cluster, key))";
+const WRITE_NOTHING: &str = "DELETE FROM health_cluster WHERE false";
 
-const READ: &str = "SELECT key, version, value FROM health_cluster WHERE cluster = ?1";
-
-/// Returns no row if the record is not as expected. One statement is one transaction: a member that
-/// is suspended between two statements would lock out the others.
-const WRITE: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, value) SELECT ?1, ?2, ?3 \
-    WHERE (SELECT version FROM health_cluster WHERE cluster = ?1 AND key = ?2) IS ?4 \
-    RETURNING version";
+// The parameters are the cluster, the key, the expected version and the value. Each call is one
+// statement: a member that is suspended within a longer transaction would lock out the others.
+const GET: &str = "SELECT key, version, value FROM health_cluster WHERE cluster = ?1 AND key = ?2";
+const LIST: &str =
+    "SELECT key, version, value FROM health_cluster WHERE cluster = ?1 AND instr(key, ?2) = 1";
+/// A version is 64 random bits, because a counter would restart after the table was dropped.
+const PUT: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, version, value) \
+    SELECT ?1, ?2, random(), ?4 \
+    WHERE (SELECT version FROM health_cluster WHERE cluster = ?1 AND key = ?2) IS CAST(?3 AS INTEGER) \
+    RETURNING key, version, x''";
+const DELETE: &str = "DELETE FROM health_cluster \
+    WHERE cluster = ?1 AND key = ?2 AND version = CAST(?3 AS INTEGER) RETURNING key, version, x''";
 
 /// The records of a cluster in a SQLite file, for several processes on one machine.
 ///
@@ -48,6 +49,8 @@ const WRITE: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, value)
 /// # }
 /// ```
 ///
+/// - The store has two dedicated connections, with one thread each. It creates its table `health_cluster`
+///   whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file system,
 ///   so [`open`](Self::open) refuses those of Linux. It does not recognize those that run in user space
 ///   (FUSE), such as `sshfs`.
@@ -71,15 +74,25 @@ pub struct SqliteStore {
 
 impl SqliteStore {
     /// Opens the file at `path`, and creates it if it is missing. The name of the cluster is `default`.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a network file system.
+    /// [`StoreError::Unavailable`] if the disk fails, or a lock prevents the setup for 10 s.
     pub async fn open(path: impl Into<PathBuf>) -> Result<Self, StoreError> {
         let path = path.into();
-        require_local_disk(path.clone())
-            .await
-            .map_err(unavailable)?;
+        require_local_disk(path.clone()).await.map_err(refused)?;
         let reader = connect(&path).await?;
+        let mut writer = connect(&path).await?;
+        // SQLite silently opens a read-only file, and the connection then stays read-only.
+        if let Err(error) = raw_sql(WRITE_NOTHING).execute(&mut writer).await
+            && !is_busy(&error)
+        {
+            return Err(store_error(error));
+        }
         Ok(Self {
             reader: Mutex::new(reader),
-            writer: Mutex::new(connect(&path).await?),
+            writer: Mutex::new(writer),
             cluster: "default".to_owned(),
             file_id: file_id(&path).map_err(file_lost)?,
             path,
@@ -99,6 +112,40 @@ impl SqliteStore {
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
         self.cluster = name.into();
         self
+    }
+
+    /// Runs a statement, and returns the records that it has read or changed.
+    async fn run(
+        &self,
+        connection: &Mutex<SqliteConnection>,
+        statement: &'static str,
+        key: &str,
+        expected: Option<&Version>,
+        value: &[u8],
+    ) -> Result<Records, StoreError> {
+        self.require_same_file()?;
+        let connection = &mut *connection.lock().await;
+        // Waits for the statement of a dropped call. Otherwise such statements would queue up behind a lock.
+        connection.ping().await.map_err(store_error)?;
+        let query = || {
+            query_as::<_, (String, i64, Vec<u8>)>(statement)
+                .bind(&self.cluster)
+                .bind(key)
+                .bind(expected.map(Version::as_str))
+                .bind(value)
+        };
+        // A write is committed only when its statement has run to its end.
+        let mut rows = query().fetch_all(&mut *connection).await;
+        if rows.as_ref().is_err_and(is_missing_table) {
+            let create = raw_sql(CREATE_TABLE).execute(&mut *connection);
+            create.await.map_err(store_error)?;
+            rows = query().fetch_all(connection).await;
+        }
+        let record = |(key, version, value)| {
+            let version = Version::new(version);
+            (key, Record { version, value })
+        };
+        Ok(rows.map_err(store_error)?.into_iter().map(record).collect())
     }
 }
 
@@ -123,7 +170,7 @@ async fn require_local_disk(path: PathBuf) -> Result<(), ServerError> {
 
 fn file_lost(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> StoreError {
     let message = "no longer finds the file at its path; restart this member";
-    unavailable(ServerError::with_error(ErrorKind::Specific(message), error))
+    refused(ServerError::with_error(ErrorKind::Specific(message), error))
 }
 
 async fn connect(path: &Path) -> Result<SqliteConnection, StoreError> {
@@ -134,7 +181,7 @@ async fn connect(path: &Path) -> Result<SqliteConnection, StoreError> {
             Err(error) if is_busy(&error) && server::now() < deadline => {
                 sleep(Duration::from_millis(10)).await;
             }
-            connected => return connected.map_err(|error| unavailable(sqlite_error(error))),
+            connected => return connected.map_err(store_error),
         }
     }
 }
@@ -154,40 +201,40 @@ async fn try_connect(path: &Path) -> Result<SqliteConnection, Error> {
 
 #[async_trait]
 impl Store for SqliteStore {
-    async fn read(&self) -> Result<Records, StoreError> {
-        self.require_same_file()?;
-        let mut connection = self.reader.lock().await;
-        let rows = query_as::<_, (String, i64, Vec<u8>)>(READ).bind(&self.cluster);
-        let rows = rows.fetch_all(&mut *connection).await;
-        let record = |(key, version, value): (_, i64, _)| {
-            let version = Version(version.cast_unsigned());
-            (key, Record { version, value })
-        };
-        let rows = rows.map_err(|error| unavailable(sqlite_error(error)))?;
-        Ok(rows.into_iter().map(record).collect())
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        let mut found = self.run(&self.reader, GET, key, None, &[]).await?;
+        Ok(found.remove(key))
     }
 
-    async fn write(
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.run(&self.reader, LIST, prefix, None, &[]).await
+    }
+
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
+        expected: Option<&Version>,
+        value: &[u8],
     ) -> Result<Version, StoreError> {
-        self.require_same_file()?;
-        let mut connection = self.writer.lock().await;
-        let write = query_scalar::<_, i64>(WRITE)
-            .bind(&self.cluster)
-            .bind(key)
-            .bind(value)
-            .bind(expected.map(|Version(version)| version.cast_signed()));
-        // The statement has to run to its end: only then is the write committed.
-        let versions = write.fetch_all(&mut *connection).await;
-        let versions = versions.map_err(|error| unavailable(sqlite_error(error)))?;
-        let version = versions.first().ok_or(StoreError::Conflict)?;
-        Ok(Version(version.cast_unsigned()))
+        let mut written = self.run(&self.writer, PUT, key, expected, value).await?;
+        Ok(written.remove(key).ok_or(StoreError::Conflict)?.version)
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        let delete = self.run(&self.writer, DELETE, key, Some(expected), &[]);
+        delete.await?.remove(key).ok_or(StoreError::Conflict)?;
+        Ok(())
     }
 }
 
-fn unavailable(error: ServerError) -> StoreError {
-    StoreError::Unavailable(error.into_error(NAME))
+fn store_error(error: Error) -> StoreError {
+    if is_permanent(&error) {
+        refused(sqlite_error(error))
+    } else {
+        StoreError::Unavailable(sqlite_error(error).into_error(NAME))
+    }
+}
+
+fn refused(error: ServerError) -> StoreError {
+    StoreError::Refused(error.into_error(NAME))
 }

@@ -2,14 +2,17 @@
 
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use health_cluster::{Store, StoreError};
 use health_sqlite::SqliteStore;
 use health_testkit::cluster;
+use health_testkit::harness::{alone, alone_with_mounts, block_on, descriptors, run_command};
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{ConnectOptions, Connection};
+use sqlx::{ConnectOptions, Connection, raw_sql};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_conforms() {
@@ -52,21 +55,15 @@ async fn processes_lose_no_update() {
 #[tokio::test]
 async fn a_store_that_others_do_not_see_is_refused() {
     let memory = SqliteStore::open(":memory:").await;
-    assert!(
-        matches!(memory, Err(StoreError::Unavailable(_))),
-        "{memory:?}"
-    );
+    assert!(matches!(memory, Err(StoreError::Refused(_))), "{memory:?}");
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
     let store = SqliteStore::open(&path).await.unwrap();
     std::fs::remove_file(&path).unwrap();
     let _other = SqliteStore::open(&path).await.unwrap();
-    let write = store.write("leader", None, Some(b"a")).await.map(|_| ());
-    for result in [store.read().await.map(|_| ()), write] {
-        assert!(
-            matches!(result, Err(StoreError::Unavailable(_))),
-            "{result:?}"
-        );
+    let write = store.put("leader", None, b"a").await.map(|_| ());
+    for result in [store.list("").await.map(|_| ()), write] {
+        assert!(matches!(result, Err(StoreError::Refused(_))), "{result:?}");
     }
 }
 
@@ -80,15 +77,12 @@ async fn members_create_the_file_at_the_same_time() {
             let path = path.clone();
             members.spawn(async move {
                 let store = SqliteStore::open(path).await.unwrap();
-                store
-                    .write(&member.to_string(), None, Some(b""))
-                    .await
-                    .unwrap();
+                store.put(&member.to_string(), None, b"").await.unwrap();
             });
         }
         members.join_all().await;
         let store = SqliteStore::open(path).await.unwrap();
-        assert_eq!(store.read().await.unwrap().len(), 5);
+        assert_eq!(store.list("").await.unwrap().len(), 5);
     }
 }
 
@@ -100,17 +94,17 @@ async fn a_lock_that_is_kept_stops_only_writes() {
     let options = SqliteConnectOptions::new().filename(&path);
     let mut other = options.connect().await.unwrap();
     let lock = other.begin_with("BEGIN IMMEDIATE").await.unwrap();
-    let mut write = store.write("leader", None, Some(b"a"));
+    let mut write = store.put("leader", None, b"a");
     tokio::select! {
         biased;
         written = &mut write => panic!("{written:?} before the read"),
-        records = store.read() => assert!(records.unwrap().is_empty()),
+        records = store.list("") => assert!(records.unwrap().is_empty()),
     }
     let error = write.await.unwrap_err();
     assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
     assert!(error.to_string().contains("is locked"), "{error}");
     lock.rollback().await.unwrap();
-    store.write("leader", None, Some(b"a")).await.unwrap();
+    store.put("leader", None, b"a").await.unwrap();
 }
 
 #[tokio::test]
@@ -119,4 +113,66 @@ async fn a_file_that_cannot_be_opened() {
         .await
         .unwrap_err();
     assert!(error.to_string().contains("correct its path"), "{error}");
+}
+
+#[test]
+fn dropped_writes_do_not_pile_up_behind_a_lock() {
+    alone("store::dropped_writes_do_not_pile_up_behind_a_lock", || {
+        block_on(async {
+            let directory = TempDir::new().unwrap();
+            let path = directory.path().join("cluster.db");
+            let store = SqliteStore::open(&path).await.unwrap();
+            let options = SqliteConnectOptions::new().filename(&path);
+            let mut other = options.connect().await.unwrap();
+            let lock = other.begin_with("BEGIN IMMEDIATE").await.unwrap();
+            let threads = || std::fs::read_dir("/proc/self/task").unwrap().count();
+            let before = (threads(), descriptors());
+            for member in 0..100 {
+                let key = format!("member/{member}");
+                let written = timeout(Duration::from_millis(2), store.put(&key, None, b"")).await;
+                assert!(!matches!(written, Ok(Ok(_))), "{written:?}");
+            }
+            assert!(threads() <= before.0 && descriptors() <= before.1);
+            lock.rollback().await.unwrap();
+            store.put("leader", None, b"a").await.unwrap();
+            assert!(store.list("member/").await.unwrap().len() <= 1);
+        });
+    });
+}
+
+#[tokio::test]
+async fn a_dropped_table_returns_with_new_versions() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    let store = SqliteStore::open(&path).await.unwrap();
+    let options = SqliteConnectOptions::new().filename(&path);
+    let mut other = options.connect().await.unwrap();
+    let drop_table = || raw_sql("DROP TABLE health_cluster");
+    let old = store.put("leader", None, b"a").await.unwrap();
+    drop_table().execute(&mut other).await.unwrap();
+    assert_eq!(store.get("leader").await.unwrap(), None);
+    drop_table().execute(&mut other).await.unwrap();
+    assert_ne!(store.put("leader", None, b"b").await.unwrap(), old);
+}
+
+/// The file is on a read-only mount, because permissions do not stop root.
+#[test]
+fn a_read_only_file_is_refused() {
+    alone_with_mounts("store::a_read_only_file_is_refused", || {
+        block_on(async {
+            let directory = TempDir::new().unwrap();
+            let path = directory.path().join("cluster.db");
+            let _other = SqliteStore::open(&path).await.unwrap();
+            run_command(
+                Command::new("mount")
+                    .args(["--bind", "-r"])
+                    .args([&path, &path]),
+            );
+            let opened = SqliteStore::open(&path).await;
+            run_command(Command::new("umount").arg("--lazy").arg(&path));
+            let error = opened.unwrap_err();
+            assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+            assert!(error.to_string().contains("permissions"), "{error}");
+        });
+    });
 }
