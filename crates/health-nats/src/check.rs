@@ -2,12 +2,12 @@
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
-use health_checks::server::{self, within};
+use health_checks::server::{self, ServerError, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, ClientError, server_error};
+use crate::error::{ANSWER, server_error};
 
 /// Checks that a NATS server can be reached, delivers an empty message to a new inbox, and is not
 /// about to shut down (lame duck mode).
@@ -52,10 +52,10 @@ impl NatsCheck {
         ConnectionSource::connect(urls).map(Self::new)
     }
 
-    async fn measure(&self) -> Result<NatsState, ClientError> {
+    async fn measure(&self) -> Result<NatsState, ServerError> {
         let connection = self.source.open().await?;
         let state = NatsState {
-            latency_ms: connection.echo().await?,
+            latency_ms: connection.echo().await.map_err(server_error)?,
             version: connection.client.server_info().version,
             lame_duck: connection.lame_duck(),
         };
@@ -76,7 +76,7 @@ health_core::registration_options!(NatsCheck);
 impl Check for NatsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let state = within(server::deadline(cx), ANSWER, self.measure()).await;
-        match state.and_then(|state| state.map_err(server_error)) {
+        match state.flatten() {
             Ok(state) => state.outcome(),
             Err(error) => error.outcome(NAME),
         }

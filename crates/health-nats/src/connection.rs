@@ -9,10 +9,12 @@ use async_nats::connection::State;
 use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
-use health_checks::server::{Credentials, IdleConnections, Resolver, timed};
+use health_checks::server::{
+    Credentials, IdleConnections, Resolver, ServerError, connect_to_any, timed,
+};
 
 use crate::NAME;
-use crate::error::ClientError;
+use crate::error::{ClientError, server_error};
 
 /// An address at which nothing can listen.
 const UNREACHABLE_ADDRESS: &str = "nats://127.0.0.1:0";
@@ -70,8 +72,9 @@ impl From<Client> for ConnectionSource {
 
 impl ConnectionSource {
     /// A client of its own, to `nats://[user:password@]host[:port]` or `nats://token@host[:port]`. Of several
-    /// URLs separated by commas, the first server that accepts the connection is used. Special characters in
-    /// a password are written as `%XX`. Other servers that a server announces are not used.
+    /// URLs separated by commas, the first server that accepts the connection is used; each has a head start
+    /// of 250 ms over the next. Special characters in a password are written as `%XX`.
+    /// Other servers that a server announces are not used.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
         Self::connect_with(urls, ConnectOptions::new())
     }
@@ -94,17 +97,17 @@ impl ConnectionSource {
     }
 
     /// A connected client.
-    pub(crate) async fn open(&self) -> Result<Connection, ClientError> {
+    pub(crate) async fn open(&self) -> Result<Connection, ServerError> {
         let connected = |client: &Client| client.connection_state() == State::Connected;
         match &self.0 {
             Source::Shared(client) if connected(client) => Ok(Connection {
                 client: client.clone(),
                 lame_duck: Arc::default(),
             }),
-            Source::Shared(_) => Err(ClientError::Disconnected),
+            Source::Shared(_) => Err(server_error(ClientError::Disconnected)),
             Source::Owned { connector, idle } => match idle.take() {
                 Some(connection) if connected(&connection.client) => Ok(connection),
-                _ => Ok(connector.connect().await?),
+                _ => connector.connect().await,
             },
         }
     }
@@ -137,15 +140,12 @@ impl Connection {
 }
 
 impl Connector {
-    async fn connect(&self) -> Result<Connection, ConnectError> {
-        let mut failure = None;
-        for server in &self.servers {
-            match server.connect(self.options.clone()).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => failure = Some(error),
-            }
-        }
-        Err(failure.unwrap_or_else(|| ConnectError::new(ConnectErrorKind::ServerParse)))
+    async fn connect(&self) -> Result<Connection, ServerError> {
+        connect_to_any(&self.servers, |server| async move {
+            let connected = server.connect(self.options.clone()).await;
+            connected.map_err(|error| server_error(error.into()))
+        })
+        .await
     }
 }
 

@@ -6,6 +6,7 @@ use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::distributed::{AdapterError, Messages, PubSub};
 
+use crate::NAME;
 use crate::connection::ConnectionSource;
 
 /// The subjects of a NATS server as topics.
@@ -32,7 +33,8 @@ impl NatsPubSub {
 #[async_trait]
 impl PubSub for NatsPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
-        let connection = self.source.open().await?;
+        let connection = self.source.open().await;
+        let connection = connection.map_err(|error| error.into_error(NAME))?;
         let subscriber = connection.client.subscribe(topic.to_owned()).await?;
         // Once a later message has arrived, the server has processed the subscription.
         connection.echo().await?;
@@ -42,7 +44,8 @@ impl PubSub for NatsPubSub {
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
-        let connection = self.source.open().await?;
+        let connection = self.source.open().await;
+        let connection = connection.map_err(|error| error.into_error(NAME))?;
         let client = &connection.client;
         client
             .publish(topic.to_owned(), message.to_vec().into())

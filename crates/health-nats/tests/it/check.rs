@@ -109,3 +109,12 @@ async fn a_server_in_lame_duck_mode_is_degraded() {
     assert!(state.message.contains("about to shut down"), "{state:?}");
     monitored.stop().await;
 }
+
+#[tokio::test]
+async fn silent_servers_are_skipped() {
+    let (frozen, server) = (start(&[]), start(&[]));
+    frozen.suspend();
+    let urls = [&frozen, &frozen, &server].map(url).join(",");
+    let state = result(NatsCheck::connect(&urls).unwrap()).await;
+    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+}
