@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Poll, ready};
 
 use etcd_client::{BalancedChannelBuilder, Channel, Error};
@@ -24,24 +25,31 @@ use tower::util::BoxCloneSyncService;
 
 use health_checks::server::Resolver;
 
-/// How many requests may wait for a connection; a check has one at a time.
+/// How many requests may wait for a connection.
 const BUFFER: usize = 16;
 
-/// The resolvers of one check, one for each name.
+/// The resolvers of one check, one for each name, with the number of its lookups.
 #[derive(Clone)]
-pub(crate) struct Resolvers(Arc<HashMap<String, Resolver>>);
+pub(crate) struct Resolvers(Arc<HashMap<String, (Resolver, AtomicUsize)>>);
 
 impl Resolvers {
     pub(crate) fn new(hosts: impl IntoIterator<Item = String>) -> Self {
-        let resolvers = hosts.into_iter().map(|host| (host, Resolver::default()));
+        let resolvers = hosts
+            .into_iter()
+            .map(|host| (host, (Resolver::default(), AtomicUsize::new(0))));
         Self(Arc::new(resolvers.collect()))
     }
 
     async fn addresses(self, name: Name) -> io::Result<std::vec::IntoIter<SocketAddr>> {
         let resolver = self.0.get(name.as_str());
-        let resolver = resolver.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+        let (resolver, lookups) =
+            resolver.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
         // The connector knows the port.
-        Ok(resolver.addresses(name.as_str(), 0).await?.into_iter())
+        let mut addresses = resolver.addresses(name.as_str(), 0).await?;
+        // A frozen member still accepts connections, so each connection starts with another address.
+        let first = lookups.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
+        addresses.rotate_left(first);
+        Ok(addresses.into_iter())
     }
 
     /// The channel that tonic would make, but with our resolver. It connects when it is first used.
@@ -75,7 +83,6 @@ impl BalancedChannelBuilder for Resolvers {
             };
             Poll::Ready(Some(Ok::<_, Infallible>(match change {
                 Change::Insert(uri, endpoint) => {
-                    // All have the same load, so each request goes to a random one.
                     discover::Change::Insert(uri, Constant::new(self.channel(&endpoint), 0))
                 }
                 Change::Remove(uri) => discover::Change::Remove(uri),

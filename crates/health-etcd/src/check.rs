@@ -1,10 +1,14 @@
 //! The check of an etcd member and its quorum.
 
+use std::sync::OnceLock;
+use std::time::Instant;
+
 use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions};
 use health_checks::InvalidCheck;
-use health_checks::server::{self, timed, within};
+use health_checks::server::{self, ServerError, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
+use tonic::Status;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
@@ -25,7 +29,8 @@ const KEY: &str = "health";
 /// `is_leader` (of the member that answered), `db_size_bytes`, `db_used_bytes` (what
 /// defragmentation would leave) and `alarms` (of all members; etcd reports them since version 3.4).
 ///
-/// With several endpoints, any of them is used. To check each member, register a check for each.
+/// With several endpoints, the check passes while any of them has a quorum.
+/// To check each member, register a check for each.
 ///
 /// ```no_run
 /// use health_etcd::EtcdCheck;
@@ -71,19 +76,41 @@ health_core::registration_options!(EtcdCheck);
 #[async_trait]
 impl Check for EtcdCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let measured = Box::pin(self.source.call(measure));
-        let measured = within(server::deadline(cx), ANSWER, measured).await;
-        match measured.and_then(|member| member.map_err(server_error)) {
-            Ok(member) => member.outcome(),
-            Err(error) => error.outcome(NAME),
+        let deadline = server::deadline(cx);
+        let leaderless = OnceLock::new();
+        let status = self.source.call(|client| async {
+            let member = status(client).await?;
+            if member.has_leader() {
+                return Ok(member);
+            }
+            // Another member may still have a quorum.
+            let _ = leaderless.set(member);
+            Err(Status::unavailable("no leader").into())
+        });
+        let mut member = match (response(deadline, status).await, leaderless.get()) {
+            (Ok(member), _) => member,
+            (Err(_), Some(member)) => return member.outcome(),
+            (Err(error), None) => return error.outcome(NAME),
+        };
+        match response(deadline, self.source.call(|client| timed(read(client)))).await {
+            Ok(((), latency_ms)) => member.latency_ms = Some(latency_ms),
+            Err(error) => return error.outcome(NAME),
         }
+        member.outcome()
     }
 }
 
-async fn measure(client: Client) -> Result<MemberStatus, Error> {
+async fn response<T>(
+    deadline: Instant,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, ServerError> {
+    within(deadline, ANSWER, call).await?.map_err(server_error)
+}
+
+async fn status(client: Client) -> Result<MemberStatus, Error> {
     let status = client.maintenance_client().status().await?;
     let member_id = status.header().map(etcd_client::ResponseHeader::member_id);
-    let mut member = MemberStatus {
+    Ok(MemberStatus {
         version: status.version().to_owned(),
         leader: status.leader(),
         is_leader: member_id == Some(status.leader()),
@@ -91,20 +118,16 @@ async fn measure(client: Client) -> Result<MemberStatus, Error> {
         db_used_bytes: status.raft_used_db_size(),
         errors: status.errors().to_owned(),
         latency_ms: None,
-    };
-    // Without a leader a read gets no answer.
-    if member.has_leader() {
-        let count_only = GetOptions::new().with_count_only().with_limit(1);
-        let read = async {
-            match client.kv_client().get(KEY, Some(count_only)).await {
-                Err(error) if !is_permission_denied(&error) => Err(error),
-                _ => Ok(()),
-            }
-        };
-        let ((), latency_ms) = timed(read).await?;
-        member.latency_ms = Some(latency_ms);
+    })
+}
+
+/// Reads through the quorum.
+async fn read(client: Client) -> Result<(), Error> {
+    let count_only = GetOptions::new().with_count_only().with_limit(1);
+    match client.kv_client().get(KEY, Some(count_only)).await {
+        Err(error) if !is_permission_denied(&error) => Err(error),
+        _ => Ok(()),
     }
-    Ok(member)
 }
 
 #[cfg(test)]

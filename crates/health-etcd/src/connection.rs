@@ -1,37 +1,64 @@
 //! The client of the service, or a client of our own.
 
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use etcd_client::{Client, ConnectOptions, Error};
 use health_checks::InvalidCheck;
-use health_checks::server::IdleConnections;
+use tokio::sync::OnceCell;
 
 use crate::channel::Resolvers;
 use crate::endpoints::Endpoints;
-use crate::error::needs_new_client;
+use crate::error::{is_broken, is_stale_token};
+use crate::hedge::{Hedge, MAX_ATTEMPTS};
 
 /// The client that a check or a store uses. An `etcd_client::Client` of the service converts into one; its
 /// timeouts apply as well.
 ///
+/// One bad member is not an outage. If a member fails, or is silent for 100 ms (or twice the usual latency), the
+/// request is sent again, in at most 12 attempts. An expired token is renewed.
+///
+/// - [`connect`](Self::connect) keeps at most one connection to each endpoint, and stays with a member while it
+///   responds. List each member: a single endpoint gets a single attempt, and a new connection after a failure.
+/// - The service's client picks a random member for each attempt, so a frozen member keeps delaying requests.
+///
 /// If the compiler reports that it does not convert, the service uses another version of `etcd-client` than
 /// `health-etcd`: `cargo tree --duplicates` lists both.
-pub struct ConnectionSource(Source);
+pub struct ConnectionSource {
+    source: Source,
+    hedge: Hedge,
+}
 
 enum Source {
     /// The client of the service. It reconnects by itself.
     Shared(Box<Client>),
-    /// A client of our own, which is kept for the next call.
-    Owned {
-        connector: Box<Connector>,
-        idle: IdleConnections<Client>,
-    },
+    /// Dedicated clients.
+    Owned(Box<Members>),
 }
 
-/// The cluster, and how to connect to it.
-struct Connector {
-    urls: Vec<String>,
+/// The members of the cluster, and how to connect to them.
+struct Members {
+    /// Never empty.
+    endpoints: Vec<Endpoint>,
     options: ConnectOptions,
     resolvers: Resolvers,
+    /// The endpoint that a call tries first, modulo their number. It only grows, so calls that
+    /// fail together advance it once, and a late failure cannot set it back.
+    cursor: AtomicUsize,
+}
+
+struct Endpoint {
+    url: String,
+    client: Mutex<Arc<OnceCell<Client>>>,
+}
+
+/// Advances the cursor when a call ends or is dropped.
+struct CursorGuard<'a> {
+    members: &'a Members,
+    first: usize,
+    /// The attempt that got the response.
+    winner: Option<usize>,
 }
 
 /// Omits the options, which may contain a password.
@@ -43,7 +70,10 @@ impl fmt::Debug for ConnectionSource {
 
 impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
-        Self(Source::Shared(Box::new(client)))
+        Self {
+            source: Source::Shared(Box::new(client)),
+            hedge: Hedge::default(),
+        }
     }
 }
 
@@ -62,74 +92,125 @@ impl ConnectionSource {
             Some(login) => options.with_user(login.user, login.password.unwrap_or_default()),
             None => options,
         };
-        Ok(Self(Source::Owned {
-            connector: Box::new(Connector {
-                urls: endpoints.urls,
-                options,
-                resolvers: Resolvers::new(endpoints.hosts),
-            }),
-            idle: IdleConnections::default(),
-        }))
+        let endpoint = |url| Endpoint {
+            url,
+            client: Mutex::default(),
+        };
+        let members = Members {
+            endpoints: endpoints.urls.into_iter().map(endpoint).collect(),
+            options,
+            resolvers: Resolvers::new(endpoints.hosts),
+            cursor: AtomicUsize::new(0),
+        };
+        Ok(Self {
+            source: Source::Owned(Box::new(members)),
+            hedge: Hedge::default(),
+        })
     }
 
-    /// Runs `work` with a client, which is kept if `work` succeeds.
-    ///
-    /// The server may have closed the connection of a kept client, or dropped its token. Then `work`
-    /// runs again with a new one.
-    pub(crate) async fn call<T, F>(&self, work: impl Fn(Client) -> F) -> Result<T, Error>
+    /// Sends `request` until a member responds. It may run several times, also concurrently. The
+    /// caller sets the timeout. Cancel safe.
+    pub(crate) async fn call<T, F>(&self, request: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        match &self.0 {
-            Source::Shared(client) => work(Client::clone(client)).await,
-            Source::Owned { connector, idle } => {
-                if let Some(client) = idle.take() {
-                    match work(client.clone()).await {
-                        Err(error) if needs_new_client(&error) => {}
-                        result => return keep_if_ok(idle, client, result),
-                    }
-                }
-                let client = connector.connect().await?;
-                let result = work(client.clone()).await;
-                keep_if_ok(idle, client, result)
+        match &self.source {
+            Source::Shared(client) => {
+                let attempt = |_| Box::pin(send(client, &request));
+                self.hedge.run(MAX_ATTEMPTS, attempt).await.0
             }
-        }
-    }
-
-    /// Runs `work` once, because the server may have carried it out before the connection failed.
-    #[cfg(feature = "cluster")]
-    pub(crate) async fn call_once<T, F>(&self, work: impl FnOnce(Client) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        match &self.0 {
-            Source::Shared(client) => work(Client::clone(client)).await,
-            Source::Owned { connector, idle } => {
-                let client = match idle.take() {
-                    Some(client) => client,
-                    None => connector.connect().await?,
+            Source::Owned(members) => {
+                let first = members.cursor.load(Ordering::Relaxed);
+                let guard = CursorGuard {
+                    members,
+                    first,
+                    winner: None,
                 };
-                let result = work(client.clone()).await;
-                keep_if_ok(idle, client, result)
+                let limit = if members.endpoints.len() == 1 {
+                    1
+                } else {
+                    MAX_ATTEMPTS
+                };
+                let attempt = |number| Box::pin(members.send(first + number, &request));
+                let (result, winner) = self.hedge.run(limit, attempt).await;
+                guard.finish(winner);
+                result
             }
         }
     }
 }
 
-impl Connector {
-    async fn connect(&self) -> Result<Client, Error> {
-        let (options, resolvers) = (Some(self.options.clone()), self.resolvers.clone());
-        Client::connect_with_balanced_channel(&self.urls, options, resolvers).await
+impl Members {
+    #[allow(clippy::indexing_slicing, reason = "the index is below the length")]
+    fn endpoint(&self, cursor: usize) -> &Endpoint {
+        &self.endpoints[cursor % self.endpoints.len()]
+    }
+
+    async fn send<T, F>(&self, cursor: usize, request: &impl Fn(Client) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let endpoint = self.endpoint(cursor);
+        let kept = endpoint.client().clone();
+        if let Some(client) = kept.get() {
+            match send(client, request).await {
+                // The server may have closed an idle connection.
+                Err(error) if is_broken(&error) => endpoint.disconnect(),
+                result => return result,
+            }
+        }
+        let connect = || {
+            let (options, resolvers) = (Some(self.options.clone()), self.resolvers.clone());
+            Client::connect_with_balanced_channel([endpoint.url.clone()], options, resolvers)
+        };
+        let client = endpoint.client().clone();
+        send(client.get_or_try_init(connect).await?, request).await
     }
 }
 
-fn keep_if_ok<T>(
-    idle: &IdleConnections<Client>,
-    client: Client,
-    result: Result<T, Error>,
-) -> Result<T, Error> {
-    if result.is_ok() {
-        idle.keep(client);
+impl Endpoint {
+    fn client(&self) -> MutexGuard<'_, Arc<OnceCell<Client>>> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
-    result
+
+    /// Closes the connection once its calls have ended. Another call's login continues.
+    fn disconnect(&self) {
+        let mut client = self.client();
+        if client.initialized() {
+            *client = Arc::default();
+        }
+    }
+}
+
+impl CursorGuard<'_> {
+    fn finish(mut self, winner: Option<usize>) {
+        self.winner = winner;
+    }
+}
+
+impl Drop for CursorGuard<'_> {
+    fn drop(&mut self) {
+        let Self {
+            members,
+            first,
+            winner,
+        } = *self;
+        let steps = winner.map_or(1, |attempt| attempt % members.endpoints.len());
+        if steps > 0 && members.cursor.fetch_max(first + steps, Ordering::Relaxed) == first {
+            members.endpoint(first).disconnect();
+        }
+    }
+}
+
+/// Sends `request`, and repeats it with a new token if the server rejects the old one.
+async fn send<T, F>(client: &Client, request: &impl Fn(Client) -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    match request(client.clone()).await {
+        Err(error) if is_stale_token(&error) => {}
+        result => return result,
+    }
+    client.refresh_token().await?;
+    request(client.clone()).await
 }

@@ -10,8 +10,7 @@ use tonic::{Code, Status};
 pub(crate) const ANSWER: Stage =
     Stage::Answer("check whether it is suspended, or has lost its quorum");
 pub(crate) const NO_LEADER: &str = "has no leader; check its members and the network between them";
-pub(crate) const NO_SPACE: &str =
-    "has used its space quota and refuses writes; compact and defragment it, then disarm the alarm";
+pub(crate) const NO_SPACE: &str = "has used its space quota (NOSPACE) and refuses writes; compact and defragment it, disarm the alarm, and set --auto-compaction-retention";
 
 const TIMED_OUT: ErrorKind = ErrorKind::TimedOut(ANSWER);
 const UNREACHABLE: ErrorKind =
@@ -50,14 +49,59 @@ pub(crate) fn is_not_found(error: &Error) -> bool {
     code(error) == Some(Code::NotFound)
 }
 
-/// Whether the connection or the token is at fault, so that a new client may succeed.
-pub(crate) fn needs_new_client(error: &Error) -> bool {
-    is_broken(error) || code(error) == Some(Code::Unauthenticated)
+/// Whether the token has expired, or is older than a change of users or roles.
+pub(crate) fn is_stale_token(error: &Error) -> bool {
+    code(error) == Some(Code::Unauthenticated)
+        || ["revision of auth store is old", "revision in header is old"]
+            .iter()
+            .any(|words| error.to_string().contains(words))
+}
+
+/// Whether the error lasts until an operator acts.
+#[cfg(feature = "cluster")]
+pub(crate) fn is_permanent(error: &Error) -> bool {
+    match code(error) {
+        _ if is_broken(error) => false,
+        Some(
+            Code::InvalidArgument
+            | Code::FailedPrecondition
+            | Code::Unauthenticated
+            | Code::PermissionDenied,
+        ) => true,
+        Some(_) => classify(error) == ErrorKind::Specific(NO_SPACE),
+        None => matches!(error, Error::InvalidArgs(_) | Error::InvalidUri(_)),
+    }
+}
+
+/// How a call continues after a failed attempt.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// The member is down.
+    Now,
+    /// The member cannot serve, perhaps because of an election.
+    Later,
+    /// Only an attempt that was already sent can report the result.
+    AwaitOthers,
+}
+
+/// `None` if every member would give the same response.
+pub(crate) fn retry(error: &Error) -> Option<Retry> {
+    if is_broken(error) {
+        return Some(Retry::Now);
+    }
+    match code(error)? {
+        // etcd reports a proposal that Raft has dropped as `Unknown`.
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
+            Some(Retry::Later)
+        }
+        Code::Aborted => Some(Retry::AwaitOthers),
+        _ => None,
+    }
 }
 
 /// Whether the connection failed. A status that the server sent has no source. One that the client
 /// made from an error of its own has a source.
-fn is_broken(error: &Error) -> bool {
+pub(crate) fn is_broken(error: &Error) -> bool {
     match error {
         Error::IoError(_) | Error::TransportError(_) => true,
         Error::GRpcStatus(status) => {
@@ -77,10 +121,10 @@ fn code(error: &Error) -> Option<Code> {
 fn classify_status(status: &Status) -> ErrorKind {
     let mentions = |words: &str| status.message().contains(words);
     ErrorKind::Specific(match status.code() {
-        Code::DeadlineExceeded => return TIMED_OUT,
+        Code::DeadlineExceeded | Code::Aborted => return TIMED_OUT,
         // This is how a client reports its own timeout.
         Code::Cancelled if mentions("imeout") => return TIMED_OUT,
-        Code::Unavailable if mentions("no leader") => NO_LEADER,
+        Code::Unavailable if mentions("no leader") || mentions("leader changed") => NO_LEADER,
         Code::Unavailable if mentions("timed out") => return TIMED_OUT,
         Code::Unavailable if mentions("learner") => {
             "member is a learner and serves no reads; promote it, or use another member"
@@ -94,7 +138,11 @@ fn classify_status(status: &Status) -> ErrorKind {
             "has no authentication; give no user, or enable it"
         }
         Code::Unauthenticated => return WRONG_CREDENTIALS,
-        Code::PermissionDenied => return ErrorKind::Permission("grant its role the key"),
+        Code::PermissionDenied => {
+            return ErrorKind::Permission(
+                "grant its role the keys with `etcdctl role grant-permission`",
+            );
+        }
         Code::ResourceExhausted if mentions("space exceeded") => NO_SPACE,
         Code::ResourceExhausted => "has too many requests; check its load",
         _ => return ErrorKind::Code("an error".to_owned()),
@@ -161,6 +209,27 @@ mod tests {
             let error = Error::GRpcStatus(Status::new(code, message));
             let outcome = server_error(error).outcome("etcd");
             assert!(outcome.message().contains(words), "{outcome:?}");
+        }
+    }
+
+    #[test]
+    #[cfg(feature = "cluster")]
+    fn errors_are_retried_or_permanent() {
+        for (status, expected) in [
+            (
+                Status::unavailable("no leader"),
+                (Some(Retry::Later), false),
+            ),
+            (Status::aborted(""), (Some(Retry::AwaitOthers), false)),
+            (
+                Status::resource_exhausted("too many requests"),
+                (None, false),
+            ),
+            (Status::resource_exhausted("space exceeded"), (None, true)),
+            (Status::permission_denied(""), (None, true)),
+        ] {
+            let error = Error::GRpcStatus(status);
+            assert_eq!((retry(&error), is_permanent(&error)), expected, "{error}");
         }
     }
 

@@ -74,18 +74,21 @@ impl EtcdKeyValue {
 impl KeyValue for EtcdKeyValue {
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
         let lease = self.leases.next(key);
-        let put = self.source.call(|client| async move {
+        let grant = self.source.call(|client| async move {
             let with_id = LeaseGrantOptions::new().with_id(lease);
             let mut leases = client.lease_client();
             match leases.grant(LEASE_SECONDS, Some(with_id)).await {
-                // The lease exists if the connection broke before the answer to an earlier grant.
-                Err(error) if !is_existing_lease(&error) => return Err(error),
-                _ => {}
+                // An earlier attempt may have granted the lease.
+                Err(error) if !is_existing_lease(&error) => Err(error),
+                _ => Ok(()),
             }
+        });
+        grant.await?;
+        let put = self.source.call(|client| async move {
             let options = PutOptions::new().with_lease(lease);
             client.kv_client().put(key, value, Some(options)).await
         });
-        Box::pin(put).await?;
+        put.await?;
         Ok(())
     }
 
@@ -93,7 +96,7 @@ impl KeyValue for EtcdKeyValue {
         let get = self
             .source
             .call(|client| async move { client.kv_client().get(key, None).await });
-        let found = Box::pin(get).await?;
+        let found = get.await?;
         Ok(found.kvs().first().map(|found| found.value().to_vec()))
     }
 
@@ -111,7 +114,7 @@ impl KeyValue for EtcdKeyValue {
             client.kv_client().delete(key, None).await?;
             Ok(())
         });
-        Box::pin(delete).await?;
+        delete.await?;
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ mod check;
 mod connection;
 mod endpoints;
 mod error;
+mod hedge;
 mod key_value;
 mod member;
 #[cfg(feature = "cluster")]

@@ -1,5 +1,6 @@
 //! The records of a cluster in etcd.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -7,10 +8,11 @@ use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, Tx
 use health_checks::InvalidCheck;
 use health_checks::server::{self, within};
 use health_cluster::{Record, Records, Store, StoreError, Version};
+use tonic::Status;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, server_error};
+use crate::error::{ANSWER, is_permanent, is_stale_token, server_error};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,11 +20,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
 ///
 /// ```
-/// # fn store(client: etcd_client::Client) {
 /// use health_etcd::EtcdStore;
 ///
-/// let store = EtcdStore::new(client).cluster("shop");
-/// # }
+/// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379")?.cluster("shop");
+/// # Ok::<(), health_etcd::InvalidCheck>(())
 /// ```
 ///
 /// The keys begin with `health-cluster/shop/`. With authentication, the role of the service needs them:
@@ -31,10 +32,18 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// etcdctl role grant-permission shop --prefix=true readwrite health-cluster/shop/
 /// ```
 ///
-/// Each replica of the service writes several times a second, and etcd keeps each version of a key
-/// until it is compacted. Start etcd with `--auto-compaction-retention=1h`: without it, five
-/// replicas use up its default quota of 2 GiB within about nine days, and then it refuses all
-/// writes.
+/// A leader keeps its epoch when one etcd member fails. If that member is etcd's own leader, etcd's election
+/// (1 to 2 s by default) must end within about half of the cluster's lease.
+///
+/// # Compaction is required
+///
+/// Each heartbeat and each renewal of the lease adds a revision, and by default etcd keeps all of them.
+/// Start etcd with `--auto-compaction-retention=1h`. Without it, five replicas use up the default quota
+/// of 2 GiB in about a week. etcd then raises the alarm `NOSPACE` and refuses the writes of all its clients,
+/// until an operator runs `etcdctl compact`, `defrag` and `alarm disarm`. The store never compacts,
+/// because that would also remove the history of other applications.
+///
+/// # Restoring a snapshot
 ///
 /// After etcd was restored from a snapshot, revisions and epochs can repeat. Stop the
 /// service first, or restore with `--bump-revision` and `--mark-compacted`.
@@ -68,7 +77,7 @@ impl EtcdStore {
     }
 
     /// The record of `key`. With `GetOptions::with_prefix`: all records whose keys begin with it.
-    async fn get(&self, key: &str, options: GetOptions) -> Result<Records, StoreError> {
+    async fn read(&self, key: &str, options: GetOptions) -> Result<Records, StoreError> {
         let key = format!("{}{key}", self.prefix);
         let (key, options) = (&key, &options);
         let read = self.source.call(|client| async move {
@@ -77,15 +86,54 @@ impl EtcdStore {
                 .get(key.as_str(), Some(options.clone()))
                 .await
         });
-        let mut answer = with_timeout(Box::pin(read)).await?;
+        let mut answer = with_timeout(read).await?;
         let record = |found: etcd_client::KeyValue| {
-            let version = Version(found.mod_revision().cast_unsigned());
+            let version = Version::new(found.mod_revision());
             let (key, value) = found.into_key_value();
             let key = String::from_utf8(key).ok()?;
             let key = key.strip_prefix(&self.prefix)?.to_owned();
             Some((key, Record { version, value }))
         };
         Ok(answer.take_kvs().into_iter().filter_map(record).collect())
+    }
+
+    /// Sets the record of `key`, or deletes it if there is no `value`.
+    async fn write(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: Option<&[u8]>,
+    ) -> Result<Version, StoreError> {
+        let key = format!("{}{key}", self.prefix);
+        // A key that does not exist has the revision 0.
+        let revision = expected.map_or(Ok(0), |version| version.as_str().parse());
+        let revision = revision.map_err(|_| StoreError::Conflict)?;
+        let is_expected = Compare::mod_revision(&*key, CompareOp::Equal, revision);
+        let write = match value {
+            Some(value) => TxnOp::put(&*key, value, None),
+            None => TxnOp::delete(&*key, None),
+        };
+        let transaction = &Txn::new().when([is_expected]).and_then([write]);
+        // An attempt may conflict with another attempt of this call. So a conflict is only certain
+        // once etcd has rejected all of them.
+        let in_doubt = &AtomicUsize::new(0);
+        let write = self.source.call(|client| async move {
+            in_doubt.fetch_add(1, Ordering::Relaxed);
+            let response = client.kv_client().txn(transaction.clone()).await;
+            if response.as_ref().is_err_and(is_stale_token) {
+                in_doubt.fetch_sub(1, Ordering::Relaxed);
+            }
+            let response = response?;
+            if !response.succeeded() && in_doubt.fetch_sub(1, Ordering::Relaxed) > 1 {
+                return Err(Status::aborted("another attempt may have been applied").into());
+            }
+            Ok(response)
+        });
+        let response = with_timeout(write).await?;
+        match response.header().map(ResponseHeader::revision) {
+            Some(revision) if response.succeeded() => Ok(Version::new(revision)),
+            _ => Err(StoreError::Conflict),
+        }
     }
 }
 
@@ -96,43 +144,35 @@ fn prefix(cluster: &str) -> String {
 
 #[async_trait]
 impl Store for EtcdStore {
-    async fn read(&self) -> Result<Records, StoreError> {
-        self.get("", GetOptions::new().with_prefix()).await
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        Ok(self.read(key, GetOptions::new()).await?.remove(key))
     }
 
-    async fn read_one(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        Ok(self.get(key, GetOptions::new()).await?.remove(key))
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.read(prefix, GetOptions::new().with_prefix()).await
     }
 
-    async fn write(
+    async fn put(
         &self,
         key: &str,
-        expected: Option<Version>,
-        value: Option<&[u8]>,
+        expected: Option<&Version>,
+        value: &[u8],
     ) -> Result<Version, StoreError> {
-        let key = format!("{}{key}", self.prefix);
-        // A key that does not exist has the revision 0.
-        let revision = expected.map_or(0, |Version(version)| version.cast_signed());
-        let is_expected = Compare::mod_revision(&*key, CompareOp::Equal, revision);
-        let write = match value {
-            Some(value) => TxnOp::put(&*key, value, None),
-            None => TxnOp::delete(&*key, None),
-        };
-        let transaction = Txn::new().when([is_expected]).and_then([write]);
-        let write = self
-            .source
-            .call_once(|client| async move { client.kv_client().txn(transaction).await });
-        let answer = with_timeout(Box::pin(write)).await?;
-        let version = answer.header().map(ResponseHeader::revision);
-        match version {
-            Some(version) if answer.succeeded() => Ok(Version(version.cast_unsigned())),
-            _ => Err(StoreError::Conflict),
-        }
+        self.write(key, expected, Some(value)).await
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        self.write(key, Some(expected), None).await.map(drop)
     }
 }
 
 async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, StoreError> {
-    let answer = within(server::now() + TIMEOUT, ANSWER, call).await;
-    let answer = answer.and_then(|answer| answer.map_err(server_error));
-    answer.map_err(|error| StoreError::Unavailable(error.into_error(NAME)))
+    Err(match within(server::now() + TIMEOUT, ANSWER, call).await {
+        Ok(Ok(response)) => return Ok(response),
+        Ok(Err(error)) if is_permanent(&error) => {
+            StoreError::Refused(server_error(error).into_error(NAME))
+        }
+        Ok(Err(error)) => StoreError::Unavailable(server_error(error).into_error(NAME)),
+        Err(timeout) => StoreError::Unavailable(timeout.into_error(NAME)),
+    })
 }

@@ -22,6 +22,7 @@ use health_testkit::server::{Server, free_port};
 mod adapters;
 mod check;
 mod conformance;
+mod failover;
 mod proxy;
 mod roles;
 mod store;

@@ -1,15 +1,17 @@
 //! The store as a user who may do only what the documentation grants.
 
+use std::time::Duration;
+
 use etcd_client::{Client, ConnectOptions, Permission};
 use health_cluster::{Store, StoreError};
 use health_etcd::EtcdStore;
 use health_testkit::cluster;
+use health_testkit::server::Server;
 
 use crate::{client, endpoint, start, wait_for_leader};
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_store_needs_only_its_role() {
-    let server = start(&[]);
+async fn start_with_roles(arguments: &'static [&'static str]) -> Server {
+    let server = start(arguments);
     wait_for_leader(&server).await;
     let mut root = client(&server).await;
     let keys = Permission::read_write("health-cluster/shop/").with_prefix();
@@ -20,16 +22,57 @@ async fn the_store_needs_only_its_role() {
         root.user_grant_role(user, role).await.unwrap();
     }
     root.auth_enable().await.unwrap();
+    server
+}
 
-    let options = ConnectOptions::new().with_user("shop", "secret");
-    let shop = Client::connect([endpoint(&server)], Some(options)).await;
-    let open = |name| EtcdStore::new(shop.as_ref().unwrap().clone()).cluster(name);
-    let store = open("shop");
-    cluster::add_to_count(&store, 10).await;
-    assert_eq!(cluster::read_count(&store).await, 10);
-    let refused = open("billing").write("leader", None, Some(b"a")).await;
-    assert!(
-        matches!(refused, Err(StoreError::Unavailable(_))),
-        "{refused:?}"
-    );
+fn connect(server: &Server, login: &str) -> EtcdStore {
+    EtcdStore::connect(&format!("{login}{}", endpoint(server))).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_store_needs_only_its_role_and_renews_its_token() {
+    let server = start_with_roles(&["--auth-token-ttl", "1"]).await;
+    let login = async || {
+        let options = ConnectOptions::new().with_user("shop", "secret");
+        Client::connect([endpoint(&server)], Some(options))
+            .await
+            .unwrap()
+    };
+    let stores = [
+        EtcdStore::new(login().await),
+        connect(&server, "shop:secret@"),
+    ]
+    .map(|store| store.cluster("shop"));
+    for store in &stores {
+        cluster::add_to_count(store, 10).await;
+    }
+    // Each use extends a token, so the test cannot poll for the expiry.
+    let mut witness = login().await;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    witness
+        .get("health-cluster/shop/count", None)
+        .await
+        .unwrap_err();
+    for store in &stores {
+        let written = store.put("count", None, b"").await;
+        assert!(matches!(written, Err(StoreError::Conflict)), "{written:?}");
+        assert_eq!(cluster::read_count(store).await, 20);
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_its_remedy() {
+    let server = start_with_roles(&[]).await;
+    for (login, words) in [
+        ("shop:secret@", "grant its role"),
+        ("shop:wrong@", "correct user and password"),
+        ("", "requires a user"),
+    ] {
+        let error = connect(&server, login)
+            .put("leader", None, b"a")
+            .await
+            .unwrap_err();
+        assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+        assert!(error.to_string().contains(words), "{error}");
+    }
 }
