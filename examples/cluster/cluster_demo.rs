@@ -115,6 +115,7 @@ impl Process {
         let mut child = Command::new(std::env::current_exe()?)
             .args(["node", "--id", id, "--listen", "127.0.0.1:0", "--store"])
             .arg(format!("sqlite:{}/cluster.sqlite", directory.display()))
+            .args(["--peer-listen", "127.0.0.1:0"])
             .arg(format!("--file-check=db={check}:critical:budget"))
             .stdout(Stdio::piped())
             .kill_on_drop(true)

@@ -24,11 +24,17 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let variable = |name| std::env::var(name).map_err(|_| format!("set {name}"));
     let url = variable("DATABASE_URL")?;
     let token = Token::new(&variable("HEALTH_TOKEN")?)?;
-    let id = variable("HOSTNAME").unwrap_or("node-1".into());
     let address = variable("LISTEN").unwrap_or("127.0.0.1:8080".into());
+    let peers = variable("PEER_LISTEN").unwrap_or("[::]:7800".into());
 
-    let health = Health::builder().node_id(id).build();
-    health.register(PostgresCheck::connect(&url)?.interval(secs(2)).critical())?;
+    let health = Health::new();
+    let store = PostgresStore::connect(&url)?;
+    let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
+    cluster.while_leader(|epoch| async move { tracing::info!("leading in epoch {epoch}") });
+
+    // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
+    let database = PostgresCheck::connect(&url)?.interval(secs(2));
+    health.register(database.critical().within(cluster.budget(0.3)))?;
     health.start()?;
 
     let shutdown = Shutdown::builder(&health)
@@ -40,11 +46,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let lag = LagMonitor::new(&health)?;
     lag.poll("primary", PostgresPrimary::connect(&url)?)
         .start()?;
-
-    // The cluster also keeps a critical failure from restarting all replicas at once.
-    let store = PostgresStore::connect(&url)?;
-    let cluster = Cluster::builder(&health).join(store).await?;
-    cluster.while_leader(|epoch| async move { tracing::info!("leading in epoch {epoch}") });
 
     let service = HealthService::builder(&health).token(token).build();
     let app = Router::new()

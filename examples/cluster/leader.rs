@@ -12,6 +12,7 @@ use health_sqlite::SqliteStore;
 #[tokio::main]
 async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
+    // The default is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();
     health.start()?;
@@ -19,7 +20,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 
     // Replicas on several machines use `PostgresStore` or `EtcdStore`.
     let store = SqliteStore::open(std::env::temp_dir().join("health-leader.sqlite")).await?;
-    let cluster = Cluster::builder(&health).join(store).await?;
+    let cluster = Cluster::join(&health, store).await?;
     // The job is cancelled when this replica stops leading. The epoch is a fencing token.
     cluster.while_leader(|epoch| async move {
         loop {

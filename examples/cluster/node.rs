@@ -18,17 +18,20 @@ use tokio::time::sleep;
 
 #[derive(Args)]
 pub(crate) struct Flags {
-    /// The name of this replica
+    /// The name of this replica [default: the host name]
     #[arg(long)]
-    id: String,
+    id: Option<String>,
     /// Where it listens
     #[arg(long, default_value = "127.0.0.1:8080")]
     listen: String,
-    /// Where the other replicas reach it, as HOST:PORT; by default where it listens, unless that is 0.0.0.0 or [::]
-    #[arg(long)]
-    address: Option<String>,
+    /// Where it listens for the other replicas, which query it while the store is down
+    #[arg(long, value_name = "ADDR")]
+    peer_listen: Option<String>,
+    /// Where the other replicas reach that listener [default: its address]
+    #[arg(long, value_name = "HOST:PORT", requires = "peer_listen")]
+    peer_advertise: Option<String>,
     /// Where the replicas meet: sqlite:PATH, <postgres://USER@HOST/DATABASE>, or, with the feature `etcd`,
-    /// <etcd://HOST:PORT>
+    /// <etcd://HOST:PORT,HOST:PORT>
     #[arg(long)]
     store: String,
     /// How long after its last renewal a leader is replaced
@@ -57,11 +60,11 @@ fn percent(text: &str) -> Result<f64, String> {
 
 /// Runs until SIGTERM or Ctrl-C.
 pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
-    let health = Health::builder()
-        .node_id(flags.id)
-        .version(env!("CARGO_PKG_VERSION"))
-        .build();
-    health.start()?;
+    let mut health = Health::builder().version(env!("CARGO_PKG_VERSION"));
+    if let Some(id) = flags.id {
+        health = health.node_id(id);
+    }
+    let health = health.build();
     let mut shutdown = Shutdown::builder(&health);
     if let Some(time) = flags.restart_after {
         shutdown = shutdown.on_critical_failure(CriticalPolicy::after(time));
@@ -73,15 +76,17 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     let mut cluster = Cluster::builder(&health)
         .lease(flags.lease)
         .interval(flags.interval);
-    // Other replicas cannot connect to 0.0.0.0.
-    let own = Some(address).filter(|address| !address.ip().is_unspecified());
-    if let Some(address) = flags.address.or(own.map(|address| address.to_string())) {
-        cluster = cluster.address(address);
+    if let Some(address) = flags.peer_listen {
+        cluster = cluster.peers(address);
+    }
+    if let Some(address) = flags.peer_advertise {
+        cluster = cluster.advertise(address);
     }
     let cluster = join(cluster, &flags.store).await?;
     for text in &flags.file_check {
         health.register(file_check(text, cluster.budget(flags.budget))?)?;
     }
+    health.start()?;
     // The work stops before another replica leads.
     cluster.while_leader(|epoch| async move {
         loop {

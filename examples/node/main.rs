@@ -20,7 +20,6 @@ use health_http::server::{BindError, LocalAddr, ServerHandle, StallLimits};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
 use health_shutdown::{Phase, ShutdownReport, Step};
-use sysinfo::System;
 #[cfg(feature = "grpc")]
 use tonic::transport::{Server, server::TcpIncoming};
 
@@ -49,10 +48,10 @@ fn is_usage(error: &(dyn Error + 'static)) -> bool {
 }
 
 async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
-    let id = flags.node_id.clone().or_else(|| System::host_name().ok());
-    let mut health = Health::builder()
-        .node_id(id.unwrap_or_default())
-        .version(&flags.version_tag);
+    let mut health = Health::builder().version(&flags.version_tag);
+    if let Some(id) = &flags.node_id {
+        health = health.node_id(id);
+    }
     if let Some(path) = &flags.maintenance_file {
         health = health.maintenance_file(path);
     }

@@ -204,6 +204,11 @@ pub fn alone_with_network(test: &str, body: impl FnOnce()) {
     });
 }
 
+/// Like [`alone`], in new mount and network namespaces, for tests that run servers as other users. This needs root.
+pub fn alone_with_network_as_root(test: &str, body: impl FnOnce()) {
+    alone_under("unshare", &["--mount", "--net"], test, body);
+}
+
 fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
     if std::env::var_os(ALONE).is_some() {
         return body();

@@ -43,6 +43,7 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
             .env("HEALTH_TOKEN", TOKEN)
             .env("HOSTNAME", "a")
             .env("LISTEN", format!("127.0.0.1:{port}"))
+            .env("PEER_LISTEN", "127.0.0.1:0")
             .env_remove("RUST_LOG");
         command
     });
@@ -65,14 +66,15 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
         assert_eq!(get(&service, &format!("/internal/{path}")).0, 401, "{path}");
     }
 
-    // The policy would shut down, but the cluster vetoes: all replicas may have lost the database.
+    // The budget keeps the last replica ready.
     primary.kill();
-    wait_for_readiness(&service, 503);
+    wait_for(&service, "/internal/checks/postgres", "stays ready");
     check("lag", "unhealthy");
     metric("health_cluster_epoch 0");
-    until("a veto", || {
-        service.log().contains("cannot see the other members")
+    until("the decision", || {
+        service.log().contains("the check fails, but this member")
     });
+    assert_eq!(get(&service, "/internal/ready").0, 200);
 
     primary.restart();
     all_is_well();

@@ -12,13 +12,13 @@ use crate::process::{Directory, binary, ended, signal, until};
 const SHORT_FORM: &str = env!("CARGO_BIN_EXE_short_form");
 
 /// A running example. Dropping it kills the process.
-struct Example {
-    child: Child,
+pub(crate) struct Example {
+    pub(crate) child: Child,
     output: NamedTempFile,
 }
 
 impl Example {
-    fn start(command: &mut Command) -> Self {
+    pub(crate) fn start(command: &mut Command) -> Self {
         let output = NamedTempFile::new().unwrap();
         let file = || File::options().append(true).open(&output).unwrap();
         let command = command.env_remove("RUST_LOG").stdout(file()).stderr(file());
@@ -28,7 +28,7 @@ impl Example {
         }
     }
 
-    fn output(&self) -> String {
+    pub(crate) fn output(&self) -> String {
         std::fs::read_to_string(&self.output).unwrap()
     }
 
@@ -37,7 +37,7 @@ impl Example {
     }
 
     /// Waits for the exit, and checks its code and the reason in the report.
-    fn assert_exit(mut self, code: i32, reason: &str) {
+    pub(crate) fn assert_exit(mut self, code: i32, reason: &str) {
         let (status, output) = (ended(&mut self.child), self.output());
         assert_eq!(status.code(), Some(code), "{output}");
         let report = output.lines().find(|line| line.starts_with('{'));

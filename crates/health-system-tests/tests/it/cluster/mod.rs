@@ -1,6 +1,9 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
+mod pods;
+mod readme;
 pub(crate) mod replicas;
+mod restarts;
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpStream};

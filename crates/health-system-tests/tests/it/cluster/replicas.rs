@@ -44,7 +44,7 @@ impl Replicas {
                 let mut node = Command::new(binary("cluster_node"));
                 node.args(["--id", id, "--store", &store, "--lease", lease])
                     .args(["--listen", &format!("127.0.0.1:{port}")])
-                    .args(["--file-check", &check]);
+                    .args(["--peer-listen", "127.0.0.1:0", "--file-check", &check]);
                 change(&mut node);
                 node
             });

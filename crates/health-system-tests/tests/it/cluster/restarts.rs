@@ -1,0 +1,199 @@
+//! Budget, critical policy and restart guard together, in paused time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
+use health_core::{Health, Probe, check_fn_with_state};
+use health_shutdown::{CriticalPolicy, Shutdown};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Longer than the default, because each interval of an outage costs real TLS handshakes.
+const INTERVAL: Duration = Duration::from_secs(10);
+const RESTART_AFTER: Duration = Duration::from_mins(2);
+/// Paused time jumps to the next timer while a socket waits. Short steps keep queries of peers from timing out.
+const STEP: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+struct FaultyStore {
+    records: MemoryStore,
+    is_down: AtomicBool,
+}
+
+impl FaultyStore {
+    fn connect(&self) -> Result<&MemoryStore, StoreError> {
+        if self.is_down.load(Relaxed) {
+            return Err(StoreError::Unavailable("connection refused".into()));
+        }
+        Ok(&self.records)
+    }
+}
+
+#[async_trait]
+impl Store for FaultyStore {
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        self.connect()?.get(key).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.connect()?.list(prefix).await
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: &[u8],
+    ) -> Result<Version, StoreError> {
+        self.connect()?.put(key, expected, value).await
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        self.connect()?.delete(key, expected).await
+    }
+}
+
+struct Replica {
+    health: Health,
+    shutdown: Shutdown,
+    passes: Arc<AtomicBool>,
+    has_restarted: bool,
+    main: JoinSet<()>,
+}
+
+/// Replicas with the critical check `db`, and a supervisor that restarts them.
+#[derive(Default)]
+struct Service {
+    store: Arc<FaultyStore>,
+    budget: Option<f64>,
+    replicas: Vec<Replica>,
+}
+
+impl Service {
+    async fn start(budget: Option<f64>) -> Self {
+        let mut service = Self {
+            budget,
+            ..Self::default()
+        };
+        service.deploy(["a", "b", "c"]).await;
+        service
+    }
+
+    /// Starts new replicas, and then stops the old ones.
+    async fn deploy(&mut self, names: [&str; 3]) {
+        let old = std::mem::take(&mut self.replicas);
+        for name in names {
+            let replica = self.start_replica(name, Arc::new(true.into())).await;
+            self.replicas.push(replica);
+        }
+        for replica in &old {
+            replica.shutdown.request("deployment");
+        }
+        self.run(1).await;
+    }
+
+    async fn start_replica(&self, name: &str, passes: Arc<AtomicBool>) -> Replica {
+        let health = Health::builder().node_id(name).build();
+        let cluster = Cluster::builder(&health)
+            .peers("127.0.0.1:0")
+            .interval(INTERVAL)
+            .lease(INTERVAL * 3);
+        let cluster = cluster.join(self.store.clone()).await.unwrap();
+        let check = check_fn_with_state("db", passes.clone(), |it| async move { it.load(Relaxed) });
+        let mut check = check.interval(INTERVAL).critical();
+        if let Some(share) = self.budget {
+            check = check.within(cluster.budget(share));
+        }
+        health.register(check).unwrap();
+        health.start().unwrap();
+        let shutdown = Shutdown::builder(&health)
+            .signals(None)
+            .watchdog(false)
+            .on_critical_failure(CriticalPolicy::after(RESTART_AFTER))
+            .install()
+            .unwrap();
+        let (mut main, running) = (JoinSet::new(), shutdown.clone());
+        main.spawn(async move { drop(running.run().await) });
+        Replica {
+            health,
+            shutdown,
+            passes,
+            has_restarted: false,
+            main,
+        }
+    }
+
+    /// Lets time pass, and returns which replicas were ready throughout.
+    async fn run(&mut self, minutes: u64) -> [bool; 3] {
+        let mut were_ready = [true; 3];
+        for _ in 0..Duration::from_mins(minutes).as_millis() / STEP.as_millis() {
+            sleep(STEP).await;
+            for (index, was_ready) in were_ready.iter_mut().enumerate() {
+                let replica = &mut self.replicas[index];
+                *was_ready &= replica.health.verdict(Probe::Ready).passing;
+                if replica.main.try_join_next().is_some() {
+                    let (report, passes) = (replica.health.report(), replica.passes.clone());
+                    self.replicas[index] = self.start_replica(&report.node_id, passes).await;
+                    self.replicas[index].has_restarted = true;
+                }
+            }
+        }
+        were_ready
+    }
+
+    fn set_passing(&self, passing: [bool; 3]) {
+        for (replica, passes) in self.replicas.iter().zip(passing) {
+            replica.passes.store(passes, Relaxed);
+        }
+    }
+
+    fn restarted(&self) -> usize {
+        self.replicas.iter().filter(|it| it.has_restarted).count()
+    }
+}
+
+async fn survive_a_long_outage(is_store_down: bool) {
+    // For how many minutes the first replica fails alone, and whether it restarts in that time.
+    for (minutes, restarts) in [(0, false), (1, false), (4, true)] {
+        let case = format!("after {minutes} minutes");
+        let mut service = Service::start(Some(0.3)).await;
+        service.set_passing([false, true, true]);
+        assert_eq!(service.run(minutes).await, [minutes == 0, true, true]);
+
+        service.set_passing([false; 3]);
+        service.store.is_down.store(is_store_down, Relaxed);
+        assert_eq!(service.run(1).await, [minutes == 0, true, true], "{case}");
+        // Longer than every expiry. The check has never passed in a restarted process, which therefore stays unready.
+        assert_eq!(service.run(30).await, [!restarts, true, true], "{case}");
+
+        service.set_passing([true; 3]);
+        service.store.is_down.store(false, Relaxed);
+        service.run(1).await;
+        assert_eq!(service.run(1).await, [true; 3], "{case}");
+        assert_eq!(service.restarted(), usize::from(restarts), "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_shared_outage_restarts_no_ready_replica() {
+    survive_a_long_outage(false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_outage_of_the_store_too_restarts_no_ready_replica() {
+    survive_a_long_outage(true).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_default_guard_allows_one_restart_in_each_deployment() {
+    let mut service = Service::start(None).await;
+    for names in [["d", "e", "f"], ["g", "h", "i"]] {
+        service.deploy(names).await;
+        service.set_passing([false; 3]);
+        service.run(3).await;
+        assert_eq!(service.restarted(), 1, "{names:?}");
+    }
+}
