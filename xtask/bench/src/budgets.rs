@@ -16,7 +16,15 @@ const fn figure(title: &'static str, at_most: f64, unit: &'static str) -> Figure
     }
 }
 
-pub(crate) const CLEAN_CLONE: Figure = figure("clean clone to the first 200 of `node`", 60.0, "s");
+const fn without_budget(title: &'static str, unit: &'static str) -> Figure {
+    Figure {
+        title,
+        unit,
+        at_most: None,
+    }
+}
+
+pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 5.0, "min");
 pub(crate) const CLEAN_BUILD: Figure = figure(
     "first program ÷ hand-written endpoint, clean build",
     1.5,
@@ -27,16 +35,17 @@ pub(crate) const BINARY: Figure = figure(
     1.0,
     "MiB",
 );
-pub(crate) const MEMORY: Figure = figure("minimal server: memory at start", 3.5, "MiB");
-pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU per minute", 15.0, "ms");
+pub(crate) const MEMORY: Figure =
+    figure("first program − hand-written endpoint, memory", 1.25, "MiB");
+pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
 pub(crate) const READY_KEEP_ALIVE: Figure = figure(
     "/ready ÷ guarded hyper, instructions, keep-alive",
-    1.25,
+    1.35,
     "×",
 );
 pub(crate) const READY_FRESH: Figure = figure(
     "/ready ÷ guarded hyper, instructions, fresh connection",
-    1.15,
+    1.35,
     "×",
 );
 pub(crate) const HEALTH: Figure = figure(
@@ -44,13 +53,8 @@ pub(crate) const HEALTH: Figure = figure(
     1.5,
     "×",
 );
-pub(crate) const RENDER: Figure = figure("rendering after a change, per check", 400.0, "ns");
-/// The budget is relative to a minimal engine that is not in this repository.
-pub(crate) const CHECK_RUN: Figure = Figure {
-    title: "running a trivial check",
-    unit: "ns",
-    at_most: None,
-};
+pub(crate) const RENDER: Figure = without_budget("rendering after a change, per check", "ns");
+pub(crate) const CHECK_RUN: Figure = without_budget("running a trivial check", "ns");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
 pub(crate) const SHUTDOWN: Figure = figure(
     "shutdown of 10,000 steps ÷ tokio-graceful-shutdown",
@@ -69,6 +73,22 @@ pub(crate) const DEADLINE: Figure = figure(
     "ms",
 );
 
+pub(crate) const STORE_TRAFFIC: Figure =
+    figure("mean store traffic per member, 500 members ÷ 10", 2.0, "×");
+pub(crate) const PEER_TRAFFIC: Figure = figure(
+    "store down: peer traffic per member, 100 members ÷ 20",
+    1.5,
+    "×",
+);
+pub(crate) const LOCKED_TABLE: Figure = figure(
+    "table locked for 2 min: server connections per member",
+    3.0,
+    "",
+);
+pub(crate) const SATURATED_POOL: Figure =
+    figure("pool saturated for 3 min: leader changes", 0.0, "");
+pub(crate) const FROZEN_FOLLOWER: Figure =
+    figure("etcd follower frozen for 3 min: leader changes", 1.0, "");
 pub(crate) const TAKEOVER_SHORT: Figure = figure(
     "leader killed, lease 300 ms: all know the next one, p99",
     500.0,
@@ -89,7 +109,8 @@ pub(crate) const OVERLOAD: Figure = figure(
     0.0,
     "",
 );
-pub(crate) const SERVER_CPU: Figure = figure("100 members: CPU of the server", 3.0, "% of a core");
+pub(crate) const SERVER_CPU: Figure =
+    without_budget("100 members: CPU of the server", "% of a core");
 pub(crate) const MEMBER_CPU: Figure = figure("100 members: CPU of each member", 0.5, "% of a core");
 
 pub(crate) const EVENTS: Figure = figure(

@@ -13,14 +13,23 @@ pub(crate) fn workspace() -> PathBuf {
 
 /// Builds a program of `src/bin`, and returns its path.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
-    build(&["--package", "health-bench", "--bin", name])?;
+    build(&[
+        "--package=health-bench",
+        "--features=programs",
+        "--bin",
+        name,
+    ])?;
     Ok(directory()?.join(name))
 }
 
 /// Builds a program of `src/bin` with the feature `metrics`, and returns its path.
 pub(crate) fn program_with_metrics(name: &str) -> Result<PathBuf> {
-    let features = ["--features", "metrics"];
-    build(&[&["--package", "health-bench", "--bin", name], &features[..]].concat())?;
+    build(&[
+        "--package=health-bench",
+        "--features=metrics",
+        "--bin",
+        name,
+    ])?;
     Ok(directory()?.join(name))
 }
 
@@ -34,6 +43,27 @@ pub(crate) fn fixture(name: &str) -> Result<PathBuf> {
 pub(crate) fn example(package: &str, name: &str) -> Result<PathBuf> {
     build(&["--package", package, "--example", name])?;
     Ok(directory()?.join("examples").join(name))
+}
+
+/// The programs that join a cluster.
+pub(crate) struct Members {
+    pub(crate) cluster_node: PathBuf,
+    pub(crate) pool_member: PathBuf,
+}
+
+/// Builds both programs together, so that they share their dependencies.
+pub(crate) fn members() -> Result<Members> {
+    build(&[
+        "--package=health-bench",
+        "--package=health-example-cluster",
+        "--features=health-bench/cluster,health-example-cluster/etcd",
+        "--bin=pool_member",
+        "--example=cluster_node",
+    ])?;
+    Ok(Members {
+        cluster_node: directory()?.join("examples/cluster_node"),
+        pool_member: directory()?.join("pool_member"),
+    })
 }
 
 fn build(arguments: &[&str]) -> Result<()> {

@@ -1,6 +1,7 @@
 //! A cluster of processes of the example `cluster_node`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -32,7 +33,15 @@ impl Databases {
         let readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(directory.path(), readable)?;
         let server = postgres::start(&data)?;
-        Ok(Self { server, directory })
+        let databases = Self { server, directory };
+        wait_for("PostgreSQL", || databases.query("SELECT 1").ok())?;
+        Ok(databases)
+    }
+
+    /// Runs `sql` in one transaction of PostgreSQL, and returns the result.
+    pub(crate) fn query(&self, sql: &str) -> Result<String> {
+        let output = build::run(Command::new("psql").args(["-XAtqc", sql, &self.postgres()]))?;
+        Ok(output.trim().to_owned())
     }
 
     pub(crate) fn postgres(&self) -> String {
@@ -54,16 +63,10 @@ impl Drop for Databases {
     }
 }
 
-/// How the members of a cluster are started.
-pub(crate) struct Settings {
-    pub(crate) database: String,
-    pub(crate) lease: Duration,
-    pub(crate) interval: Duration,
-}
-
 pub(crate) struct Cluster {
     program: PathBuf,
-    settings: Settings,
+    pub(crate) lease: Duration,
+    pub(crate) interval: Duration,
     pub(crate) members: Vec<Server>,
 }
 
@@ -71,54 +74,60 @@ pub(crate) struct Cluster {
 pub(crate) struct Leader {
     pub(crate) index: usize,
     pub(crate) id: String,
-    pub(crate) epoch: u32,
+    pub(crate) epoch: u64,
 }
 
 impl Cluster {
-    pub(crate) fn start(settings: Settings, size: usize) -> Result<Self> {
-        let mut cluster = Self {
-            program: build::example("health-example-cluster", "cluster_node")?,
-            settings,
+    /// An empty cluster with the default timings.
+    pub(crate) fn new(program: &Path) -> Self {
+        Self {
+            program: program.to_owned(),
+            lease: DEFAULT_LEASE,
+            interval: DEFAULT_INTERVAL,
             members: Vec::new(),
-        };
-        for id in 0..size {
-            cluster.start_member(&id.to_string())?;
         }
-        Ok(cluster)
     }
 
-    pub(crate) fn start_member(&mut self, id: &str) -> Result<()> {
-        let Settings {
-            database,
-            lease,
-            interval,
-        } = &self.settings;
-        let lease = format!("{}ms", lease.as_millis());
-        let interval = format!("{}ms", interval.as_millis());
-        let arguments = [
-            "--id",
-            id,
-            "--store",
-            database,
-            "--lease",
-            &lease,
-            "--interval",
-            &interval,
-        ];
-        let member = Server::start_example(&self.program, &arguments)?;
-        self.members.push(member);
+    pub(crate) fn start(mut self, store: &str, size: u16) -> Result<Self> {
+        for id in 0..size {
+            self.start_member(&id.to_string(), store)?;
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn start_member(&mut self, id: &str, store: &str) -> Result<()> {
+        self.start_member_with(id, store, &["--peer-listen=127.0.0.1:0"])
+    }
+
+    pub(crate) fn start_member_with(
+        &mut self,
+        id: &str,
+        store: &str,
+        flags: &[&str],
+    ) -> Result<()> {
+        let lease = format!("--lease={}ms", self.lease.as_millis());
+        let interval = format!("--interval={}ms", self.interval.as_millis());
+        let flags = [&["--id", id, "--store", store, &lease, &interval], flags].concat();
+        self.members
+            .push(Server::start_example(&self.program, &flags)?);
         Ok(())
     }
 
+    /// How often the leader has changed since `first`. Each change increments the epoch.
+    pub(crate) fn changes_since(&self, first: &Leader) -> Result<f64> {
+        let last = self.wait_for_agreement(0)?;
+        Ok(u32::try_from(last.epoch - first.epoch)?.into())
+    }
+
     /// Waits until a member leads in a later epoch than `epoch`.
-    pub(crate) fn wait_for_leader(&self, epoch: u32) -> Result<Leader> {
+    pub(crate) fn wait_for_leader(&self, epoch: u64) -> Result<Leader> {
         wait_for("a leader", || {
             leader(&self.states()).filter(|leader| leader.epoch > epoch)
         })
     }
 
     /// The same, and until all members know this leader.
-    pub(crate) fn wait_for_agreement(&self, epoch: u32) -> Result<Leader> {
+    pub(crate) fn wait_for_agreement(&self, epoch: u64) -> Result<Leader> {
         wait_for("a leader that all members know", || {
             let states = self.states();
             let knows = |state: &Value, leader: &Leader| state["epoch"] == leader.epoch;
@@ -132,7 +141,10 @@ impl Cluster {
     fn states(&self) -> Vec<Value> {
         let state = |member: &Server| {
             let response = client::get(member.address, "/health/cluster").ok()?;
-            serde_json::from_slice(&response.body).ok()
+            let mut state: Value = serde_json::from_slice(&response.body).ok()?;
+            // The lists of 500 members would take hundreds of megabytes.
+            state.as_object_mut()?.remove("members");
+            Some(state)
         };
         let states = self.members.iter().map(state);
         states.map(Option::unwrap_or_default).collect()
@@ -146,6 +158,6 @@ fn leader(states: &[Value]) -> Option<Leader> {
     Some(Leader {
         index,
         id: state["id"].as_str()?.to_owned(),
-        epoch: state["epoch"].as_u64()?.try_into().ok()?,
+        epoch: state["epoch"].as_u64()?,
     })
 }

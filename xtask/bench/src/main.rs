@@ -12,8 +12,10 @@ mod client;
 mod clock;
 mod cluster;
 mod costs;
+mod etcd;
 mod measure;
 mod postgres;
+mod proxy;
 mod server;
 mod statistics;
 mod table;
@@ -143,7 +145,7 @@ mod tests {
             selected(&["render", "ready", "render"]),
             ["ready", "render"]
         );
-        assert_eq!(selected(&["cluster"]), ["takeover", "overload", "members"]);
+        assert_eq!(selected(&["cluster"]), ["traffic", "faults", "members"]);
         assert!(select(&["speed".to_owned()]).is_err());
     }
 }

@@ -5,19 +5,19 @@ mod check_run;
 mod clean_clone;
 mod deadline;
 mod events;
+mod faults;
 mod flood;
 mod health;
 mod idle;
 mod lag;
 mod members;
-mod memory;
 mod metrics;
 mod overload;
 mod ready;
 mod render;
 mod shutdown;
 mod sigterm;
-mod takeover;
+mod traffic;
 
 use anyhow::Result;
 
@@ -47,9 +47,8 @@ const fn measurement(
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Measurement] = &[
-    measurement("budgets", "clean_clone", clean_clone::run, "time from a clean clone to the first response of `node`"),
-    measurement("budgets", "binary", binary::run, "build time and binary size of the README's first program"),
-    measurement("budgets", "memory", memory::run, "resident memory of a minimal server"),
+    measurement("budgets", "clean_clone", clean_clone::run, "duration of `cargo test` in a clean clone"),
+    measurement("budgets", "binary", binary::run, "build time, size and memory of the README's first program"),
     measurement("budgets", "idle", idle::run, "CPU time of an idle server with 100 checks (75 s)"),
     measurement("budgets", "ready", ready::run, "instructions of /ready"),
     measurement("budgets", "health", health::run, "instructions of /health with 100 checks"),
@@ -60,9 +59,10 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("reliability", "flood", flood::run, "probes during a flood of connections (40 s)"),
     measurement("reliability", "sigterm", sigterm::run, "time from SIGTERM until readiness fails"),
     measurement("reliability", "deadline", deadline::run, "shutdown deadline with a blocked runtime (25 s)"),
-    measurement("cluster", "takeover", takeover::run, "time from the end of a leader to the next one (6 min)"),
-    measurement("cluster", "overload", overload::run, "leaderships lost on an overloaded machine (1 min)"),
-    measurement("cluster", "members", members::run, "CPU time of 100 members and their PostgreSQL (90 s)"),
+    measurement("reliability", "overload", overload::run, "leaderships lost on an overloaded machine (1 min)"),
+    measurement("cluster", "traffic", traffic::run, "bytes to the store and to peers, with up to 500 members (3 min)"),
+    measurement("cluster", "faults", faults::run, "killed leaders, a locked table, a full pool, a frozen etcd (3 min)"),
+    measurement("cluster", "members", members::run, "CPU time of 100 members and their PostgreSQL (40 s)"),
     measurement("page", "events", events::run, "memory for 1,000 readers of events and a slow one (1 min)"),
     measurement("lag", "lag", lag::run, "CPU time and memory of replication lag monitoring"),
 ];

@@ -1,10 +1,14 @@
-//! Build time and stripped size of the README's first program, compared with a hand-written axum endpoint.
+//! Build time, stripped size and memory of the README's first program, compared with a hand-written axum endpoint.
 
 use std::fs;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use health_bench::resident_memory;
 
-use crate::budgets::{BINARY, CLEAN_BUILD};
+use crate::budgets::{BINARY, CLEAN_BUILD, MEMORY};
 use crate::build;
 use crate::clock::now;
 use crate::table::Row;
@@ -26,21 +30,22 @@ pub(crate) fn run() -> Result<Vec<Row>> {
         block.context("the README has no program")
     };
     let dependencies = first_block("toml")?.replace("../health", &root.display().to_string());
-    let (time, size) = measure(&dependencies, first_block("rust")?)?;
+    let (time, size, memory) = measure(&dependencies, first_block("rust")?)?;
     let without_health = dependencies.replace("\nhealth-", "\n# health-");
-    let (base_time, base_size) = measure(&without_health, HAND_WRITTEN)?;
+    let (base_time, base_size, base_memory) = measure(&without_health, HAND_WRITTEN)?;
     Ok(vec![
         Row::new(CLEAN_BUILD, "", time / base_time),
         Row::new(BINARY, "", size - base_size),
+        Row::new(MEMORY, "", memory - base_memory),
     ])
 }
 
-/// Builds a new project. Returns the time in seconds and the size in MiB.
-fn measure(dependencies: &str, code: &str) -> Result<(f64, f64)> {
+/// Builds a new project. Returns the time in seconds, and the size and the resident memory in MiB.
+fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     let directory = build::temporary_directory()?;
     let project = directory.path();
     fs::create_dir(project.join("src"))?;
-    fs::write(project.join("src/main.rs"), code)?;
+    fs::write(project.join("src/main.rs"), code.replace(":8080", ":0"))?;
     fs::write(project.join("Cargo.toml"), [PACKAGE, dependencies].concat())?;
     fs::copy(
         build::workspace().join("Cargo.lock"),
@@ -57,6 +62,12 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64)> {
             .current_dir(project),
     )?;
     let time = begin.elapsed().as_secs_f64();
-    let bytes = u32::try_from(project.join("target/release/service").metadata()?.len())?;
-    Ok((time, f64::from(bytes) / 1024.0 / 1024.0))
+    let program = project.join("target/release/service");
+    let bytes = u32::try_from(program.metadata()?.len())?;
+    let mut service = Command::new(program).spawn()?;
+    sleep(Duration::from_secs(1));
+    let memory = resident_memory(service.id());
+    service.kill()?;
+    service.wait()?;
+    Ok((time, f64::from(bytes) / 1024.0 / 1024.0, memory? / 1024.0))
 }

@@ -32,7 +32,7 @@ pub(crate) fn run() -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for ((runtime, server), before) in servers.iter().zip(before) {
         let milliseconds = cpu_time(server.pid())? - before;
-        rows.push(Row::new(IDLE, *runtime, milliseconds));
+        rows.push(Row::new(IDLE, *runtime, 100.0 * milliseconds / 60_000.0));
     }
     Ok(rows)
 }

@@ -7,22 +7,20 @@ use anyhow::Result;
 use health_bench::{children, cpu_time};
 
 use crate::budgets::{MEMBER_CPU, SERVER_CPU};
+use crate::build;
 use crate::clock::{milliseconds, now};
-use crate::cluster::{Cluster, Databases, Settings};
+use crate::cluster::{Cluster, Databases};
+use crate::statistics::{mean, percentile};
 use crate::table::Row;
 
-const MEMBERS: u8 = 100;
+const MEMBERS: u16 = 100;
 
 pub(crate) fn run() -> Result<Vec<Row>> {
+    let program = build::members()?.cluster_node;
     let databases = Databases::start()?;
-    let settings = Settings {
-        database: databases.postgres(),
-        lease: Duration::from_secs(10),
-        interval: Duration::from_secs(5),
-    };
-    let cluster = Cluster::start(settings, MEMBERS.into())?;
-    cluster.wait_for_agreement(0)?;
-    sleep(Duration::from_secs(15));
+    let cluster = Cluster::new(&program).start(&databases.postgres(), MEMBERS)?;
+    let leader = cluster.wait_for_agreement(0)?;
+    sleep(Duration::from_secs(10));
 
     let server_time = || -> Result<f64> {
         let pid = databases.server.pid();
@@ -32,17 +30,25 @@ pub(crate) fn run() -> Result<Vec<Row>> {
             .filter_map(|it| cpu_time(it).ok());
         Ok(cpu_time(pid)? + backends.sum::<f64>())
     };
-    let member_time = || -> Result<f64> {
-        let members = cluster.members.iter();
-        members.map(|member| cpu_time(member.pid())).sum()
+    let member_times = || -> Result<Vec<f64>> {
+        cluster
+            .members
+            .iter()
+            .map(|it| cpu_time(it.pid()))
+            .collect()
     };
-    let (begin, server_before, members_before) = (now(), server_time()?, member_time()?);
-    sleep(Duration::from_mins(1));
+    let (begin, server_before, members_before) = (now(), server_time()?, member_times()?);
+    sleep(Duration::from_secs(20));
     let percent = 100.0 / milliseconds(begin.elapsed());
     let server = (server_time()? - server_before) * percent;
-    let members = (member_time()? - members_before) * percent;
+    let times = member_times()?.into_iter().zip(members_before);
+    let members: Vec<_> = times
+        .map(|(after, before)| (after - before) * percent)
+        .collect();
+    let leader = members.get(leader.index).unwrap_or(&f64::NAN);
+    let details = format!("mean {:.2} %, leader {leader:.2} %", mean(&members));
     Ok(vec![
         Row::new(SERVER_CPU, "", server),
-        Row::new(MEMBER_CPU, "", members / f64::from(MEMBERS)),
+        Row::new(MEMBER_CPU, "the busiest", percentile(&members, 100)).details(details),
     ])
 }

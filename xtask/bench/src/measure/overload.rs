@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::budgets::OVERLOAD;
-use crate::cluster::{Cluster, DEFAULT_INTERVAL, DEFAULT_LEASE, Databases, Settings};
+use crate::build;
+use crate::cluster::{Cluster, Databases};
 use crate::table::Row;
 
 /// `HEALTH_SOAK=1` makes it 10 minutes.
@@ -18,15 +19,11 @@ fn duration() -> Duration {
 }
 
 pub(crate) fn run() -> Result<Vec<Row>> {
+    let program = build::members()?.cluster_node;
     let databases = Databases::start()?;
     let mut clusters = Vec::new();
     for (case, database) in databases.all() {
-        let settings = Settings {
-            database,
-            lease: DEFAULT_LEASE,
-            interval: DEFAULT_INTERVAL,
-        };
-        let cluster = Cluster::start(settings, 5)?;
+        let cluster = Cluster::new(&program).start(&database, 5)?;
         let leader = cluster.wait_for_agreement(0)?;
         clusters.push((case, cluster, leader));
     }
@@ -44,9 +41,7 @@ pub(crate) fn run() -> Result<Vec<Row>> {
     });
     let mut rows = Vec::new();
     for (case, cluster, first) in clusters {
-        let last = cluster.wait_for_agreement(0)?;
-        // Each new leader has a higher epoch.
-        let losses = f64::from(last.epoch - first.epoch);
+        let losses = cluster.changes_since(&first)?;
         rows.push(Row::new(OVERLOAD, case, losses).details(format!("in {:?}", duration())));
     }
     Ok(rows)
