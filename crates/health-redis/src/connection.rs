@@ -2,17 +2,18 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use health_checks::InvalidCheck;
 use health_checks::distributed::AdapterError;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage, timed,
+    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage,
+    connect_to_any, timed,
 };
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
 use redis::io::AsyncDNSResolver;
 use redis::{
-    AsyncConnectionConfig, Client, Cmd, FromRedisValue, RedisError, RedisFuture, RedisResult, Value,
+    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, FromRedisValue, RedisError, RedisFuture,
+    RedisResult, Value,
 };
 
 use crate::NAME;
@@ -45,7 +46,7 @@ enum Source {
     },
     Owned {
         client: Client,
-        resolver: SharedResolver,
+        resolver: Resolver,
         idle: IdleConnections<MultiplexedConnection>,
     },
 }
@@ -73,7 +74,7 @@ impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
         Self(Source::Owned {
             client,
-            resolver: SharedResolver::default(),
+            resolver: Resolver::default(),
             idle: IdleConnections::default(),
         })
     }
@@ -128,7 +129,7 @@ impl ConnectionSource {
                 client,
                 resolver,
                 idle,
-            } => send_on_owned(client, resolver, idle, command).await,
+            } => Ok(send_on_owned(client, resolver, idle, command).await?),
         };
         let (answer, latency_ms) = answer.map_err(server_error)?;
         let answer = answer.extract_error().map_err(server_error)?;
@@ -162,10 +163,10 @@ impl fmt::Debug for ConnectionSource {
 
 async fn send_on_owned(
     client: &Client,
-    resolver: &SharedResolver,
+    resolver: &Resolver,
     idle: &IdleConnections<MultiplexedConnection>,
     command: &Cmd,
-) -> RedisResult<(Value, f64)> {
+) -> Result<(Value, f64), ServerError> {
     if let Some(mut connection) = idle.take()
         && let Ok(answer) = timed(connection.req_packed_command(command)).await
     {
@@ -173,15 +174,36 @@ async fn send_on_owned(
         return Ok(answer);
     }
     // The server may have closed an idle connection, which says nothing about its present state.
-    let config = AsyncConnectionConfig::new()
-        .set_connection_timeout(None)
-        .set_response_timeout(None)
-        .set_dns_resolver(resolver.clone());
-    let connection = client.get_multiplexed_async_connection_with_config(&config);
-    let mut connection = connection.await?;
-    let answer = timed(connection.req_packed_command(command)).await?;
+    let mut connection = connect(client, resolver).await?;
+    let answer = timed(connection.req_packed_command(command)).await;
+    let answer = answer.map_err(server_error)?;
     idle.keep(connection);
     Ok(answer)
+}
+
+/// Connects to the first address that completes the handshake. The client itself would choose a frozen
+/// server that accepts TCP, and its lookups could hang in tokio's blocking pool.
+async fn connect(
+    client: &Client,
+    resolver: &Resolver,
+) -> Result<MultiplexedConnection, ServerError> {
+    let open = |config: AsyncConnectionConfig| async move {
+        let config = config
+            .set_connection_timeout(None)
+            .set_response_timeout(None);
+        let connection = client.get_multiplexed_async_connection_with_config(&config);
+        connection.await.map_err(server_error)
+    };
+    match client.get_connection_info().addr() {
+        ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => {
+            let addresses = resolver.addresses(host, *port).await;
+            let addresses = addresses.map_err(|error| server_error(error.into()))?;
+            let config =
+                |address| AsyncConnectionConfig::new().set_dns_resolver(FixedAddress(address));
+            connect_to_any(&addresses, |address| open(config(*address))).await
+        }
+        _ => open(AsyncConnectionConfig::new()).await,
+    }
 }
 
 /// The client of a URL. The error does not repeat the URL, which may contain a password.
@@ -194,22 +216,17 @@ pub(crate) fn client(url: &str) -> Result<Client, InvalidCheck> {
     })
 }
 
-/// Resolves names on a thread of its own, at most one at a time.
-///
-/// The client itself would use tokio's blocking pool: there each lookup that hangs occupies one more
-/// thread, and delays the end of the runtime.
-#[derive(Clone, Default)]
-struct SharedResolver(Arc<Resolver>);
+/// Makes the client connect to one address, while TLS still verifies the name.
+struct FixedAddress(SocketAddr);
 
-impl AsyncDNSResolver for SharedResolver {
+impl AsyncDNSResolver for FixedAddress {
     fn resolve<'a, 'b: 'a>(
         &'a self,
-        host: &'b str,
-        port: u16,
+        _host: &'b str,
+        _port: u16,
     ) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
         Box::pin(async move {
-            let addresses = self.0.addresses(host, port).await?;
-            Ok(Box::new(addresses.into_iter()) as Box<dyn Iterator<Item = SocketAddr> + Send>)
+            Ok(Box::new(std::iter::once(self.0)) as Box<dyn Iterator<Item = SocketAddr> + Send>)
         })
     }
 }
@@ -228,7 +245,7 @@ fn pool_error(error: deadpool_redis::PoolError) -> ServerError {
     ServerError::with_error(kind, error)
 }
 
-fn server_error(error: RedisError) -> ServerError {
+pub(crate) fn server_error(error: RedisError) -> ServerError {
     let kind = if error.is_timeout() {
         ErrorKind::TimedOut(Stage::Query)
     } else if error.is_connection_refusal() {

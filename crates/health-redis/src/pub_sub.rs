@@ -1,17 +1,16 @@
 //! Redis as a message broker, for `PubSubCheck`.
 
 use std::fmt;
-use std::io;
 
 use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::distributed::{AdapterError, Messages, PubSub};
-use health_checks::server::Resolver;
+use health_checks::server::{Resolver, ServerError, connect_to_any};
 use redis::aio::PubSubStream;
-use redis::{Client, ConnectionAddr, RedisError, RedisResult};
+use redis::{Client, ConnectionAddr};
 
-use crate::connection::{ConnectionSource, adapter_error, client};
+use crate::connection::{ConnectionSource, adapter_error, client, server_error};
 
 /// The channels of a Redis server as topics.
 ///
@@ -43,27 +42,25 @@ impl RedisPubSub {
     ///
     /// The client takes no resolver here. So the name is replaced by its addresses, except where TLS
     /// needs it to verify the certificate.
-    async fn subscriber(&self) -> RedisResult<redis::aio::PubSub> {
+    async fn subscriber(&self) -> Result<redis::aio::PubSub, ServerError> {
         let info = self.client.get_connection_info();
         match info.addr() {
             ConnectionAddr::Tcp(host, port) => {
-                let mut failure = RedisError::from(io::Error::from(io::ErrorKind::NotFound));
-                for address in self.resolver.addresses(host, *port).await? {
+                let addresses = self.resolver.addresses(host, *port).await?;
+                connect_to_any(&addresses, |address| async move {
                     let address = ConnectionAddr::Tcp(address.ip().to_string(), *port);
-                    let client = Client::open(info.clone().set_addr(address))?;
-                    match client.get_async_pubsub().await {
-                        Ok(subscriber) => return Ok(subscriber),
-                        Err(error) => failure = error,
-                    }
-                }
-                Err(failure)
+                    let client =
+                        Client::open(info.clone().set_addr(address)).map_err(server_error)?;
+                    client.get_async_pubsub().await.map_err(server_error)
+                })
+                .await
             }
             ConnectionAddr::TcpTls { host, port, .. } => {
                 // A name server that hangs is noticed here, before the client uses it.
                 self.resolver.addresses(host, *port).await?;
-                self.client.get_async_pubsub().await
+                self.client.get_async_pubsub().await.map_err(server_error)
             }
-            _ => self.client.get_async_pubsub().await,
+            _ => self.client.get_async_pubsub().await.map_err(server_error),
         }
     }
 }
@@ -78,7 +75,7 @@ impl fmt::Debug for RedisPubSub {
 #[async_trait]
 impl PubSub for RedisPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
-        let mut connection = self.subscriber().await?;
+        let mut connection = self.subscriber().await.map_err(adapter_error)?;
         connection.subscribe(topic).await?;
         Ok(Box::new(Subscription(connection.into_on_message())))
     }

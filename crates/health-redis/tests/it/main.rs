@@ -10,6 +10,7 @@
 )]
 
 mod adapters;
+mod addresses;
 mod check;
 mod conformance;
 mod connection;
