@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
 use health_checks::InvalidCheck;
 use health_checks::server::{self, within};
-use health_cluster::{Record, Records, Store, StoreError, Version};
+use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
 use tonic::Status;
 
 use crate::NAME;
@@ -16,6 +16,8 @@ use crate::error::{ANSWER, is_permanent, is_stale_token, server_error};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Outlasts an election of etcd, which takes two rounds of up to 2 s after a split vote.
+const LEASE: Duration = Duration::from_secs(8);
 
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
 ///
@@ -33,7 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// ```
 ///
 /// A leader keeps its epoch when one etcd member fails. If that member is etcd's own leader, etcd's election
-/// (1 to 2 s by default) must end within about half of the cluster's lease.
+/// (1 to 2 s by default) must end within about half of the cluster's lease. So the default lease is 8 s.
 ///
 /// # Compaction is required
 ///
@@ -163,6 +165,13 @@ impl Store for EtcdStore {
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
         self.write(key, Some(expected), None).await.map(drop)
+    }
+
+    fn timings(&self) -> Timings {
+        Timings {
+            lease: LEASE,
+            ..Timings::default()
+        }
     }
 }
 

@@ -88,6 +88,7 @@ async fn checks_pass_while_a_member_has_no_quorum() {
 async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     let servers = start_three().await;
     servers[0].suspend();
+    let lease = EtcdStore::new(dedicated(&servers)).timings().lease;
     let mut leaders = Vec::new();
     for (source, name) in sources(&servers)
         .await
@@ -99,6 +100,7 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
         let cluster = Cluster::join(&health, EtcdStore::new(source).cluster(name))
             .await
             .unwrap();
+        let lease = EtcdStore::new(dedicated(&servers)).timings().lease;
         let mut leadership = cluster.watch_leadership();
         let elected = timeout(WAIT_LIMIT, leadership.wait_for(Option::is_some));
         let epoch = *elected.await.unwrap().unwrap();
@@ -108,8 +110,7 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     for server in servers.iter().cycle().skip(1).take(3) {
         join_all(servers.iter().map(wait_for_leader)).await;
         server.suspend();
-        // Longer than the lease.
-        sleep(Duration::from_secs(4)).await;
+        sleep(lease).await;
         for (name, cluster, epoch, _) in &leaders {
             assert_eq!(cluster.epoch(), *epoch, "{name}");
         }
