@@ -100,7 +100,6 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
         let cluster = Cluster::join(&health, EtcdStore::new(source).cluster(name))
             .await
             .unwrap();
-        let lease = EtcdStore::new(dedicated(&servers)).timings().lease;
         let mut leadership = cluster.watch_leadership();
         let elected = timeout(WAIT_LIMIT, leadership.wait_for(Option::is_some));
         let epoch = *elected.await.unwrap().unwrap();
