@@ -54,6 +54,7 @@ impl Replicas {
                 database,
             }
         });
+        until("the first results", || are_ready(&replicas) == [true; 3]);
         Self(replicas.into())
     }
 

@@ -112,6 +112,7 @@ impl Service {
         let shutdown = Shutdown::builder(&health)
             .signals(None)
             .watchdog(false)
+            .print_report(false)
             .on_critical_failure(CriticalPolicy::after(RESTART_AFTER))
             .install()
             .unwrap();
