@@ -1,7 +1,7 @@
 //! A replica of a service: its health, the other replicas, and work that only the leader does.
 
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Termination};
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use axum::Router;
 use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, JoinError};
 use health_core::{Health, Registration, check_fn_with_state, model::Budget};
-use health_http::{HealthService, axum::ConnectionCloseLayer};
+use health_http::{HealthService, admin::AdminServer, axum::ConnectionCloseLayer};
 use health_postgres::PostgresStore;
 use health_shutdown::{CriticalPolicy, Shutdown};
 use health_sqlite::SqliteStore;
@@ -30,6 +30,21 @@ pub(crate) struct Flags {
     /// Where the other replicas reach that listener [default: its address]
     #[arg(long, value_name = "HOST:PORT", requires = "peer_listen")]
     peer_advertise: Option<String>,
+    /// Where it accepts the commands of operators: loopback, unix:PATH, or any address with --admin-cert
+    #[arg(long, value_name = "ADDR", requires = "operators")]
+    admin: Option<String>,
+    /// Lines of NAME ROLE TOKEN; the roles are viewer, operator and admin
+    #[arg(long, value_name = "FILE", requires = "admin")]
+    operators: Option<PathBuf>,
+    /// The certificate chain of the admin service, in PEM
+    #[arg(long, value_name = "FILE", requires_all = ["admin", "admin_key"])]
+    admin_cert: Option<PathBuf>,
+    /// The private key of that certificate, in PEM
+    #[arg(long, value_name = "FILE", requires = "admin_cert")]
+    admin_key: Option<PathBuf>,
+    /// The key of the audit log: at least 16 bytes, the same for all replicas
+    #[arg(long, value_name = "FILE")]
+    audit_key_file: Option<PathBuf>,
     /// Where the replicas meet: sqlite:PATH, <postgres://USER@HOST/DATABASE>, or, with the feature `etcd`,
     /// <etcd://HOST:PORT,HOST:PORT>
     #[arg(long)]
@@ -82,9 +97,21 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     if let Some(address) = flags.peer_advertise {
         cluster = cluster.advertise(address);
     }
+    if let Some(file) = &flags.audit_key_file {
+        cluster = cluster.audit_key(read(file)?);
+    }
     let cluster = join(cluster, &flags.store).await?;
     for text in &flags.file_check {
         health.register(file_check(text, cluster.budget(flags.budget))?)?;
+    }
+    if let Some((address, operators)) = flags.admin.zip(flags.operators) {
+        let mut admin = AdminServer::new(&health, operators);
+        if let Some((chain, key)) = flags.admin_cert.zip(flags.admin_key) {
+            admin = admin.tls(&read(&chain)?, &read(&key)?)?;
+        }
+        let admin = admin.serve(address)?;
+        tracing::info!("the admin service listens on {}", admin.local_addr());
+        admin.detach();
     }
     health.start()?;
     // The work stops before another replica leads.
@@ -104,6 +131,10 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         .serve(|stop| server.with_graceful_shutdown(stop))
         .await
         .report())
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))
 }
 
 async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn Error>> {
