@@ -1,5 +1,5 @@
-//! Three replicas over an SQLite file. Their leader is killed, one of them loses its database, and then all of them
-//! do. Open the page of a replica meanwhile.
+//! Three replicas over an SQLite file. Their leader is killed, an operator makes two bad changes, one replica loses its
+//! database, and then all of them do. Open the page of a replica meanwhile.
 #![expect(clippy::print_stdout, reason = "tells what happens")]
 #![expect(
     clippy::disallowed_methods,
@@ -16,14 +16,16 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::fs;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Only for the admin sockets in the temporary directory.
+const TOKEN: &str = "the-token-of-the-operator-in-this-demo";
 const IDS: [&str; 3] = ["a", "b", "c"];
 
 /// Starts three replicas, kills their leader, and lets them lose their database.
@@ -55,6 +57,7 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 async fn demo(keep: bool) -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let directory = directory.path();
+    fs::write(directory.join("operators"), format!("ada admin {TOKEN}")).await?;
     let mut replicas = Vec::new();
     for id in IDS {
         fs::write(database(directory, id), "").await?;
@@ -73,6 +76,8 @@ async fn demo(keep: bool) -> Result<(), Box<dyn Error>> {
     println!("{leader} is started again");
     replicas.push(Process::start(killed.id, directory).await?);
     in_service(&replicas, 3).await?;
+
+    change_limits(&replicas, directory).await?;
 
     println!("\na loses its database");
     fs::remove_file(database(directory, "a")).await?;
@@ -98,6 +103,69 @@ async fn demo(keep: bool) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+/// Makes a change that the replicas refuse, and one that rolls itself back.
+async fn change_limits(replicas: &[Process], directory: &Path) -> Result<(), Box<dyn Error>> {
+    for max_queue in [0, 5] {
+        let document = json!({"max_queue": max_queue}).to_string();
+        println!("\nan operator sets `limits` to {document}, with a watch of 60 s");
+        let arguments = json!({"name": "limits", "document": document, "watch_ms": 60_000});
+        let result = command(directory, "config-set", arguments).await?;
+        match result.get("version") {
+            Some(version) => println!("version {version} is active, but 50 jobs are queued"),
+            None => println!("{}", text(&result, "/error")?),
+        }
+    }
+    let restored = |answers: &[Value]| {
+        answers
+            .iter()
+            .all(|it| it.pointer("/details/version") == Some(&json!(2)))
+            .then_some(2)
+    };
+    wait(
+        replicas,
+        "/health/checks/config:limits",
+        "all have version",
+        restored,
+    )
+    .await?;
+    let history = command(directory, "config-history", json!({"name": "limits"})).await?;
+    println!("{}", text(&history, "/1/note")?);
+    Ok(())
+}
+
+fn text<'a>(response: &'a Value, pointer: &str) -> Result<&'a str, String> {
+    response
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .ok_or_else(|| format!("unexpected response: {response}"))
+}
+
+/// Sends a command to the replica `a`, as the program `health` does.
+async fn command(directory: &Path, name: &str, arguments: Value) -> Result<Value, Box<dyn Error>> {
+    let stream = UnixStream::connect(directory.join("a.sock")).await?;
+    let head = format!("POST /commands/{name} HTTP/1.1\r\nAuthorization: Bearer {TOKEN}");
+    Ok(request(stream, &head, &arguments.to_string())
+        .await
+        .ok_or("no response to a command")?)
+}
+
+/// Sends an HTTP request, and returns the JSON of the response.
+async fn request(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    head: &str,
+    body: &str,
+) -> Option<Value> {
+    let length = body.len();
+    let request = format!(
+        "{head}\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes()).await.ok()?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.ok()?;
+    let (_, body) = response.split_once("\r\n\r\n")?;
+    serde_json::from_str(body).ok()
+}
+
 /// The file that stands for the database of a replica.
 fn database(directory: &Path, id: &str) -> PathBuf {
     directory.join(format!("{id}.db"))
@@ -117,6 +185,9 @@ impl Process {
             .arg(format!("sqlite:{}/cluster.sqlite", directory.display()))
             .args(["--peer-listen", "127.0.0.1:0"])
             .arg(format!("--file-check=db={check}:critical:budget"))
+            .arg(format!("--admin=unix:{}/{id}.sock", directory.display()))
+            .args(["--queue=50", "--operators"])
+            .arg(directory.join("operators"))
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()?;
@@ -144,15 +215,8 @@ impl Process {
 
     /// The JSON at `path`; `None` if there is none.
     async fn get(&self, path: &str) -> Option<Value> {
-        let address = &self.address;
-        let mut stream = TcpStream::connect(address).await.ok()?;
-        let request =
-            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.ok()?;
-        let (_, body) = response.split_once("\r\n\r\n")?;
-        serde_json::from_str(body).ok()
+        let stream = TcpStream::connect(&self.address).await.ok()?;
+        request(stream, &format!("GET {path} HTTP/1.1"), "").await
     }
 }
 

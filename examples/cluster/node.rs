@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, JoinError};
-use health_core::{Health, Registration, check_fn_with_state, model::Budget};
+use health_core::{Health, Registration, check_fn, check_fn_with_state, model::Budget};
 use health_http::{HealthService, admin::AdminServer, axum::ConnectionCloseLayer};
 use health_postgres::PostgresStore;
 use health_shutdown::{CriticalPolicy, Shutdown};
@@ -64,6 +64,31 @@ pub(crate) struct Flags {
     /// End when a critical check has failed for this long, one replica after the other
     #[arg(long, value_parser = humantime::parse_duration)]
     restart_after: Option<Duration>,
+    /// Simulate a queue of this length: the check `queue` fails while `max_queue` of the document `limits` is lower
+    #[arg(long, value_name = "LENGTH")]
+    queue: Option<u64>,
+}
+
+/// The shared document `limits`.
+#[derive(serde::Deserialize)]
+#[serde(expecting = "an object with `max_queue`")]
+struct Limits {
+    max_queue: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { max_queue: 1000 }
+    }
+}
+
+impl Limits {
+    fn validate(&self) -> Result<(), String> {
+        match self.max_queue {
+            0 => Err("max_queue must be at least 1".to_owned()),
+            _ => Ok(()),
+        }
+    }
 }
 
 fn percent(text: &str) -> Result<f64, String> {
@@ -101,6 +126,11 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         cluster = cluster.audit_key(read(file)?);
     }
     let cluster = join(cluster, &flags.store).await?;
+    let limits = cluster.config("limits", Limits::validate).await?;
+    if let Some(length) = flags.queue {
+        let fits = move |_| std::future::ready(length <= limits.borrow().max_queue);
+        health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
+    }
     for text in &flags.file_check {
         health.register(file_check(text, cluster.budget(flags.budget))?)?;
     }

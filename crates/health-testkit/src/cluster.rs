@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use health_cluster::{Record, Records, Store, StoreError, Version};
+use health_cluster::{Cluster, Record, Records, Store, StoreError, Version};
+use health_core::{Health, ReporterSpec};
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -41,6 +43,52 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
     members_publish_at_the_same_time(&open).await;
     reads_are_snapshots(store.clone(), &*other).await;
     dropped_calls_block_nothing(&*store, &*other).await;
+}
+
+/// Tests the shared configuration with the largest documents: a refusal, two changes, and an automatic rollback.
+pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
+    let join = async |name| {
+        let health = Health::builder().node_id(name).build();
+        let cluster = Cluster::join(&health, open().await).await.unwrap();
+        let validate = |text: &String| {
+            if text.is_empty() {
+                Err("empty".to_owned())
+            } else {
+                Ok(())
+            }
+        };
+        let text = cluster.config("text", validate).await.unwrap();
+        health.start().unwrap();
+        (health, text)
+    };
+    let mut members = [join("a").await, join("b").await];
+    let command = members[1].0.extension_command("config-set").unwrap();
+    let set = |text: &str, watch_ms: Option<u64>| {
+        command.run(
+            "ada",
+            json!({"name": "text", "document": json!(text).to_string(), "watch_ms": watch_ms}),
+        )
+    };
+    let [good, bad] = ["\"", "\\"].map(|escaped| escaped.repeat(32 * 1024 - 1));
+    let refusal = set("", None).await.unwrap_err().to_string();
+    assert!(refusal.ends_with("`: empty"), "{refusal}");
+    set(&good, None).await.unwrap();
+    set(&bad, Some(600_000)).await.unwrap();
+    for (health, text) in &mut members {
+        timeout(WAIT_LIMIT, text.wait_for(|it| *it == bad))
+            .await
+            .unwrap()
+            .unwrap();
+        // A dropped reporter fails.
+        drop(health.reporter(ReporterSpec::new("worker")));
+    }
+    for (health, text) in &mut members {
+        timeout(WAIT_LIMIT, text.wait_for(|it| *it == good))
+            .await
+            .unwrap()
+            .unwrap();
+        health.stop().await;
+    }
 }
 
 /// Tests that an outage is [`StoreError::Unavailable`], and that the store recovers from it by

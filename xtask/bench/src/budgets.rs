@@ -109,6 +109,16 @@ pub(crate) const OVERLOAD: Figure = figure(
     0.0,
     "",
 );
+pub(crate) const CONFIG_CHANGE: Figure = figure(
+    "a change is active on 100 members, worst of 5",
+    5.0,
+    "intervals",
+);
+pub(crate) const CONFIG_TRAFFIC: Figure = figure(
+    "quiet traffic added by 1,000 audit entries and a 64 KiB document",
+    10.0,
+    "%",
+);
 pub(crate) const SERVER_CPU: Figure =
     without_budget("100 members: CPU of the server", "% of a core");
 pub(crate) const MEMBER_CPU: Figure = figure("100 members: CPU of each member", 0.5, "% of a core");

@@ -36,6 +36,10 @@ impl Connection {
         let request = format!(
             "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: kube-probe/1.33\r\nAccept: */*\r\n{header}\r\n"
         );
+        self.send(&request)
+    }
+
+    fn send(&mut self, request: &str) -> Result<Response> {
         self.stream.write_all(request.as_bytes())?;
         let (mut received, mut chunk) = (Vec::new(), [0; 16 * 1024]);
         loop {
@@ -56,6 +60,23 @@ pub(crate) fn get(address: SocketAddr, path: &str) -> Result<Response> {
     let rest = connection.stream.read(&mut [0])?;
     ensure!(rest == 0, "bytes after the response");
     Ok(response)
+}
+
+/// Runs a command of the admin service.
+pub(crate) fn command(
+    address: SocketAddr,
+    token: &str,
+    name: &str,
+    arguments: &serde_json::Value,
+) -> Result<Response> {
+    let body = arguments.to_string();
+    let headers = format!(
+        "Host: {address}\r\nAuthorization: Bearer {token}\r\nContent-Length: {}",
+        body.len()
+    );
+    Connection::open(address)?.send(&format!(
+        "POST /commands/{name} HTTP/1.1\r\n{headers}\r\n\r\n{body}"
+    ))
 }
 
 /// Parses a response; `None` while it is incomplete.

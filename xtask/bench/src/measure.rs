@@ -3,6 +3,7 @@
 mod binary;
 mod check_run;
 mod clean_clone;
+mod config;
 mod deadline;
 mod events;
 mod faults;
@@ -63,6 +64,7 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("cluster", "traffic", traffic::run, "bytes to the store and to peers, with up to 500 members (3 min)"),
     measurement("cluster", "faults", faults::run, "killed leaders, a locked table, a full pool, a frozen etcd (3 min)"),
     measurement("cluster", "members", members::run, "CPU time of 100 members and their PostgreSQL (40 s)"),
+    measurement("cluster", "config", config::run, "a change on 100 members; traffic with a full audit log (2 min)"),
     measurement("page", "events", events::run, "memory for 1,000 readers of events and a slow one (1 min)"),
     measurement("lag", "lag", lag::run, "CPU time and memory of replication lag monitoring"),
 ];

@@ -205,7 +205,13 @@ async fn open<'a>(
 ) -> Result<(DocumentRecords<'a>, Document), String> {
     let records = DocumentRecords { shared, name };
     if records.cached().is_none() && records.users().is_empty() {
-        let known = Vec::from_iter(shared.lock().config.keys().cloned()).join(", ");
+        let known = shared
+            .lock()
+            .config
+            .keys()
+            .cloned()
+            .collect::<Vec<_>>()
+            .join(", ");
         return Err(format!(
             "no member uses a document `{name}`; known documents: [{known}]"
         ));

@@ -213,7 +213,9 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
             Err(error) => panic!("step {step}: {error}"),
         };
         assert_eq!(
-            Vec::from_iter(verify(&world, &users, step).into_values()),
+            verify(&world, &users, step)
+                .into_values()
+                .collect::<Vec<_>>(),
             expected,
             "step {step}"
         );

@@ -26,3 +26,10 @@ async fn the_store_conforms_with_each_client() {
         cluster::survives_outages(&mut server, open("outages")).await;
     }
 }
+
+#[tokio::test]
+async fn members_share_their_configuration() {
+    let server = start(&[]);
+    wait_for_leader(&server).await;
+    cluster::shares_configuration(async || EtcdStore::connect(&endpoint(&server)).unwrap()).await;
+}

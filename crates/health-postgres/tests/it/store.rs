@@ -209,3 +209,11 @@ async fn a_leader_that_was_replaced_cannot_write() {
     assert_eq!(fenced.unwrap(), 0);
     postgres::end(server);
 }
+
+#[tokio::test]
+async fn members_share_their_configuration() {
+    let server = postgres::start().await;
+    let address = address("app", server.port);
+    cluster::shares_configuration(async || PostgresStore::connect(&address).unwrap()).await;
+    postgres::end(server);
+}

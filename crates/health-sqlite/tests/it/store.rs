@@ -176,3 +176,10 @@ fn a_read_only_file_is_refused() {
         });
     });
 }
+
+#[tokio::test]
+async fn members_share_their_configuration() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    cluster::shares_configuration(async || SqliteStore::open(&path).await.unwrap()).await;
+}
