@@ -150,7 +150,7 @@ impl ClusterBuilder {
         P: Future<Output: JobOutput> + Send + 'static,
     {
         self.on_acquired =
-            Box::new(move |epoch| prepare(epoch).map(|output| output.into_result()).boxed());
+            Box::new(move |epoch| prepare(epoch).map(JobOutput::into_result).boxed());
         self
     }
 

@@ -35,7 +35,7 @@ impl Watchdog {
                 match arming.recv_timeout(pause) {
                     Ok(armed) => break armed,
                     Err(RecvTimeoutError::Timeout) => {
-                        drop(runtime.as_ref().map(|it| it.spawn(async {})))
+                        drop(runtime.as_ref().map(|it| it.spawn(async {})));
                     }
                     Err(RecvTimeoutError::Disconnected) => return,
                 }

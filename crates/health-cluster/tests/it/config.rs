@@ -138,8 +138,8 @@ async fn a_bad_change_gets_a_clear_error_and_changes_nothing() {
             "expected version 3, but version 0",
         ),
         (
-            json!({"document": "1", "name": "limti"}),
-            "`limti`; known documents: [limit]",
+            json!({"document": "1", "name": "limits"}),
+            "`limits`; known documents: [limit]",
         ),
         (json!({"document": "1", "threshold": 0.1}), "needs a watch"),
     ] {
