@@ -2,7 +2,7 @@
 //! They coordinate through a database that the service already has.
 //!
 //! - **One replica does a job**, such as a scheduler or a nightly import: [`Cluster::while_leader`]. If it
-//!   crashes, another one takes over after a lease, by default 3 s; if it shuts down, usually within 100 ms.
+//!   crashes, another one takes over after a lease, usually 3 s; if it shuts down, usually within 100 ms.
 //! - **Every replica knows the others**: which are there, which are ready, and what fails:
 //!   [`Cluster::members`], and `/health/cluster` of `health-http`.
 //! - **A shared outage does not make all replicas unready.** If one replica loses its database, it becomes unready.
