@@ -124,6 +124,8 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     }
     if let Some(file) = &flags.audit_key_file {
         cluster = cluster.audit_key(read(file)?);
+    } else if flags.admin.is_some() {
+        tracing::warn!("commands are logged but not stored; add --audit-key-file");
     }
     let cluster = join(cluster, &flags.store).await?;
     let limits = cluster.config("limits", Limits::validate).await?;

@@ -97,6 +97,14 @@ impl AdminRequest {
         let ProbeTarget::Http { url, socket } = target.parse()? else {
             return Err("the admin service needs http://, https:// or unix:".into());
         };
+        let is_private = socket.is_some()
+            || url.scheme_str() == Some("https")
+            || url.host().is_some_and(is_loopback);
+        if !is_private && !client.insecure {
+            return Err(
+                "http:// would send the token unencrypted; use https://, or --insecure".into(),
+            );
+        }
         let mut url = url.into_parts();
         url.path_and_query = Some(format!("/commands/{name}").try_into()?);
         Ok(Self {
@@ -136,4 +144,9 @@ impl AdminRequest {
             }),
         }
     }
+}
+
+fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }

@@ -75,6 +75,14 @@ pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }
 
+/// Formats a time from the store.
+#[cfg(any(feature = "admin", feature = "config"))]
+pub(crate) fn rfc3339(unix_ms: u64) -> String {
+    // RFC 3339 ends with the year 9999, and an edited record may have any time.
+    let time = Duration::from_millis(unix_ms.min(253_402_300_799_000));
+    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + time).to_string()
+}
+
 fn instant() -> Instant {
     tokio::time::Instant::now().into_std()
 }

@@ -61,6 +61,8 @@ impl Driver {
             let _ = Heartbeats::default()
                 .write(shared, &shared.next_heartbeat())
                 .await;
+            #[cfg(feature = "admin")]
+            let _ = timeout(shared.timings.interval, crate::admin::audit::flush(shared)).await;
             return;
         }
         // If this fails, the other members list this one as unknown.

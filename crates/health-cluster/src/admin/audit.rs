@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::extension::{AuditLog, CommandError, Field, Row, Section};
@@ -10,8 +10,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::chain::{self, Action, Entry, Segments};
+use super::chain::{self, Entry, Segments};
 use super::state::RECENT;
+use crate::clock::rfc3339;
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
@@ -211,7 +212,7 @@ pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, Command
         .flat_map(|(_, entries)| entries);
     let rows = entries.map(|Entry { number, action, .. }| {
         json!({
-            "entry": number, "when": time(action), "member": action.member,
+            "entry": number, "when": rfc3339(action.unix_ms), "member": action.member,
             "who": action.who, "what": action.what, "result": action.result,
         })
     });
@@ -252,13 +253,7 @@ pub(super) fn section(shared: &Shared) -> Option<Section> {
         Row::new(name)
             .message(&action.result)
             .field("who", Field::Text(action.who.clone()))
-            .field("when", Field::Text(time(action)))
+            .field("when", Field::Text(rfc3339(action.unix_ms)))
     });
     (!recent.is_empty()).then(|| Section::new("Recent actions", rows))
-}
-
-fn time(action: &Action) -> String {
-    // RFC 3339 ends with the year 9999, and an edited entry may have any time.
-    let time = Duration::from_millis(action.unix_ms.min(253_402_300_799_000));
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + time).to_string()
 }

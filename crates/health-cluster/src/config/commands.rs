@@ -1,7 +1,6 @@
 //! What operators see and do: the commands, and the rows of the page.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 
 use health_core::extension::{Command, CommandError, Field, Role, Row};
 use serde::Deserialize;
@@ -13,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::document::{Document, Edition, Proposal};
 use super::records::{DocumentRecords, HISTORY};
 use super::watch::absent;
+use crate::clock::rfc3339;
 use crate::roster::Liveness;
 use crate::shared::Shared;
 use crate::store::StoreError;
@@ -37,6 +37,7 @@ struct Set {
 }
 
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Rollback {
     name: String,
     version: u64,
@@ -109,7 +110,7 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
             .await
             .map_err(store_fails)?
         {
-            rows.push(json!({"version": version, "time": time(it.at_ms), "by": it.by, "note": it.note, "document": it.content}));
+            rows.push(json!({"version": version, "time": rfc3339(it.at_ms), "by": it.by, "note": it.note, "document": it.content}));
         }
     }
     Ok(rows.into())
@@ -123,7 +124,7 @@ async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String>
         (Some(ms @ 1..=MAX_WATCH_MS), threshold @ 0.0..1.0) => Some((ms, threshold)),
         _ => {
             return Err(
-                "a watch needs a duration from 1 ms to 1 h, and a threshold from 0 to below 100 %"
+                "a watch needs a duration from 1 ms to 1 h, and a threshold from 0 to below 1"
                     .to_owned(),
             );
         }
@@ -249,7 +250,7 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
         .cached()
         .filter(|it| it.active.version == version)
         .unwrap_or_default();
-    let _ = timeout(timings.interval * 4, async {
+    let _ = timeout(records.vote_timeout(), async {
         while matches!(progress(records, version), (applied, users) if applied < users) {
             sleep(timings.interval / 4).await;
         }
@@ -262,7 +263,7 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
         "applied": applied,
         "members": members,
         "note": document.active.note,
-        "watched_until": document.watch.as_ref().map(|watch| time(watch.deadline_ms)),
+        "watched_until": document.watch.as_ref().map(|watch| rfc3339(watch.deadline_ms)),
     }))
 }
 
@@ -303,8 +304,4 @@ fn progress(records: DocumentRecords<'_>, version: u64) -> (usize, usize) {
 
 fn store_fails(error: impl std::fmt::Display) -> String {
     format!("the store fails: {error}")
-}
-
-fn time(unix_ms: u64) -> String {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
 }

@@ -68,6 +68,8 @@ impl DocumentRecords<'_> {
             return Ok((version, stored));
         }
         let mut restored = Arc::unwrap_or_clone(cached);
+        // The lost record may have aborted the proposal.
+        restored.abort("the store lost the change; check the history".to_owned());
         let version = self.write(version.as_ref(), &mut restored).await?;
         self.audit(&format!(
             "restored version {}, which the store had lost",

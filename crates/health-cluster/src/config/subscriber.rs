@@ -100,7 +100,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         let retries = self
             .retry_at
             .is_some_and(|at| at <= self.shared.clock.now())
-            && self.validator.running_calls() == 0;
+            && self.validator.running_calls() <= 1;
         if self.handled.is_none() && !self.may_start_with(&document) {
             self.reporter
                 .set_unhealthy("waits for the other members to confirm the active version");
@@ -139,7 +139,11 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             .take_if(|(text, _)| Some(text.as_str()) == active.text())
         {
             Some((_, value)) => Ok(value),
-            None => self.validator.parse(active.text()).await,
+            None => self
+                .validator
+                .parse(active.text())
+                .await
+                .unwrap_or_else(Err),
         };
         self.retry_at = value.is_err().then(|| self.shared.clock.now() + RETRY);
         let version = active.version;
@@ -161,7 +165,11 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         self.prepared = None;
         let proposal = document.proposal.as_ref()?;
         let text = proposal.edition.text();
-        let value = self.validator.parse(text).await;
+        let value = match self.validator.parse(text).await {
+            // A member that the active version overloads must not block the way back.
+            Err(_) if proposal.is_rollback => return None,
+            result => result.unwrap_or_else(Err),
+        };
         let refusal = value.as_ref().err().map(|reason| {
             self.shared
                 .redaction

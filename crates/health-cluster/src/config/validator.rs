@@ -27,10 +27,12 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
         Arc::strong_count(&self.0) - 1
     }
 
-    /// The value of `text`. `None` is the default, which is always valid.
-    pub(super) async fn parse(&self, text: Option<&str>) -> Result<T, String> {
+    /// The value of `text`, or why it is invalid. `None` is the default, which is always valid.
+    ///
+    /// The outer error means that the validator gave no result.
+    pub(super) async fn parse(&self, text: Option<&str>) -> Result<Result<T, String>, String> {
         let Some(text) = text.map(str::to_owned) else {
-            return Ok(T::default());
+            return Ok(Ok(T::default()));
         };
         if self.running_calls() >= MAX_THREADS {
             return Err(format!(
@@ -48,7 +50,7 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
         } else {
             run_on_thread(parse).await?
         };
-        result.map_err(|panic| format!("the validator panicked: {panic}"))?
+        Ok(result.unwrap_or_else(|panic| Err(format!("the validator panicked: {panic}"))))
     }
 }
 
