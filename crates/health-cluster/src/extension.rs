@@ -116,8 +116,13 @@ fn rows(state: ClusterState) -> Vec<Row> {
             .map(|height| ("height".to_owned(), Field::Text(height.to_string())));
         let figures = member.figures.into_iter();
         let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
-        let row = Row::new(member.id)
-            .status(member.status)
+        let mut row = Row::new(member.id).status(member.status);
+        if maintenance.is_some() && member.status == CheckStatus::Healthy {
+            row = row
+                .status(CheckStatus::Degraded)
+                .field("state", Field::Text("maintenance".to_owned()));
+        }
+        let row = row
             .message(message)
             .field("role", Field::Text(role.to_owned()))
             .field(

@@ -145,7 +145,10 @@ mod tests {
             selected(&["render", "ready", "render"]),
             ["ready", "render"]
         );
-        assert_eq!(selected(&["cluster"]), ["traffic", "faults", "members"]);
+        assert_eq!(
+            selected(&["cluster"]),
+            ["traffic", "faults", "members", "config"]
+        );
         assert!(select(&["speed".to_owned()]).is_err());
     }
 }

@@ -30,6 +30,22 @@ struct BudgetedCheck {
     published: Option<Duration>,
     /// On how many other members the check fails.
     failing_elsewhere: usize,
+    /// How many results the check had when the shared outage ended.
+    runs_in_outage: Option<u64>,
+}
+
+impl BudgetedCheck {
+    /// Whether `decision` would make the member unready for a result from a shared outage that has ended.
+    fn needs_new_result(&mut self, check: &CheckState, decision: Option<KeptReady>) -> bool {
+        let was_kept = check
+            .kept_ready
+            .is_some_and(|it| it != KeptReady::Undecided);
+        if decision.is_some() || !was_kept || check.reporter || check.effective.is_none() {
+            self.runs_in_outage = None;
+            return false;
+        }
+        check.runs == *self.runs_in_outage.get_or_insert(check.runs) || check.confirmation.is_some()
+    }
 }
 
 impl<'a> Budgets<'a> {
@@ -116,6 +132,8 @@ impl<'a> Budgets<'a> {
                 }
             } else if !me.fails(name) || now < *tracked.published.get_or_insert(now) + grace {
                 self.shared.wake_heartbeats.notify_one();
+            } else if tracked.needs_new_result(&check, decision) {
+                let _ = health.run_now(name).now_or_never();
             } else if decision.is_none()
                 && check.kept_ready.is_some()
                 && source == Some(Source::Summary)

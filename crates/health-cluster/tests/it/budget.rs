@@ -192,6 +192,23 @@ async fn a_new_replica_with_a_wrong_password_is_never_ready() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_last_replica_to_notice_a_recovery_stays_ready() {
+    let replicas = Replica::three(&FaultyStore::default()).await;
+    for fails in [true, false] {
+        for replica in &replicas {
+            replica.set_fails(fails);
+        }
+        for replica in &replicas[..2] {
+            replica.health.run_now("db").await.unwrap();
+        }
+        for _ in 0..100 {
+            sleep(DECISION_TIME / 100).await;
+            assert_eq!(ready(&replicas), [true, true, true]);
+        }
+    }
+}
+
 fn failure(check: &str) -> CriticalFailure {
     CriticalFailure {
         node_id: String::new(),

@@ -2,6 +2,7 @@
 
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::CheckStatus;
+use health_core::extension::Field;
 use health_testkit::log::Log;
 use tokio::time::sleep;
 
@@ -22,6 +23,9 @@ async fn an_unready_leader_hands_over_only_to_a_ready_member() {
     crash(&crashed).await;
     sleep(LEASE * 5).await;
     assert_eq!(a.epoch(), Some(epoch));
+
+    let row = &a_node.extension_sections()["cluster"].rows[1];
+    assert_eq!(row.fields[0].field, Field::Text("maintenance".into()));
 
     b_node.end_maintenance();
     sleep(LEASE).await;
