@@ -2,6 +2,8 @@
 //!
 //! A service needs none of this to register checks and to answer probes.
 
+#[cfg(feature = "deserialize")]
+pub mod duration;
 mod exclusion;
 
 use std::sync::atomic::Ordering;
