@@ -492,6 +492,24 @@ tests:
               description: "Their histories differ: the leader was restored from older data, or there are two leaders. Promote no node until you know which data are right."
       - { alertname: HealthLagFollowerAhead, eval_time: 4m, exp_alerts: [] }
 
+  - name: a lag source that fails for minutes, and one that fails once
+    interval: 15s
+    input_series:
+      - series: health_lag_source_up{instance="a", leader="db1"}
+        values: 1 1 0x9 1x20
+      - series: health_lag_source_up{instance="a", leader="db2"}
+        values: 1 1 0 1x20
+    alert_rule_test:
+      - { alertname: HealthLagSourceDown, eval_time: 45s, exp_alerts: [] }
+      - alertname: HealthLagSourceDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a, leader: db1 }
+            exp_annotations:
+              summary: "a cannot read the replication lag of db1"
+              description: "Check whether the server runs and can be reached. The check `lag` has the error."
+      - { alertname: HealthLagSourceDown, eval_time: 4m, exp_alerts: [] }
+
   - name: samples that are refused continually, once, and every 4 min
     interval: 30s
     input_series:

@@ -181,6 +181,15 @@ groups:
           summary: "replication lag of {{ $labels.follower }} is unknown: {{ $labels.instance }} gets no samples"
           description: "Check whether the follower and its leader run, and whether {{ $labels.instance }} can reach them."
 
+      # A source that has never responded has no followers, so HealthLagNoData cannot fire.
+      - alert: HealthLagSourceDown
+        expr: health_lag_source_up == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the replication lag of {{ $labels.leader }}"
+          description: "Check whether the server runs and can be reached. The check `lag` has the error."
+
       - alert: HealthLagFollowerAhead
         expr: health_lag_condition{condition="follower_ahead"} == 1
         for: 30s

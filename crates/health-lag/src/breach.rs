@@ -42,7 +42,8 @@ impl BreachPredictor {
             Crossing::In { likely, .. } if Some(likely) <= policy.prediction => {
                 let since = *self.since.get_or_insert(at);
                 self.peak = self.peak.max(lag);
-                at.saturating_sub(since) >= policy.pending && lag > self.usual_peak(at)
+                at.saturating_sub(since) >= policy.pending
+                    && lag > self.usual_peak(at).max(policy.delay)
             }
             _ => {
                 self.end(at, policy.pending);

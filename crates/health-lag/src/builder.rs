@@ -7,6 +7,7 @@ use health_core::{Health, Registration};
 
 use crate::check;
 use crate::extension::LagExtension;
+use crate::limits::Limits;
 use crate::monitor::LagMonitor;
 use crate::policy::{BuildError, LagPolicy};
 use crate::shared::Shared;
@@ -70,6 +71,19 @@ impl LagMonitorBuilder {
         self
     }
 
+    /// Replaces all limits, for example with those of the service's configuration. Later calls change single
+    /// limits.
+    pub fn policy(mut self, policy: LagPolicy) -> Self {
+        self.policy = policy;
+        self
+    }
+
+    /// Sets other limits for one follower, by the name in its status.
+    pub fn limits(mut self, follower: impl Into<String>, limits: Limits) -> Self {
+        self.policy.followers.insert(follower.into(), limits);
+        self
+    }
+
     /// The lag at which the level becomes warning; see [`LagPolicy::warning`].
     pub fn warning(mut self, lag: Duration) -> Self {
         self.policy.warning = lag;
@@ -80,6 +94,18 @@ impl LagMonitorBuilder {
     /// at that level, see [`check`](Self::check).
     pub fn critical(mut self, lag: Duration) -> Self {
         self.policy.critical = lag;
+        self
+    }
+
+    /// The backlog at which the level becomes warning, in bytes or entries; see [`LagPolicy::warning_backlog`].
+    pub fn warning_backlog(mut self, size: u64) -> Self {
+        self.policy.warning_backlog = Some(size);
+        self
+    }
+
+    /// The backlog at which the level becomes critical, in bytes or entries; see [`LagPolicy::warning_backlog`].
+    pub fn critical_backlog(mut self, size: u64) -> Self {
+        self.policy.critical_backlog = Some(size);
         self
     }
 

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::level::{Condition, Conditions, Level};
 use crate::monitor::LagMonitor;
-use crate::sample::Lag;
+use crate::sample::Evidence;
 use crate::source::PollState;
 use crate::status::FollowerStatus;
 
@@ -89,7 +89,7 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     if status.lag.is_none() || status.level == Level::Critical || failing.into_iter().any(has) {
         return Status::Unhealthy;
     }
-    let unknown = !matches!(status.lag, Some(Lag::Exact(_)));
+    let unknown = status.evidence == Some(Evidence::Incomplete) || status.source_error.is_some();
     if status.level == Level::Warning
         || status.breach_predicted
         || unknown

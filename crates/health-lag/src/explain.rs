@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::alerts::{AlertEvent, AlertKind};
 use crate::forecast::Crossing;
 use crate::level::{Condition, Level};
-use crate::sample::Lag;
+use crate::sample::{Evidence, Lag};
 use crate::status::FollowerStatus;
 
 /// A lag that changes by less than this per second is steady, in seconds.
@@ -67,8 +67,9 @@ impl FollowerStatus {
     /// The status in words: `lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)`.
     pub fn explain(&self) -> String {
         let has = |condition| self.conditions.has(condition);
-        let source_error = self.source_error.as_deref();
-        let because = source_error.map_or_else(String::new, |error| format!(" ({error})"));
+        let because = self
+            .cause()
+            .map_or_else(String::new, |cause| format!(" ({cause})"));
         if self.samples == 0 {
             return if has(Condition::NoData) {
                 format!(
@@ -80,7 +81,9 @@ impl FollowerStatus {
             };
         }
         let mut words = Vec::new();
-        if has(Condition::Stalled) {
+        if self.stopped {
+            words.push("stopped".to_owned());
+        } else if has(Condition::Stalled) {
             let quiet = self.no_progress.unwrap_or_default();
             words.push(format!("stalled for {}", DisplayDuration(quiet)));
         }
@@ -90,17 +93,24 @@ impl FollowerStatus {
         if has(Condition::Reset) {
             words.push("reset".to_owned());
         }
-        let caught_up = (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0));
+        let caught_up =
+            !self.stopped && (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0));
         words.extend(self.lag.map(|lag| match lag {
             _ if caught_up => "caught up".to_owned(),
             Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
+            Lag::AtLeast(bound) if self.evidence == Some(Evidence::Unprovable) => {
+                format!("lag at least {}, unproven", DisplayDuration(bound))
+            }
             Lag::AtLeast(Duration::ZERO) => {
                 let behind = self.behind.unwrap_or(0);
                 format!("{behind} behind, lag not known yet")
             }
             Lag::AtLeast(bound) => format!("lag at least {}", DisplayDuration(bound)),
         }));
-        if has(Condition::NoData) {
+        if let Some((backlog, limit)) = self.backlog.zip(self.backlog_limit) {
+            words.push(format!("backlog {backlog}, limit {limit}"));
+        }
+        if has(Condition::NoData) || self.source_error.is_some() {
             let age = self.last_sample_age.unwrap_or(self.silence);
             let last = words.join(", ");
             return format!(
@@ -112,7 +122,16 @@ impl FollowerStatus {
         if !caught_up || self.breach_predicted {
             words.extend(self.trend());
         }
-        words.join(", ")
+        words.join(", ") + &because
+    }
+
+    fn cause(&self) -> Option<&str> {
+        let is_blocked = self.conditions.has(Condition::Stalled)
+            && !self.stopped
+            && self.not_received == Some(0);
+        let blocked = "it receives the log but does not apply it; check whether replay is paused, delayed or blocked";
+        let reported = self.source_error.as_deref().or(self.remark.as_deref());
+        reported.or(is_blocked.then_some(blocked))
     }
 
     fn trend(&self) -> Vec<String> {
@@ -188,7 +207,11 @@ mod tests {
             conditions: Conditions::default(),
             lasted: Duration::ZERO,
             lag,
+            evidence: None,
+            stopped: false,
             behind: Some(7),
+            backlog: Some(7),
+            backlog_limit: None,
             not_received: None,
             rates: None,
             growth: None,
@@ -196,6 +219,8 @@ mod tests {
             last_sample_age: Some(secs(42.0)),
             silence: secs(42.0),
             source_error: None,
+            remark: None,
+            warning: secs(5.0),
             critical: secs(30.0),
             breach: Crossing::Never,
             breach_predicted: false,
@@ -325,8 +350,10 @@ mod tests {
                 failed(with(Condition::NoData, exact(12.3))),
                 "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
             ),
-            // A failed poll alone does not matter.
-            (failed(exact(12.3)), "lag 12.3 s"),
+            (
+                failed(exact(12.3)),
+                "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
+            ),
             (
                 with(Condition::NoData, exact(12.3)),
                 "no sample for 42 s, the last one had lag 12.3 s",

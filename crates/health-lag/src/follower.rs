@@ -10,7 +10,7 @@ use crate::alerts::ActiveAlert;
 use crate::forecast::Forecast;
 use crate::sample::{Sample, SampleError, lag_from_seconds};
 use crate::shared::{FollowerEntry, RegisteredState, Shared, lock};
-use crate::source::SourceError;
+use crate::source::{SourceError, short_message};
 use crate::status::FollowerStatus;
 use crate::tracker::{FollowerTracker, Measurement};
 
@@ -187,7 +187,7 @@ impl Follower {
             let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
             self.shared.now().max(next.unwrap_or_default())
         });
-        let observed = tracker.observe(at, measurement, &mut lock(leader), &self.shared.policy);
+        let observed = tracker.observe(at, measurement, &mut lock(leader), &self.entry.policy);
         let counter = match observed {
             Ok(_) => &self.shared.samples,
             Err(_) => &self.shared.refused,
@@ -197,7 +197,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Reports why there is no sample now. The status shows it once the follower has no data.
+    /// Reports why there is no sample now. Until its next sample the follower is at least degraded.
     /// Credentials are removed, and the first 256 bytes of the message are kept.
     ///
     /// ```
@@ -215,8 +215,18 @@ impl Follower {
     /// ```
     pub fn failed(&self, error: &SourceError) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
-            tracker.source_error = Some(error.short_message(&self.shared.redaction));
+            tracker.source_error = Some(short_message(&self.shared.redaction, error.message()));
         }
+    }
+
+    pub(crate) fn set_remark(&self, remark: Option<&str>) {
+        if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
+            tracker.remark = remark.map(|it| short_message(&self.shared.redaction, it));
+        }
+    }
+
+    pub(crate) fn is_registered(&self) -> bool {
+        lock(&self.entry.state).is_some()
     }
 
     /// The status now; `None` if the follower is no longer registered.
@@ -226,8 +236,7 @@ impl Follower {
 
     /// Like [`status`](Self::status), at the given time.
     pub fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
-        let policy = &self.shared.policy;
-        self.inspect_at(now, |tracker| self.entry.status(tracker, now, policy))
+        self.inspect_at(now, |tracker| self.entry.status(tracker, now))
     }
 
     /// Reads the state of the follower as it is at `now`.
@@ -238,7 +247,7 @@ impl Follower {
     ) -> Option<R> {
         let mut state = lock(&self.entry.state);
         let RegisteredState { tracker, .. } = state.as_mut()?;
-        let changes = tracker.advance(now, &self.shared.policy);
+        let changes = tracker.advance(now, &self.entry.policy);
         self.shared.report(&self.entry, tracker, &changes, now);
         Some(inspect(tracker))
     }
@@ -265,7 +274,8 @@ impl Follower {
         active.unwrap_or_default()
     }
 
-    /// Removes the follower from its monitor, and resolves its alerts.
+    /// Removes the follower from its monitor, and resolves its alerts. This retires a lost follower. A polled
+    /// follower returns if its source names it, or if it is [expected](crate::Poller::expect).
     pub fn unregister(&self) {
         self.unregister_at(self.shared.now());
     }

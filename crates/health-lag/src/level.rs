@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::convert::float;
 use crate::policy::LagPolicy;
-use crate::sample::Lag;
+use crate::sample::{Evidence, Lag};
 
 /// After this many sampling intervals without progress a follower is stalled, and without a sample
 /// it has no data.
@@ -41,11 +42,15 @@ impl Level {
         }
     }
 
-    /// The level of a lag, with the limits multiplied by `factor`.
-    fn from_lag(lag: Duration, policy: &LagPolicy, factor: f64) -> Self {
-        if lag >= policy.critical.mul_f64(factor) {
+    /// The level of a lag and a backlog, with the limits multiplied by `factor`.
+    fn of(observation: &Observation, policy: &LagPolicy, factor: f64) -> Self {
+        let reaches = |lag: Duration, backlog: Option<u64>| {
+            observation.lag.duration() >= lag.mul_f64(factor)
+                || backlog.is_some_and(|it| float(observation.backlog) >= float(it) * factor)
+        };
+        if reaches(policy.critical, policy.critical_backlog) {
             Self::Critical
-        } else if lag >= policy.warning.mul_f64(factor) {
+        } else if reaches(policy.warning, policy.warning_backlog) {
             Self::Warning
         } else {
             Self::Normal
@@ -59,7 +64,7 @@ impl Level {
 #[non_exhaustive]
 pub enum Condition {
     /// The follower is behind and has made no progress for 10 s by default, or for 3 intervals between
-    /// samples if that is longer.
+    /// samples if that is longer. A [stopped](crate::Sample::stopped()) follower is stalled at once.
     Stalled,
     /// No sample has arrived for 10 s by default, or for 3 intervals if that is longer.
     NoData,
@@ -157,14 +162,18 @@ pub struct FollowerState {
 
 /// The values of a sample that determine the state.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct Observation {
     pub(crate) at: Duration,
     pub(crate) lag: Lag,
+    pub(crate) evidence: Evidence,
+    pub(crate) backlog: u64,
     pub(crate) applied: u64,
     /// Only a move of `applied` by more than this is progress.
     pub(crate) tolerance: u64,
     pub(crate) is_behind: bool,
     pub(crate) is_ahead: bool,
+    pub(crate) is_stopped: bool,
     /// Earlier samples no longer count.
     pub(crate) reset: bool,
 }
@@ -229,14 +238,13 @@ impl StateTracker {
             _ => Some(0),
         };
 
-        let lag = observation.lag.duration();
-        let is_known = matches!(observation.lag, Lag::Exact(_)) && !observation.is_ahead;
-        let reached = Level::from_lag(lag, policy, 1.0);
+        let is_known = observation.evidence != Evidence::Incomplete && !observation.is_ahead;
+        let reached = Level::of(observation, policy, 1.0);
         let level = match self.state.level {
             _ if observation.reset => reached,
-            // A level ends below its limit, and a lower bound does not end it.
+            // A level ends below its limit, and only if the lag is known.
             level if is_known => {
-                reached.max(level.min(Level::from_lag(lag, policy, 1.0 - policy.hysteresis)))
+                reached.max(level.min(Level::of(observation, policy, 1.0 - policy.hysteresis)))
             }
             level => reached.max(level),
         };
@@ -245,11 +253,12 @@ impl StateTracker {
                 .unwrap_or_default()
                 .saturating_mul(MISSED_INTERVALS),
         );
-        let is_stalled = self
-            .no_progress
-            .is_some_and(|since| observation.at.saturating_sub(since) >= stalled);
+        let is_stalled = observation.lag.duration() >= policy.delay
+            && self
+                .no_progress
+                .is_some_and(|since| observation.at.saturating_sub(since) >= stalled);
         let mut conditions = self.state.conditions.without(Condition::NoData);
-        conditions.set(Condition::Stalled, is_stalled);
+        conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);
         conditions.set(Condition::FollowerAhead, observation.is_ahead);
         if observation.reset {
             conditions = conditions.with(Condition::Reset);
@@ -365,6 +374,12 @@ mod tests {
             at,
             lag,
             applied,
+            evidence: match lag {
+                Lag::Exact(_) => Evidence::Leader,
+                Lag::AtLeast(_) => Evidence::Incomplete,
+            },
+            backlog: 0,
+            is_stopped: false,
             tolerance: 0,
             is_behind: leader > applied,
             is_ahead: applied > leader,

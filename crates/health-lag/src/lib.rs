@@ -33,13 +33,14 @@
 //! # How it works
 //!
 //! - **Lag** is the age of the oldest entry that is not applied yet. It follows from positions, and
-//!   from when the leader was at which position. Beyond the known history of the leader the lag is a
-//!   lower bound.
+//!   from when the leader was at which position.
+//! - "Caught up" needs [`Evidence`] from the leader. Without it the lag is a lower bound.
 //! - **Level** and [`Condition`] are separate: a follower may be stalled at a normal lag.
-//! - A follower without samples has no data, which is unhealthy.
+//! - A follower without samples has no data, which is unhealthy. A lost follower stays until it is retired.
 //! - **Forecasts** answer "if it goes on like this, when?". They extend the current pace. While the pace
 //!   does not change, neither do they.
 //! - Memory is bounded: less than 2 KiB for a follower and 16 KiB for a leader, at any rate of samples.
+//!   A follower with unproven samples counts as both.
 //!
 //! # Sources
 //!
@@ -66,23 +67,24 @@
 //!
 //! | check | a follower | a source |
 //! |---|---|---|
-//! | unhealthy | critical lag, stalled, ahead of its leader, no data | has never responded, or fails for [`LagPolicy::silence`] |
-//! | degraded | warning, predicted breach, reset, lag not known yet | its last poll failed, or the monitor refused a follower |
+//! | unhealthy | critical lag or backlog, stalled, stopped, ahead of its leader, no data | has never responded, or fails for [`LagPolicy::silence`] |
+//! | degraded | warning, predicted breach, reset, lag not known yet, missing in the last poll | its last poll failed, or the monitor refused a follower |
 //!
-//! Otherwise the check is healthy, also without followers. [`Poller::expect`] requires a follower.
+//! Otherwise the check is healthy, also without followers. [`Poller::expect`] and [`Poller::min_followers`]
+//! require followers. [`Limits`] can be set per follower.
 //!
 //! # Metrics
 //!
 //! | metric | kind | meaning |
 //! |---|---|---|
-//! | `health_lag_seconds{follower}` | gauge | the lag at the last sample; absent while it is not known |
+//! | `health_lag_seconds{follower}` | gauge | the lag at the last sample, or its lower bound; absent while it is not known |
 //! | `health_lag_behind{follower}` | gauge | positions or entries not applied yet |
 //! | `health_lag_level{follower}` | gauge | 0 normal, 1 warning, 2 critical |
 //! | `health_lag_condition{follower,condition}` | gauge | 1 while it holds, else 0 |
 //! | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
 //! | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
 //! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current pace; 0 if it is, absent if it will not be |
-//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases; absent while the lag is not known exactly |
+//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases; absent while the lag is not known |
 //! | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
 //! | `health_lag_max_seconds` | gauge | the maximum of the known lags |
 //! | `health_lag_followers_not_shown` | gauge | followers without series of their own |
@@ -98,6 +100,7 @@
 //! | feature | brings | crates it adds on Linux |
 //! |---|---|---|
 //! | (none) | everything that is not listed below | none besides those of `health-core` |
+//! | `deserialize` | [`LagPolicy`] from the service's configuration | 1: `humantime` |
 //! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
 //!
 //! # Known limits
@@ -118,6 +121,7 @@ mod extension;
 mod follower;
 mod forecast;
 mod level;
+mod limits;
 mod logging;
 mod metrics;
 mod monitor;
@@ -143,11 +147,12 @@ pub use events::{LagEvent, LagSubscription, Transition};
 pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
 pub use forecast::{Crossing, Forecast};
 pub use level::{Condition, Conditions, FollowerState, Level};
+pub use limits::Limits;
 pub use monitor::{Alerts, LagMonitor};
 pub use policy::{BuildError, LagPolicy};
 pub use polling::{PollError, PollWatch, Poller, Polling};
 pub use rates::Rates;
-pub use sample::{Lag, Sample, SampleError};
+pub use sample::{Evidence, Lag, Sample, SampleError};
 pub use source::{FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError};
 pub use statistics::Statistics;
 pub use status::FollowerStatus;

@@ -106,7 +106,11 @@ impl LagMonitor {
             return Err(RegisterFollowerError::Full);
         }
         let shared_leader = registry.leader(leader.as_ref());
-        let entry = Arc::new(FollowerEntry::new(name, leader, shared_leader, now));
+        let policy = &self.shared.policy;
+        let policy = policy
+            .for_follower(&name)
+            .map_or_else(|| Arc::clone(policy), Arc::new);
+        let entry = Arc::new(FollowerEntry::new(name, leader, shared_leader, policy, now));
         registry
             .followers
             .insert(Arc::clone(&entry.name), Arc::clone(&entry));

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use openraft::{Node, NodeId, RaftMetrics};
+use openraft::{Node, NodeId, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use crate::clock;
@@ -22,7 +22,9 @@ use crate::source::{FollowerReading, LagSource, Readings};
 /// The name of a follower is its id. A follower that has never answered the leader has no data. A
 /// node that is not the leader reports no followers, so poll every node. If a quorum has not
 /// answered the leader for 10 s, or its metrics have not changed for 10 s, it may have lost its
-/// leadership, and the poll fails. `openraft` 0.9 does not report when a follower last answered. So
+/// leadership, and the poll fails. It also fails while the node is a candidate.
+///
+/// `openraft` 0.9 does not report when a follower last answered. So
 /// a follower that fails while nothing is written is noticed at the next entry. Detail: `leader`.
 ///
 /// ```
@@ -76,6 +78,11 @@ fn readings<NID: NodeId, N: Node>(
     if let Err(fatal) = &metrics.running_state {
         let stopped = SourceError::new("the raft node has stopped; see its log, and restart it");
         return Err(stopped.with_error(fatal.to_string()));
+    }
+    if metrics.state == ServerState::Candidate {
+        return Err(SourceError::new(
+            "the raft node has no leader; check the other nodes and the network",
+        ));
     }
     let readings = Readings::new().complete();
     let Some(replication) = &metrics.replication else {
@@ -199,6 +206,10 @@ mod tests {
             (
                 change(|it| it.running_state = Err(Fatal::Panicked)),
                 "has stopped",
+            ),
+            (
+                change(|it| it.state = ServerState::Candidate),
+                "has no leader",
             ),
         ] {
             let error = changed.unwrap_err();

@@ -1,49 +1,113 @@
 //! The limits of a monitor, and their validation.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+#[cfg(feature = "deserialize")]
+use health_core::integration::duration::deserialize as duration;
 use serde::Serialize;
 
 use crate::convert::{optional_seconds, seconds};
+use crate::limits::Limits;
 
 /// The longest time that a policy accepts: 10 years.
 const MAX_DURATION: Duration = Duration::from_hours(24 * 3_653);
 
-/// The limits of a monitor. [`LagMonitorBuilder`](crate::LagMonitorBuilder) sets them.
+/// The limits of a monitor. [`LagMonitorBuilder`](crate::LagMonitorBuilder) sets and validates them.
+///
+/// # Examples
+///
+/// With the feature `deserialize` they can be part of the service's configuration. A missing key has its
+/// default, and an unknown key is an error.
+///
+/// ```
+/// # #[cfg(feature = "deserialize")] {
+/// use health_lag::{LagMonitor, LagPolicy};
+///
+/// let policy: LagPolicy = serde_json::from_str(
+///     r#"{"warning": "2s", "followers": {"delayed": {"warning": "65m", "critical": "2h"}}}"#,
+/// )?;
+/// # let health = health_core::Health::new();
+/// let monitor = LagMonitor::builder(&health).policy(policy).build()?;
+/// assert_eq!(monitor.policy().warning.as_secs(), 2);
+/// # }
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[cfg_attr(
+    feature = "deserialize",
+    derive(serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
 #[non_exhaustive]
 pub struct LagPolicy {
     /// The lag at which the level becomes warning; 5 s by default.
-    #[serde(serialize_with = "seconds", rename = "warning_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "warning_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub warning: Duration,
     /// The lag at which the level becomes critical; 30 s by default.
-    #[serde(serialize_with = "seconds", rename = "critical_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "critical_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub critical: Duration,
+    /// The backlog at which the level becomes warning; none by default. The backlog is what the follower has
+    /// not applied, or what the leader retains for it if that is more. Its unit is that of the positions: bytes
+    /// for PostgreSQL and Redis.
+    pub warning_backlog: Option<u64>,
+    /// The backlog at which the level becomes critical; none by default.
+    pub critical_backlog: Option<u64>,
+    /// Other limits for some followers, by the name in their status.
+    pub followers: BTreeMap<String, Limits>,
     /// A level ends once the lag is this share below its limit; 0.1 by default.
     pub hysteresis: f64,
     /// A follower that is behind and makes no progress for this time, and for 3 intervals between
     /// samples, is stalled; 10 s by default.
-    #[serde(serialize_with = "seconds", rename = "stalled_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "stalled_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub stalled: Duration,
     /// A follower without a sample for this time, and for 3 intervals, has no data; 10 s by default.
     /// Before the second sample an interval of 10 s is assumed.
-    #[serde(serialize_with = "seconds", rename = "silence_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "silence_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub silence: Duration,
     /// A warning, a predicted breach and a follower ahead of its leader fire once they have held for
     /// this time; 2 s by default. A critical lag, a stall and missing data fire at once.
-    #[serde(serialize_with = "seconds", rename = "pending_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "pending_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub pending: Duration,
     /// A firing alert resolves once its condition has been over for this time; 5 s by default.
-    #[serde(serialize_with = "seconds", rename = "resolve_after_seconds")]
+    #[serde(
+        serialize_with = "seconds",
+        rename(serialize = "resolve_after_seconds")
+    )]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub resolve_after: Duration,
     /// After an alert fired or escalated, it does not fire again for this time unless it is worse;
     /// 60 s by default. If the condition still holds after the cooldown, the alert fires again.
-    #[serde(serialize_with = "seconds", rename = "cooldown_seconds")]
+    #[serde(serialize_with = "seconds", rename(serialize = "cooldown_seconds"))]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub cooldown: Duration,
     /// A breach of the critical limit is predicted up to this time ahead; 60 s by default, `None` for
-    /// no predictions.
-    #[serde(serialize_with = "optional_seconds", rename = "prediction_seconds")]
+    /// no predictions (`"off"` in a configuration).
+    #[serde(
+        serialize_with = "optional_seconds",
+        rename(serialize = "prediction_seconds")
+    )]
+    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration_or_off"))]
     pub prediction: Option<Duration>,
+    /// Up to this lag a follower may stand still on purpose.
+    #[serde(skip)]
+    pub(crate) delay: Duration,
+}
+
+#[cfg(feature = "deserialize")]
+fn duration_or_off<'de, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Duration>, D::Error> {
+    use serde::de::{Deserialize, IntoDeserializer};
+    match String::deserialize(from)?.as_str() {
+        "off" => Ok(None),
+        text => duration(text.into_deserializer()),
+    }
 }
 
 impl Default for LagPolicy {
@@ -51,6 +115,10 @@ impl Default for LagPolicy {
         Self {
             warning: Duration::from_secs(5),
             critical: Duration::from_secs(30),
+            warning_backlog: None,
+            critical_backlog: None,
+            followers: BTreeMap::new(),
+            delay: Duration::ZERO,
             hysteresis: 0.1,
             stalled: Duration::from_secs(10),
             silence: Duration::from_secs(10),
@@ -63,6 +131,26 @@ impl Default for LagPolicy {
 }
 
 impl LagPolicy {
+    /// The policy of a follower that has other limits.
+    pub(crate) fn for_follower(&self, name: &str) -> Option<Self> {
+        self.followers.get(name).map(|limits| self.with(limits))
+    }
+
+    fn with(&self, limits: &Limits) -> Self {
+        Self {
+            warning: limits.warning.unwrap_or(self.warning),
+            critical: limits.critical.unwrap_or(self.critical),
+            warning_backlog: limits.warning_backlog.or(self.warning_backlog),
+            critical_backlog: limits.critical_backlog.or(self.critical_backlog),
+            followers: BTreeMap::new(),
+            delay: limits
+                .warning
+                .filter(|it| *it > self.warning)
+                .unwrap_or_default(),
+            ..*self
+        }
+    }
+
     /// Lags that differ by less than this count as equal in a forecast, in seconds.
     pub(crate) fn tolerance(&self) -> f64 {
         self.warning.as_secs_f64() / 20.0
@@ -93,7 +181,22 @@ impl LagPolicy {
         if !(0.0..=0.9).contains(&self.hysteresis) {
             return Err(BuildError::Hysteresis(self.hysteresis));
         }
-        Ok(())
+        let backlogs = [Some(0), self.warning_backlog, self.critical_backlog];
+        if !backlogs
+            .iter()
+            .flatten()
+            .is_sorted_by(|lower, higher| lower < higher)
+        {
+            return Err(BuildError::Backlog);
+        }
+        self.followers.iter().try_for_each(|(name, limits)| {
+            self.with(limits)
+                .validate()
+                .map_err(|error| BuildError::Follower {
+                    name: name.clone(),
+                    error: Box::new(error),
+                })
+        })
     }
 }
 
@@ -116,6 +219,19 @@ pub enum BuildError {
         warning: Duration,
         /// The critical limit.
         critical: Duration,
+    },
+    /// A limit on the backlog is zero, or the warning limit is not below the critical one.
+    #[error(
+        "limits on the backlog must be more than 0, and the warning limit below the critical one"
+    )]
+    Backlog,
+    /// The limits of one follower are invalid.
+    #[error("follower `{name}`: {error}")]
+    Follower {
+        /// The name of the follower.
+        name: String,
+        /// What is wrong with its limits.
+        error: Box<BuildError>,
     },
     /// The hysteresis is out of range.
     #[error("the hysteresis is {0}; it must be from 0 to 0.9")]
@@ -158,6 +274,13 @@ mod tests {
                 "predictions",
             ),
             (refused(|it| it.cooldown = Duration::MAX), "cooldown"),
+            (refused(|it| it.critical_backlog = Some(0)), "backlog"),
+            (
+                refused(|it| {
+                    it.followers = [("b".to_owned(), Limits::new().warning(it.critical))].into()
+                }),
+                "`b`: the warning limit",
+            ),
         ] {
             assert!(error.contains(word), "{error}");
         }

@@ -1,6 +1,7 @@
 //! Polls a source, and pushes what it returns into a monitor.
 
 mod followers;
+mod group;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,9 +28,12 @@ const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(10);
 impl LagMonitor {
     /// Polls a source for the followers of a leader.
     ///
-    /// A follower is registered when the source names it for the first time. It is unregistered once the
-    /// source has not named it for an hour, or at once if the source reports a
-    /// [complete](Readings::complete) list. While polls fail, the followers have no data, and their
+    /// A follower is registered when the source names it for the first time. A follower that the source no
+    /// longer names is lost: it has no data until it returns, or until
+    /// [`Follower::unregister`](crate::Follower::unregister) or [`Poller::retire_after`] retires it. Followers
+    /// that share a name are monitored as one: the slowest counts, and losing one of them is noticed.
+    ///
+    /// While polls fail, the followers have no data, and their
     /// status shows the reason. In names, characters that the monitor does not allow become `_`.
     /// A source may have 10,000 followers. Further ones, and those whose name is taken, degrade the check.
     ///
@@ -82,9 +86,23 @@ pub struct Poller {
 
 impl Poller {
     /// Adds a required follower. It has no data while the source does not name it, and stays
-    /// registered.
+    /// registered unless it is [promoted](Readings::promoted).
     pub fn expect(mut self, follower: impl Into<String>) -> Self {
         self.expected.insert(follower.into());
+        self
+    }
+
+    /// Requires this many followers, whatever their names; none by default. While the source names fewer, the
+    /// monitor has a follower `missing:<leader>` without data, which fails the check and raises an alert.
+    pub fn min_followers(mut self, count: usize) -> Self {
+        self.followers.min_followers = count;
+        self
+    }
+
+    /// Retires a follower that has been lost for this time; never by default. Use it together with
+    /// [`min_followers`](Self::min_followers) where replacements get new names.
+    pub fn retire_after(mut self, time: Duration) -> Self {
+        self.followers.retire_after = time;
         self
     }
 
@@ -178,6 +196,9 @@ impl Poller {
                     failures = 0;
                     state.error = None;
                     state.leader = readings.leader.or(state.leader);
+                    state.promoted = readings
+                        .promoted_follower()
+                        .map(|it| shared.redaction.line(it));
                     state.succeeded_at = Some(shared.now());
                     (state.followers, state.unmonitored) = self.followers.update(readings, end);
                     (begin + self.interval).max(end)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sample::{Lag, Sample};
+use crate::sample::{Evidence, Lag, Sample};
 use crate::timeline::PositionTimeline;
 
 /// A history that no sample has confirmed for this long is replaced by that of the next sample.
@@ -15,12 +15,15 @@ pub(crate) struct PreviousSample {
     epoch: u64,
     leader: u64,
     applied: u64,
+    /// The follower has applied all entries that end before this position.
+    reached: u64,
 }
 
 /// The lag at a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MeasuredLag {
     pub(crate) lag: Lag,
+    pub(crate) evidence: Evidence,
     /// The sample begins a new history: the follower's earlier samples no longer count.
     pub(crate) reset: bool,
 }
@@ -62,33 +65,46 @@ impl Leader {
         {
             self.restart(sample.epoch, at);
         }
-        let lag = self.lag(sample, at);
+        let is_current = self.epoch == Some(sample.epoch);
+        if is_current {
+            self.observe(sample, at);
+        }
+        let reset = before.is_some_and(|it| {
+            changed_epoch || it.generation != self.generation || sample.applied < it.applied
+        });
+        // The age of a partial entry counts from when the leader completes it.
+        let reached = match before {
+            _ if sample.partial_entry => sample.leader,
+            Some(before) if !reset => before.reached.max(sample.applied),
+            _ => sample.applied,
+        };
         *previous = Some(PreviousSample {
             generation: self.generation,
             epoch: sample.epoch,
             leader: sample.leader,
             applied: sample.applied,
+            reached,
         });
-        let reset = before.is_some_and(|it| {
-            changed_epoch || it.generation != self.generation || sample.applied < it.applied
-        });
-        MeasuredLag { lag, reset }
+        let by_positions = if is_current {
+            self.timeline.lag(reached, at)
+        } else {
+            // The follower has not applied anything of the current history.
+            Lag::AtLeast(at.saturating_sub(self.started))
+        };
+        let (lag, evidence) = weigh_evidence(by_positions, sample);
+        MeasuredLag {
+            lag,
+            evidence,
+            reset,
+        }
     }
 
-    fn lag(&mut self, sample: &Sample, at: Duration) -> Lag {
-        if self.epoch != Some(sample.epoch) {
-            // The follower has not applied anything of the current history.
-            return Lag::AtLeast(at.saturating_sub(self.started));
-        }
+    fn observe(&mut self, sample: &Sample, at: Duration) {
         if self.timeline.observe(sample.leader, at) {
             self.confirmed = at;
         } else if self.is_unconfirmed(at) {
             self.restart(sample.epoch, at);
             self.timeline.observe(sample.leader, at);
-        }
-        match (self.timeline.lag(sample.applied, at), sample.hint) {
-            (Lag::AtLeast(bound), Some(hint)) if hint >= bound => Lag::Exact(hint),
-            (lag, _) => lag,
         }
     }
 
@@ -102,6 +118,21 @@ impl Leader {
         self.started = at;
         self.confirmed = at;
         self.generation += 1;
+    }
+}
+
+/// Combines the lag that follows from the positions with what the server reports.
+fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
+    match (by_positions, sample.reported_lag) {
+        (lag, reported) if sample.unproven => {
+            let bound = lag.duration().max(reported.unwrap_or_default());
+            (Lag::AtLeast(bound), Evidence::Unprovable)
+        }
+        (Lag::Exact(_), _) => (by_positions, Evidence::Leader),
+        (Lag::AtLeast(bound), Some(reported)) if reported > bound => {
+            (Lag::AtLeast(reported), Evidence::Reported)
+        }
+        (Lag::AtLeast(_), _) => (by_positions, Evidence::Incomplete),
     }
 }
 
@@ -132,23 +163,37 @@ mod tests {
     }
 
     #[test]
-    fn the_lag_at_the_first_sample_is_known_only_from_a_hint() {
-        let mut cluster = Cluster::default();
-        let sample = Sample::new(1_000, 899);
-        assert_eq!(cluster.measure(0, 5, sample), (0.0, false, false));
-        let hinted = sample.hint_seconds(12.5).unwrap();
-        assert_eq!(
-            Cluster::default().measure(0, 5, hinted),
-            (12.5, true, false)
-        );
+    fn only_the_positions_of_the_leader_give_an_exact_lag() {
+        use Evidence::{Incomplete, Leader, Reported, Unprovable};
+        use Lag::{AtLeast, Exact};
+        for (by_positions, unproven, reported, expected) in [
+            (Exact(at(5)), false, Some(99), (Exact(at(5)), Leader)),
+            (AtLeast(at(3)), false, None, (AtLeast(at(3)), Incomplete)),
+            (AtLeast(at(3)), false, Some(1), (AtLeast(at(3)), Incomplete)),
+            (AtLeast(at(3)), false, Some(90), (AtLeast(at(90)), Reported)),
+            (Exact(at(0)), true, None, (AtLeast(at(0)), Unprovable)),
+            (Exact(at(0)), true, Some(70), (AtLeast(at(70)), Unprovable)),
+            (Exact(at(5)), true, Some(1), (AtLeast(at(5)), Unprovable)),
+        ] {
+            let sample = Sample::new(0, 0)
+                .unproven(unproven)
+                .reported_lag(reported.map(at));
+            assert_eq!(weigh_evidence(by_positions, &sample), expected);
+        }
     }
 
     #[test]
-    fn positions_take_precedence_over_a_hint() {
+    fn a_partial_entry_ages_once_it_is_complete() {
         let mut cluster = Cluster::default();
-        cluster.measure(0, 0, Sample::new(0, 0));
-        let sample = Sample::new(100, 50).hint_seconds(99.0).unwrap();
-        assert_eq!(cluster.measure(0, 10, sample), (5.0, true, false));
+        cluster.measure(0, 0, Sample::new(90, 90));
+        for second in 1..15 {
+            let sample = Sample::new(100, 90).partial_entry(true);
+            assert_eq!(cluster.measure(0, second, sample), (0.0, true, false));
+        }
+        assert_eq!(
+            cluster.measure(0, 15, Sample::new(110, 90)),
+            (1.0, true, false)
+        );
     }
 
     #[test]

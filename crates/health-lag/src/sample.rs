@@ -16,6 +16,7 @@ use crate::convert::seconds;
 /// # assert_eq!(sample.behind(), 1_720);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct Sample {
     /// How far the leader has written.
     pub leader: u64,
@@ -25,47 +26,84 @@ pub struct Sample {
     pub received: Option<u64>,
     /// How far the follower has written durably.
     pub flushed: Option<u64>,
-    /// The lag as the server itself reports it. It is used only while the positions give no more than
-    /// a lower bound.
-    pub hint: Option<Duration>,
+    /// How much of its log the leader keeps for the follower.
+    pub retained: Option<u64>,
+    /// The lag as the server reports it.
+    pub reported_lag: Option<Duration>,
+    /// The positions give only a lower bound of the lag.
+    pub unproven: bool,
+    /// The server reports that the follower does not receive, or does not apply.
+    pub stopped: bool,
+    /// Only the start of one entry lies between `applied` and `leader`.
+    pub partial_entry: bool,
     /// The history that the positions belong to: a timeline, a term, a replication id. Positions of
     /// different epochs are not compared.
     pub epoch: u64,
 }
 
 impl Sample {
-    /// A sample of both positions.
+    /// A sample of both positions. Read `leader` from the leader itself, after `applied`; otherwise mark the
+    /// sample as [unproven](Self::unproven()).
     pub fn new(leader: u64, applied: u64) -> Self {
         Self {
             leader,
             applied,
             received: None,
             flushed: None,
-            hint: None,
+            retained: None,
+            reported_lag: None,
+            unproven: false,
+            stopped: false,
+            partial_entry: false,
             epoch: 0,
         }
     }
 
     /// How far the follower has received.
-    pub fn received(mut self, position: u64) -> Self {
-        self.received = Some(position);
+    pub fn received(mut self, position: impl Into<Option<u64>>) -> Self {
+        self.received = position.into();
         self
     }
 
     /// How far the follower has written durably.
-    pub fn flushed(mut self, position: u64) -> Self {
-        self.flushed = Some(position);
+    pub fn flushed(mut self, position: impl Into<Option<u64>>) -> Self {
+        self.flushed = position.into();
         self
     }
 
-    /// The lag in seconds as the server itself reports it.
-    ///
-    /// # Errors
-    ///
-    /// [`SampleError::InvalidLag`] if it is negative or not finite.
-    pub fn hint_seconds(mut self, seconds: f64) -> Result<Self, SampleError> {
-        self.hint = Some(lag_from_seconds(seconds)?);
-        Ok(self)
+    /// How much of its log the leader keeps for the follower, in the unit of the positions. It counts for the
+    /// [limits on the backlog](crate::LagPolicy::warning_backlog).
+    pub fn retained(mut self, size: impl Into<Option<u64>>) -> Self {
+        self.retained = size.into();
+        self
+    }
+
+    /// The lag as the server reports it. It raises a lower bound, and is ignored while the positions give the
+    /// exact lag. The value must stay small while the leader is idle.
+    pub fn reported_lag(mut self, lag: impl Into<Option<Duration>>) -> Self {
+        self.reported_lag = lag.into();
+        self
+    }
+
+    /// Whether the positions give only a lower bound of the lag, for example because `leader` is what the
+    /// follower has received. The follower can then be healthy, but never "caught up".
+    pub fn unproven(mut self, is_unproven: bool) -> Self {
+        self.unproven = is_unproven;
+        self
+    }
+
+    /// Whether the server reports that the follower does not receive, or does not apply. The follower is then
+    /// [stalled](crate::Condition::Stalled) at once, even if it has nothing to apply.
+    pub fn stopped(mut self, is_stopped: bool) -> Self {
+        self.stopped = is_stopped;
+        self
+    }
+
+    /// Whether only the start of one entry lies between `applied` and `leader`. The follower cannot apply that
+    /// entry yet, so it is not behind.
+    pub fn partial_entry(mut self, is_partial: bool) -> Self {
+        self.partial_entry = is_partial;
+        self
     }
 
     /// The history that the positions belong to.
@@ -76,7 +114,15 @@ impl Sample {
 
     /// How much the leader has that the follower has not applied.
     pub fn behind(&self) -> u64 {
-        self.leader.saturating_sub(self.applied)
+        if self.partial_entry {
+            0
+        } else {
+            self.leader.saturating_sub(self.applied)
+        }
+    }
+
+    pub(crate) fn backlog(&self) -> u64 {
+        self.behind().max(self.retained.unwrap_or(0))
     }
 }
 
@@ -99,13 +145,29 @@ pub enum SampleError {
     Unregistered,
 }
 
+/// What a lag is based on. Only the positions of the leader give an [exact](Lag::Exact) lag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Evidence {
+    /// The positions of the leader, or a lag that the service measured.
+    Leader,
+    /// The server's [report](Sample::reported_lag()), until the follower reaches the first position that the
+    /// monitor saw on the leader.
+    Reported,
+    /// The follower has not reached that position, and the server reports no plausible lag.
+    Incomplete,
+    /// The source [cannot prove](Sample::unproven()) the lag, however long it is polled.
+    Unprovable,
+}
+
 /// The age of the oldest entry that is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "seconds", rename_all = "snake_case")]
 pub enum Lag {
     /// Interpolated between two known positions of the leader.
     Exact(#[serde(serialize_with = "seconds")] Duration),
-    /// A lower bound: the entry is older than everything that is known of the leader.
+    /// A lower bound; the [`Evidence`] says why.
     AtLeast(#[serde(serialize_with = "seconds")] Duration),
 }
 

@@ -10,7 +10,6 @@ use health_core::extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, Series};
 use crate::check::{failing_sources, health_status, worst_first};
 use crate::forecast::{Crossing, Forecast};
 use crate::monitor::LagMonitor;
-use crate::policy::LagPolicy;
 use crate::status::FollowerStatus;
 
 /// How far ahead the chart shows the forecast, and in how many steps.
@@ -32,12 +31,7 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration, recent: &mut RecentLa
         let forecasts: Vec<_> = steps
             .filter_map(|horizon| follower.as_ref()?.forecast(horizon))
             .collect();
-        row(
-            status,
-            recent.points(&status.follower, now),
-            &forecasts,
-            monitor.policy(),
-        )
+        row(status, recent.points(&status.follower, now), &forecasts)
     });
     let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
     let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
@@ -77,12 +71,7 @@ impl RecentLags {
     }
 }
 
-fn row(
-    status: &FollowerStatus,
-    points: Vec<[f64; 2]>,
-    forecasts: &[Forecast],
-    policy: &LagPolicy,
-) -> Row {
+fn row(status: &FollowerStatus, points: Vec<[f64; 2]>, forecasts: &[Forecast]) -> Row {
     let mut row = Row::new(&*status.follower)
         .status(CheckStatus::from(Some(health_status(status))))
         .message(status.explain());
@@ -104,8 +93,8 @@ fn row(
             points,
             forecast: forecasts.iter().map(|it| point(it, age)).collect(),
             limits: vec![
-                ("warning".to_owned(), policy.warning.as_secs_f64()),
-                ("critical".to_owned(), policy.critical.as_secs_f64()),
+                ("warning".to_owned(), status.warning.as_secs_f64()),
+                ("critical".to_owned(), status.critical.as_secs_f64()),
             ],
         };
         row = row.field("lag over time", Field::Series(series));

@@ -32,7 +32,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Shared {
     origin: Instant,
     pub(crate) started: SystemTime,
-    pub(crate) policy: LagPolicy,
+    pub(crate) policy: Arc<LagPolicy>,
     pub(crate) registry: Mutex<Registry>,
     alerts: Mutex<AlertLog>,
     pub(crate) events: broadcast::Sender<LagEvent>,
@@ -78,7 +78,7 @@ impl Shared {
         Self {
             origin: clock::instant(),
             started: clock::wall(),
-            policy,
+            policy: Arc::new(policy),
             registry: Mutex::default(),
             alerts: Mutex::new(AlertLog::new(alert_log)),
             events: broadcast::channel(CAPACITY).0,
@@ -140,7 +140,7 @@ impl Shared {
         if changes.alerts.iter().all(Option::is_none) {
             return;
         }
-        let status = entry.status(tracker, at, &self.policy);
+        let status = entry.status(tracker, at);
         for (kind, report) in AlertKind::ALL.into_iter().zip(changes.alerts) {
             let Some((event, level)) = report else {
                 continue;
@@ -174,6 +174,7 @@ impl Shared {
 pub(crate) struct FollowerEntry {
     pub(crate) name: Arc<str>,
     pub(crate) leader: Option<Arc<str>>,
+    pub(crate) policy: Arc<LagPolicy>,
     /// `None` once the follower is unregistered.
     pub(crate) state: Mutex<Option<RegisteredState>>,
 }
@@ -189,12 +190,14 @@ impl FollowerEntry {
         name: Arc<str>,
         leader_name: Option<Arc<str>>,
         leader: Arc<Mutex<Leader>>,
+        policy: Arc<LagPolicy>,
         now: Duration,
     ) -> Self {
         let tracker = FollowerTracker::new(now);
         Self {
             name,
             leader: leader_name,
+            policy,
             state: Mutex::new(Some(RegisteredState { tracker, leader })),
         }
     }
@@ -210,12 +213,7 @@ impl FollowerEntry {
         true
     }
 
-    pub(crate) fn status(
-        &self,
-        tracker: &FollowerTracker,
-        now: Duration,
-        policy: &LagPolicy,
-    ) -> FollowerStatus {
-        FollowerStatus::new(&self.name, self.leader.as_ref(), tracker, now, policy)
+    pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {
+        FollowerStatus::new(&self.name, self.leader.as_ref(), tracker, now, &self.policy)
     }
 }

@@ -55,6 +55,7 @@ pub struct Readings {
     pub(crate) followers: Vec<FollowerReading>,
     pub(crate) leader: Option<LeaderReading>,
     pub(crate) complete: bool,
+    pub(crate) promoted: Option<String>,
 }
 
 impl Readings {
@@ -75,11 +76,23 @@ impl Readings {
         self
     }
 
-    /// Marks the list of followers as complete: all others are unregistered at once. Without this they
-    /// stay registered, and have no data.
+    /// Marks the list as the configured membership, rather than the connected followers: all others are
+    /// retired at once. A follower that disappears with a change of the leader's epoch is still lost.
     pub fn complete(mut self) -> Self {
         self.complete = true;
         self
+    }
+
+    /// Reports that this follower has become the leader, which retires it, even if it is
+    /// [expected](crate::Poller::expect). Repeat it in each poll.
+    pub fn promoted(mut self, follower: impl Into<String>) -> Self {
+        self.promoted = Some(follower.into());
+        self
+    }
+
+    /// The follower that has become the leader.
+    pub fn promoted_follower(&self) -> Option<&str> {
+        self.promoted.as_deref()
     }
 
     /// The followers.
@@ -101,6 +114,8 @@ pub struct PollState {
     pub leader: Option<LeaderReading>,
     /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
+    /// The follower that has become the leader.
+    pub promoted: Option<String>,
     /// How many followers the monitor refused at the last successful poll.
     pub unmonitored: usize,
     /// When a poll last succeeded, since the monitor was created.
@@ -119,12 +134,13 @@ pub struct LeaderReading {
 
 /// What a poll found out about one follower.
 #[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
 pub struct FollowerReading {
     /// The name of the follower, the same in each poll.
     pub follower: String,
     /// The positions, or why they are not known.
     pub sample: Result<Sample, SourceError>,
-    /// Another problem, in a sentence for operators.
+    /// A known cause of lag, in a sentence for operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
     /// Further details.
@@ -143,7 +159,7 @@ impl FollowerReading {
         }
     }
 
-    /// Another problem, in a sentence for operators.
+    /// Adds a known cause of lag, in a sentence for operators. The check and the alerts show it.
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
         self
@@ -225,11 +241,11 @@ impl SourceError {
             ..self
         }
     }
+}
 
-    /// The message as it is kept with a follower.
-    pub(crate) fn short_message(&self, redaction: &Redaction) -> Arc<str> {
-        redact(redaction, &self.message, MAX_SHORT_MESSAGE).into()
-    }
+/// A message as it is kept with a follower.
+pub(crate) fn short_message(redaction: &Redaction, text: &str) -> Arc<str> {
+    redact(redaction, text, MAX_SHORT_MESSAGE).into()
 }
 
 /// Removes credentials from `text`, and shortens it to `length` bytes.

@@ -10,7 +10,7 @@ use crate::forecast::{Crossing, Trend};
 use crate::level::{Condition, Conditions, Level};
 use crate::policy::LagPolicy;
 use crate::rates::Rates;
-use crate::sample::Lag;
+use crate::sample::{Evidence, Lag};
 use crate::tracker::FollowerTracker;
 
 /// The status of a follower. As JSON, all times are in seconds, as their keys say.
@@ -31,8 +31,17 @@ pub struct FollowerStatus {
     /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
     /// its leader.
     pub lag: Option<Lag>,
+    /// What the lag is based on; `None` before the first sample.
+    pub evidence: Option<Evidence>,
+    /// Whether the server reports that the follower does not receive, or does not apply.
+    pub stopped: bool,
     /// The number of positions or entries that are not applied yet.
     pub behind: Option<u64>,
+    /// The larger of `behind` and the log that the leader retains for the follower.
+    pub backlog: Option<u64>,
+    /// The highest limit on the backlog that it has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backlog_limit: Option<u64>,
     /// The number of positions that the follower has not received yet, if the source reports it.
     pub not_received: Option<u64>,
     /// How fast leader and follower move; `None` before the second sample, and if no positions are known.
@@ -55,7 +64,13 @@ pub struct FollowerStatus {
     /// Why there has been no sample since the last one, as the source reported it; up to 256 bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_error: Option<Arc<str>>,
-    /// The critical limit.
+    /// A cause that the source knows, such as paused replay; up to 256 bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remark: Option<Arc<str>>,
+    /// The warning limit of this follower.
+    #[serde(serialize_with = "seconds", rename = "warning_seconds")]
+    pub warning: Duration,
+    /// The critical limit of this follower.
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
     /// When the lag reaches the critical limit, at the current pace.
@@ -82,6 +97,8 @@ impl FollowerStatus {
         let state = tracker.state.state();
         let last = tracker.last;
         let since = |at: Duration| now.saturating_sub(at);
+        let backlog = last.map(|last| last.backlog);
+        let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
         Self {
             follower: Arc::clone(follower),
             leader: leader.cloned(),
@@ -89,6 +106,10 @@ impl FollowerStatus {
             conditions: state.conditions,
             lasted: since(tracker.state.since()),
             lag: tracker.lag(),
+            evidence: last.map(|last| last.evidence),
+            stopped: last.is_some_and(|last| last.is_stopped),
+            backlog,
+            backlog_limit: reached(policy.critical_backlog).or(reached(policy.warning_backlog)),
             behind: last.map(|last| last.behind),
             not_received: last.and_then(|last| last.not_received),
             rates: tracker.rates(),
@@ -97,6 +118,8 @@ impl FollowerStatus {
             last_sample_age: last.map(|last| since(last.at)),
             silence: since(tracker.state.last_sample()),
             source_error: tracker.source_error.clone(),
+            remark: tracker.remark.clone(),
+            warning: policy.warning,
             critical: policy.critical,
             breach: tracker.breach(policy),
             breach_predicted: tracker.is_breach_predicted(),
@@ -106,9 +129,13 @@ impl FollowerStatus {
         }
     }
 
-    /// Whether the level is proven: a recent sample gives the exact lag.
+    /// Whether the lag is proven: a recent sample gives the exact lag, the source has reported no error since,
+    /// and the follower is not stopped.
     pub fn is_proven(&self) -> bool {
-        matches!(self.lag, Some(Lag::Exact(_))) && !self.conditions.has(Condition::NoData)
+        matches!(self.lag, Some(Lag::Exact(_)))
+            && !self.conditions.has(Condition::NoData)
+            && self.source_error.is_none()
+            && !self.stopped
     }
 
     /// The lag, or its lower bound.

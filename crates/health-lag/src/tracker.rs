@@ -11,7 +11,7 @@ use crate::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::policy::LagPolicy;
 use crate::position::{Leader, PreviousSample};
 use crate::rates::{RateMeter, Rates};
-use crate::sample::{Lag, Sample, SampleError};
+use crate::sample::{Evidence, Lag, Sample, SampleError};
 
 /// A measured lag jitters with the clocks. Only more progress than this counts, in microseconds.
 const MEASURED_TOLERANCE: u64 = 100_000;
@@ -42,9 +42,12 @@ pub(crate) struct LastSample {
     pub(crate) at: Duration,
     pub(crate) behind: u64,
     pub(crate) not_received: Option<u64>,
+    pub(crate) backlog: u64,
+    pub(crate) evidence: Evidence,
+    pub(crate) is_stopped: bool,
+    pub(crate) applied: u64,
+    pub(crate) has_positions: bool,
     lag: Lag,
-    applied: u64,
-    has_positions: bool,
 }
 
 #[derive(Debug)]
@@ -55,6 +58,10 @@ pub(crate) struct FollowerTracker {
     pub(crate) refused: u64,
     /// Why there has been no sample since the last one.
     pub(crate) source_error: Option<Arc<str>>,
+    /// What the source said about the follower in its last reading.
+    pub(crate) remark: Option<Arc<str>>,
+    /// The history of unproven samples. In the shared history they would hide the lag of other followers.
+    unproven_history: Option<Leader>,
     previous: Option<PreviousSample>,
     rates: RateMeter,
     /// `None` while the lag is not known.
@@ -71,6 +78,8 @@ impl FollowerTracker {
             samples: 0,
             refused: 0,
             source_error: None,
+            remark: None,
+            unproven_history: None,
             previous: None,
             rates: RateMeter::default(),
             trend: None,
@@ -113,6 +122,11 @@ impl FollowerTracker {
         sample: &Sample,
         leader: &mut Leader,
     ) -> (Observation, LastSample) {
+        if sample.unproven != self.unproven_history.is_some() {
+            self.unproven_history = sample.unproven.then(Leader::default);
+            self.previous = None;
+        }
+        let leader = self.unproven_history.as_mut().unwrap_or(leader);
         let measured = leader.measure(&mut self.previous, sample, at);
         let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
@@ -123,9 +137,13 @@ impl FollowerTracker {
             at,
             lag: measured.lag,
             applied: sample.applied,
+            evidence: measured.evidence,
+            backlog: sample.backlog(),
+            is_stopped: sample.stopped,
             tolerance: 0,
             // A follower of an earlier history is behind at any position.
-            is_behind: sample.behind() > 0 || matches!(measured.lag, Lag::AtLeast(_)),
+            is_behind: sample.behind() > 0
+                || matches!(measured.evidence, Evidence::Incomplete | Evidence::Reported),
             is_ahead: sample.applied > sample.leader,
             reset,
         };
@@ -135,6 +153,9 @@ impl FollowerTracker {
             not_received: sample.received.map(|it| sample.leader.saturating_sub(it)),
             lag: measured.lag,
             applied: sample.applied,
+            evidence: measured.evidence,
+            backlog: sample.backlog(),
+            is_stopped: sample.stopped,
             has_positions: true,
         };
         (observation, last)
@@ -156,6 +177,9 @@ impl FollowerTracker {
             at,
             lag: Lag::Exact(lag),
             applied,
+            evidence: Evidence::Leader,
+            backlog: entries,
+            is_stopped: false,
             tolerance: MEASURED_TOLERANCE,
             is_behind: entries > 0,
             is_ahead: false,
@@ -167,17 +191,25 @@ impl FollowerTracker {
             not_received: None,
             lag: observation.lag,
             applied,
+            evidence: Evidence::Leader,
+            backlog: entries,
+            is_stopped: false,
             has_positions: false,
         };
         (observation, last)
     }
 
     fn observe_trend(&mut self, observation: &Observation, policy: &LagPolicy) {
-        let Lag::Exact(lag) = observation.lag else {
+        // The server's report is too coarse for a trend, and differs from the exact lag that follows it.
+        if matches!(
+            observation.evidence,
+            Evidence::Incomplete | Evidence::Reported
+        ) {
             self.trend = None;
             return;
-        };
-        let (time, lag) = (observation.at.as_secs_f64(), lag.as_secs_f64());
+        }
+        let time = observation.at.as_secs_f64();
+        let lag = observation.lag.duration().as_secs_f64();
         let is_still = observation.is_behind
             && self
                 .last
@@ -192,7 +224,10 @@ impl FollowerTracker {
     /// Updates the state at `now` without a sample.
     pub(crate) fn advance(&mut self, now: Duration, policy: &LagPolicy) -> Changes {
         let from = self.state.state();
-        self.state.advance(now, self.rates.interval(), policy);
+        // After an error the sample is known to be missing, whatever the interval is.
+        let after_error = self.source_error.as_ref().map(|_| Duration::ZERO);
+        self.state
+            .advance(now, self.rates.interval().or(after_error), policy);
         self.update_alerts(from, now, policy)
     }
 

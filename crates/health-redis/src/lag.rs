@@ -257,10 +257,9 @@ impl ReplicaState {
         }
         let received = self.received.unwrap_or(self.applied.offset);
         let leader = primary.map_or(received, |primary| primary.offset);
-        Ok(Sample {
-            received: self.received,
-            ..Sample::new(leader, self.applied.offset).epoch(self.applied.replication_id)
-        })
+        Ok(Sample::new(leader, self.applied.offset)
+            .received(self.received)
+            .epoch(self.applied.replication_id))
     }
 }
 

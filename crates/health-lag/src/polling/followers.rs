@@ -1,8 +1,9 @@
-//! The followers that a source names: registers them, pushes their samples, and forgets them.
+//! The followers that a source names: registers them, pushes their samples, and retires them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use super::group::Group;
 use crate::follower::{Follower, FollowerSpec, MAX_NAME, RegisterFollowerError, is_allowed};
 use crate::monitor::LagMonitor;
 use crate::position::PreviousSample;
@@ -10,18 +11,25 @@ use crate::sample::Sample;
 use crate::shared::lock;
 use crate::source::{FollowerReading, LeaderReading, Readings, SourceError};
 
-/// A follower that has not been named for this time is unregistered.
-const FORGET_AFTER: Duration = Duration::from_hours(1);
 /// The maximum number of followers of one source. If there are more, those that are not named are
 /// unregistered first.
 const MAX_FOLLOWERS: usize = 10_000;
+
+type ByName = BTreeMap<String, Vec<FollowerReading>>;
 
 /// The followers of one source, by the names that it uses.
 #[derive(Debug)]
 pub(super) struct PolledFollowers {
     pub(super) monitor: LagMonitor,
     pub(super) prefix: String,
+    pub(super) min_followers: usize,
+    pub(super) retire_after: Duration,
     leader: String,
+    expected: BTreeSet<String>,
+    /// The follower that has become the leader, and in which epoch.
+    promoted: Option<(String, Option<u64>)>,
+    /// Stands in for the followers that are missing to the minimum.
+    placeholder: Option<Follower>,
     known: BTreeMap<String, PolledFollower>,
     /// The previous position of the leader itself.
     previous: Option<PreviousSample>,
@@ -30,8 +38,10 @@ pub(super) struct PolledFollowers {
 #[derive(Debug)]
 struct PolledFollower {
     follower: Follower,
-    is_expected: bool,
+    group: Group,
+    /// When the source last named the whole group, and the leader's epoch then.
     last_named: Instant,
+    epoch: Option<u64>,
 }
 
 impl PolledFollowers {
@@ -40,6 +50,11 @@ impl PolledFollowers {
             leader: valid_name(&monitor.shared.redaction.line(leader)),
             monitor,
             prefix: String::new(),
+            min_followers: 0,
+            retire_after: Duration::MAX,
+            expected: BTreeSet::new(),
+            promoted: None,
+            placeholder: None,
             known: BTreeMap::new(),
             previous: None,
         }
@@ -49,15 +64,22 @@ impl PolledFollowers {
         &self.leader
     }
 
-    /// Registers a follower that is never forgotten.
+    /// Registers a required follower.
     pub(super) fn expect(&mut self, name: &str, now: Instant) -> Result<(), RegisterFollowerError> {
         let name = self.monitor.shared.redaction.line(name);
+        self.add(&name, now)?;
+        self.expected.insert(name);
+        Ok(())
+    }
+
+    fn add(&mut self, name: &str, now: Instant) -> Result<(), RegisterFollowerError> {
         let known = PolledFollower {
-            follower: self.register(&name)?,
-            is_expected: true,
+            follower: self.register(name)?,
+            group: Group::default(),
             last_named: now,
+            epoch: None,
         };
-        self.known.insert(name, known);
+        self.known.insert(name.to_owned(), known);
         Ok(())
     }
 
@@ -77,23 +99,10 @@ impl PolledFollowers {
     }
 
     pub(super) fn unregister_all(&self) {
-        for known in self.known.values() {
-            known.follower.unregister();
-        }
-    }
-
-    /// Forgets the followers that the service or another source unregistered. Expected ones return at once,
-    /// the others when they are named.
-    fn forget_unregistered(&mut self, now: Instant) {
-        let gone = self
-            .known
-            .extract_if(.., |_, it| it.follower.status().is_none());
-        let expected: Vec<_> = gone.filter(|(_, it)| it.is_expected).collect();
-        for (name, known) in expected {
-            if self.expect(&name, now).is_err() {
-                self.known.insert(name, known);
-            }
-        }
+        let known = self.known.values().map(|it| &it.follower);
+        known
+            .chain(&self.placeholder)
+            .for_each(Follower::unregister);
     }
 
     /// Pushes the result of a poll. Returns what is known of each follower, and how many were refused.
@@ -102,67 +111,113 @@ impl PolledFollowers {
         readings: Readings,
         now: Instant,
     ) -> (BTreeMap<String, FollowerReading>, usize) {
-        self.forget_unregistered(now);
-        let redaction = &self.monitor.shared.redaction;
-        let mut named = by_name(
-            readings
-                .followers
-                .into_iter()
-                .map(|it| it.redacted(redaction)),
+        let epoch = readings.leader.map(|it| it.epoch);
+        // A node that does not lead, such as a Raft follower, needs no followers.
+        let leads = !readings.complete || epoch.is_some() || !readings.followers.is_empty();
+        self.require(
+            if leads { self.min_followers } else { 0 },
+            readings.followers.len(),
         );
-        let is_full = self.known.len() >= MAX_FOLLOWERS;
-        self.known.retain(|name, known| {
-            if named.contains_key(name) {
-                known.last_named = now;
-                return true;
-            }
-            let is_old = now.saturating_duration_since(known.last_named) >= FORGET_AFTER;
-            if !known.is_expected && (readings.complete || is_full || is_old) {
-                known.follower.unregister();
-                return false;
-            }
-            let missing = SourceError::new(
-                "its leader does not name it; check whether it runs and is connected",
-            );
-            named.insert(
-                name.clone(),
-                FollowerReading::new(name.clone(), Err(missing)),
-            );
-            true
-        });
+        self.promote(readings.promoted_follower(), epoch);
+
+        let mut named = ByName::new();
+        for reading in readings.followers {
+            let reading = reading.redacted(&self.monitor.shared.redaction);
+            named
+                .entry(reading.follower.clone())
+                .or_default()
+                .push(reading);
+        }
+        let promoted = self.promoted.as_ref().map(|(name, _)| name);
+        for name in self.expected.iter().filter(|it| Some(*it) != promoted) {
+            named.entry(name.clone()).or_default();
+        }
+        self.retire(&named, readings.complete, epoch, now);
+        for name in self.known.keys() {
+            named.entry(name.clone()).or_default();
+        }
+
         let count = named.len();
-        named.retain(|name, reading| self.push(name, reading, now));
+        let pushed = named.into_iter().filter_map(|(name, readings)| {
+            let reading = self.push(&name, readings, epoch, now)?;
+            Some((name, reading))
+        });
+        let pushed: BTreeMap<_, _> = pushed.collect();
         if let Some(leader) = readings.leader {
             self.push_leader(leader);
         }
-        let refused = count - named.len();
-        (named, refused)
+        let refused = count - pushed.len();
+        (pushed, refused)
     }
 
-    /// Pushes a reading. Returns false if the follower cannot be registered.
-    fn push(&mut self, name: &str, reading: &FollowerReading, now: Instant) -> bool {
-        if !self.known.contains_key(name) {
-            if self.known.len() >= MAX_FOLLOWERS {
-                return false;
-            }
-            let Ok(follower) = self.register(name) else {
-                return false;
-            };
-            let known = PolledFollower {
-                follower,
-                is_expected: false,
-                last_named: now,
-            };
-            self.known.insert(name.to_owned(), known);
+    /// Keeps the placeholder registered while there are too few followers.
+    fn require(&mut self, min: usize, count: usize) {
+        if count < min {
+            let error = SourceError::new(format!(
+                "{count} of at least {min} required followers; check whether the others run and are connected"
+            ));
+            let placeholder = self.register(&format!("missing:{}", self.leader)).ok();
+            self.placeholder = placeholder.inspect(|it| it.failed(&error));
+        } else if let Some(placeholder) = self.placeholder.take() {
+            placeholder.unregister();
         }
-        if let Some(PolledFollower { follower, .. }) = self.known.get(name) {
-            match &reading.sample {
-                // The follower counts the samples that it refuses.
-                Ok(sample) => drop(follower.push(*sample)),
-                Err(error) => follower.failed(error),
+    }
+
+    /// Retires one follower for each promotion.
+    fn promote(&mut self, name: Option<&str>, epoch: Option<u64>) {
+        let promoted = name.map(|name| (self.monitor.shared.redaction.line(name), epoch));
+        if promoted != self.promoted
+            && let Some((name, _)) = &promoted
+            && let Some(known) = self.known.get_mut(name)
+        {
+            tracing::info!(follower = known.follower.name(), "a follower was promoted");
+            match known.group.size {
+                0 | 1 => known.follower.unregister(),
+                _ => known.group.size -= 1,
             }
         }
-        true
+        self.promoted = promoted;
+    }
+
+    /// Retires the lost followers that are due, and forgets all that are no longer registered.
+    fn retire(&mut self, named: &ByName, is_complete: bool, epoch: Option<u64>, now: Instant) {
+        let is_full = self.known.len() >= MAX_FOLLOWERS;
+        self.known.retain(|name, known| {
+            let is_removed = is_complete && (epoch.is_none() || epoch == known.epoch);
+            let is_old = now.saturating_duration_since(known.last_named) >= self.retire_after;
+            if is_removed || is_old || is_full {
+                match named.get(name) {
+                    Some(readings) => known.group.size = known.group.size.min(readings.len()),
+                    None => known.follower.unregister(),
+                }
+            }
+            known.follower.is_registered()
+        });
+    }
+
+    /// Pushes the readings of one name. Returns `None` if the follower cannot be registered.
+    fn push(
+        &mut self,
+        name: &str,
+        readings: Vec<FollowerReading>,
+        epoch: Option<u64>,
+        now: Instant,
+    ) -> Option<FollowerReading> {
+        if !self.known.contains_key(name) && self.known.len() < MAX_FOLLOWERS {
+            self.add(name, now).ok()?;
+        }
+        let known = self.known.get_mut(name)?;
+        if readings.len() >= known.group.size {
+            (known.last_named, known.epoch) = (now, epoch);
+        }
+        let reading = known.group.merge(name, readings);
+        known.follower.set_remark(reading.remark.as_deref());
+        match &reading.sample {
+            // The follower counts the samples that it refuses.
+            Ok(sample) => drop(known.follower.push(*sample)),
+            Err(error) => known.follower.failed(error),
+        }
+        Some(reading)
     }
 
     /// Records the position of the leader as the sample of a follower that has applied everything.
@@ -184,19 +239,6 @@ impl PolledFollowers {
         });
         known.collect()
     }
-}
-
-/// The readings by name. A name that several followers have is an error.
-fn by_name(readings: impl Iterator<Item = FollowerReading>) -> BTreeMap<String, FollowerReading> {
-    let mut by_name = BTreeMap::new();
-    for reading in readings {
-        let name = reading.follower.clone();
-        if by_name.insert(name.clone(), reading).is_some() {
-            let error = SourceError::new("several followers have this name; give each its own");
-            by_name.insert(name.clone(), FollowerReading::new(name, Err(error)));
-        }
-    }
-    by_name
 }
 
 /// The name with allowed characters only, and not too long.
@@ -230,10 +272,11 @@ mod tests {
 
     /// The followers that are registered after polls a minute apart.
     #[test]
-    fn followers_are_registered_when_they_are_named_and_later_forgotten() {
+    fn followers_are_registered_when_they_are_named_and_later_retired() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let origin = crate::clock::instant();
+        followers.retire_after = Duration::from_secs(3_600);
         followers.expect("must", origin).unwrap();
         let names = || -> Vec<String> {
             let followers = monitor.followers();
@@ -257,9 +300,6 @@ mod tests {
         followers.update(readings(&["x y", "x_y", "z"]), origin);
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);
-        let (twice, _) = followers.update(readings(&["e", "e"]), origin);
-        assert!(twice["e"].sample.is_err());
-        assert_eq!(status("e").samples, 0);
         // Another source of the same leader goes on with its followers.
         let mut next = PolledFollowers::new(monitor.clone(), "db1");
         next.update(readings(&["c"]), origin);
@@ -269,6 +309,38 @@ mod tests {
         followers.unregister_all();
         next.update(readings(&["c"]), origin);
         assert_eq!(names(), ["c", "must", "z"]);
+    }
+
+    #[test]
+    fn a_lost_follower_stays_until_it_is_retired_or_promoted() {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
+        let mut now = crate::clock::instant();
+        followers.expect("a", now).unwrap();
+        followers.min_followers = 2;
+        let mut lost_after = |readings| {
+            now += Duration::from_secs(86_400);
+            followers.update(readings, now);
+            let lost = monitor
+                .statuses()
+                .into_iter()
+                .filter(|it| it.source_error.is_some());
+            lost.map(|it| it.follower).collect::<Vec<_>>().join(" ")
+        };
+        let of = |names, epoch| readings(names).leader(7, epoch);
+        for (readings, lost) in [
+            (of(&["a"], 1), "missing:db1"),
+            (of(&["a", "b", "b", "c"], 1), ""),
+            (of(&["a", "b"], 1), "b c"),
+            (of(&["b", "b", "c"], 2).promoted("a"), ""),
+            (of(&["b", "c"], 3).promoted("b"), "a"),
+            (of(&["a", "c"], 3).promoted("b"), "b"),
+            (of(&["a", "b"], 4).complete(), "c"),
+        ] {
+            assert_eq!(lost_after(readings.clone()), lost, "{readings:?}");
+        }
+        monitor.get("c").unwrap().unregister();
+        assert_eq!(lost_after(of(&["a", "b"], 4)), "");
     }
 
     #[test]

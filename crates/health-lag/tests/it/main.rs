@@ -13,8 +13,10 @@
 mod alerts;
 mod attached;
 mod check;
+mod evidence;
 mod followers;
 mod leaks;
+mod limits;
 mod memory;
 mod metrics;
 #[cfg(feature = "openraft")]

@@ -24,7 +24,7 @@ fn a_follower_stalls_when_it_stops_and_not_with_a_steady_backlog() {
 #[test]
 fn one_sample_gives_no_rate_and_no_alert() {
     let (monitor, follower) = one_follower();
-    let sample = Sample::new(101, 0).hint_seconds(0.2).unwrap();
+    let sample = Sample::new(101, 0).reported_lag(secs(1));
     follower.push_at(secs(0), sample).unwrap();
     let status = status(&follower, 0);
     assert!(status.conditions.is_empty());

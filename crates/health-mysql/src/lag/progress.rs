@@ -38,10 +38,9 @@ impl ReplicaProgress {
         let is_behind = knows_leader && self.applied < self.leader;
         match failure_reason(&self.channel) {
             Some(reason) if !is_behind => Err(SourceError::new(reason)),
-            _ => Ok(Sample {
-                received: self.received,
-                ..Sample::new(self.leader, self.applied).epoch(self.epoch)
-            }),
+            _ => Ok(Sample::new(self.leader, self.applied)
+                .received(self.received)
+                .epoch(self.epoch)),
         }
     }
 

@@ -106,11 +106,10 @@ impl PostgresPrimary {
                 // `pg_receivewal` and the like apply nothing.
                 continue;
             };
-            let mut sample = Ok(Sample {
-                received: position(row, 4)?,
-                flushed: position(row, 5)?,
-                ..Sample::new(end, applied).epoch(timeline)
-            });
+            let mut sample = Ok(Sample::new(end, applied)
+                .received(position(row, 4)?)
+                .flushed(position(row, 5)?)
+                .epoch(timeline));
             if let Some(reply_time) = text(row, 8)? {
                 let earlier = earlier_replies.remove(name);
                 let reply = earlier

@@ -119,11 +119,10 @@ impl PostgresStandby {
         }
         // After a restore from an archive more is applied than was received.
         let received = position(wal_receiver, 0)?.unwrap_or(applied).max(applied);
-        Ok(Sample {
-            received: Some(received),
-            flushed: position(wal_receiver, 5)?,
-            ..Sample::new(primary.max(received), applied).epoch(timeline)
-        })
+        Ok(Sample::new(primary.max(received), applied)
+            .received(received)
+            .flushed(position(wal_receiver, 5)?)
+            .epoch(timeline))
     }
 }
 

@@ -1,0 +1,62 @@
+//! What a sample proves, and what it does not.
+
+use health_core::CheckStatus::{Degraded, Healthy, Unhealthy};
+use health_lag::{FollowerSpec, Lag, Level, Sample, SourceError};
+
+use crate::{one_follower, push, secs, started, status, unstarted};
+
+#[tokio::test(start_paused = true)]
+async fn the_check_follows_the_evidence_from_the_first_sample_on() {
+    let (idle, behind) = (Sample::new(7, 7), Sample::new(9, 7));
+    for (sample, expected, message) in [
+        (idle, Healthy, "b: caught up"),
+        (
+            idle.unproven(true),
+            Healthy,
+            "b: lag at least 0 ms, unproven",
+        ),
+        (idle.stopped(true), Unhealthy, "b: stopped, lag 0 ms"),
+        (behind, Degraded, "b: 2 behind, lag not known yet"),
+        (behind.reported_lag(secs(1)), Healthy, "b: lag at least 1 s"),
+        (
+            behind.reported_lag(secs(90)),
+            Unhealthy,
+            "b: lag at least 90 s",
+        ),
+    ] {
+        let (health, monitor) = started();
+        let follower = monitor.follower("b").unwrap();
+        follower.push(sample).unwrap();
+        let check = health.run_now("lag").await.unwrap();
+        assert_eq!((check.status, &*check.message), (expected, message));
+        assert_eq!(follower.status().unwrap().is_proven(), sample == idle);
+        follower.failed(&SourceError::new("no link"));
+        assert!(!follower.status().unwrap().is_proven());
+    }
+}
+
+#[test]
+fn an_unproven_follower_recovers_and_then_raises_no_alarm() {
+    let (monitor, follower) = one_follower();
+    let idle = Sample::new(7, 7).unproven(true);
+    follower
+        .push_at(secs(0), idle.reported_lag(secs(70)))
+        .unwrap();
+    assert_eq!(status(&follower, 0).level, Level::Critical);
+    for second in 1..=60 {
+        follower.push_at(secs(second), idle).unwrap();
+    }
+    assert!(monitor.alerts().active_at(secs(60)).is_empty());
+}
+
+#[test]
+fn unproven_positions_prove_nothing_about_other_followers() {
+    let monitor = unstarted();
+    let [alone, other] =
+        ["alone", "other"].map(|name| monitor.follower(FollowerSpec::new(name).of("db1")).unwrap());
+    alone
+        .push_at(secs(0), Sample::new(7, 7).unproven(true))
+        .unwrap();
+    push(&other, 1, 1_000, 7);
+    assert_eq!(status(&other, 1).lag, Some(Lag::AtLeast(secs(0))));
+}

@@ -1,0 +1,82 @@
+//! Limits per follower, on the backlog, and from a configuration.
+
+use health_core::Health;
+use health_lag::{LagMonitor, Level, Limits, Sample};
+
+use crate::{alert_log, conditions, push, secs, status};
+
+#[test]
+fn a_delayed_follower_raises_no_alarm_within_its_limits() {
+    let limits = Limits::new().warning(secs(70)).critical(secs(90));
+    let monitor = LagMonitor::builder(&Health::new())
+        .limits("delayed", limits)
+        .build()
+        .unwrap();
+    let delayed = monitor.follower("delayed").unwrap();
+    for second in 0..=200 {
+        push(&delayed, second, second, second.saturating_sub(60));
+    }
+    assert_eq!(alert_log(&monitor), [""; 0]);
+    for second in 201..=215 {
+        push(&delayed, second, second, 140);
+    }
+    assert_eq!(conditions(&status(&delayed, 215)), ["stalled"]);
+    let other = monitor.follower("other").unwrap();
+    assert_eq!(status(&other, 0).critical, secs(30));
+}
+
+#[test]
+fn the_backlog_has_levels_with_hysteresis() {
+    use Level::{Critical, Normal, Warning};
+    let monitor = LagMonitor::builder(&Health::new())
+        .warning_backlog(100)
+        .critical_backlog(1_000)
+        .build()
+        .unwrap();
+    let slot = monitor.follower("slot").unwrap();
+    let cases = [
+        (99, Normal),
+        (100, Warning),
+        (95, Warning),
+        (89, Normal),
+        (1_001, Critical),
+    ];
+    for (second, (retained, level)) in (0..).zip(cases) {
+        slot.push_at(secs(second), Sample::new(7, 7).retained(retained))
+            .unwrap();
+        assert_eq!(status(&slot, second).level, level, "{retained}");
+    }
+    assert_eq!(
+        status(&slot, 4).explain(),
+        "caught up, backlog 1001, limit 1000"
+    );
+}
+
+#[cfg(feature = "deserialize")]
+#[test]
+fn a_configuration_is_validated() {
+    let build = |json| -> Result<_, Box<dyn std::error::Error>> {
+        Ok(LagMonitor::builder(&Health::new())
+            .policy(serde_json::from_str(json)?)
+            .build()?)
+    };
+    for (json, prediction) in [
+        ("{}", Some(60)),
+        (r#"{"prediction": "2m"}"#, Some(120)),
+        (r#"{"prediction": "off"}"#, None),
+    ] {
+        assert_eq!(
+            build(json).unwrap().policy().prediction,
+            prediction.map(secs)
+        );
+    }
+    for (json, words) in [
+        (r#"{"warnign": "5s"}"#, "unknown field"),
+        (r#"{"followers": {"a": {"delay": "5s"}}}"#, "unknown field"),
+        (r#"{"warning": 5}"#, "with a unit"),
+        (r#"{"warning": "1m"}"#, "not below"),
+    ] {
+        let error = build(json).unwrap_err().to_string();
+        assert!(error.contains(words), "{error}");
+    }
+}
