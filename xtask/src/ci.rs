@@ -1,27 +1,40 @@
 //! `cargo xtask ci`: runs the steps that a change must pass, and stops at the first failure.
 
 mod lint;
-mod probe;
 mod readme;
 mod smoke;
 mod test;
 
+use std::fs::File;
+use std::process::Command;
+
+use anyhow::{Result, anyhow, ensure};
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use xshell::{Shell, cmd};
+
 use crate::clock::{self, Stopwatch};
 use crate::debian::{self, Need};
-use crate::failure::Failure;
-use crate::invocation::Invocation;
-use crate::workspace::{self, Workspace};
-use crate::{fuzz, tidy};
+use crate::{fuzz, tidy, workspace};
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// List the steps
+    #[arg(long, exclusive = true)]
+    list: bool,
+    /// Run only these steps
+    #[arg(value_parser = PossibleValuesParser::new(STEPS.iter().map(|step| step.name)))]
+    steps: Vec<String>,
+}
 
 /// A step of CI.
-#[derive(Debug)]
-pub(crate) struct Step {
+struct Step {
     name: &'static str,
     about: &'static str,
     needs: &'static [&'static Need],
     /// The programs that its tests start.
     peers: &'static [&'static Need],
-    run: fn(&Workspace) -> Result<(), Failure>,
+    run: fn(&Shell) -> Result<()>,
     /// Whether it runs beside the later steps, with the CPU time that they leave.
     is_background: bool,
 }
@@ -38,7 +51,7 @@ const STEPS: &[Step] = &[
     step("fmt", "the code is formatted", lint::format),
     Step {
         needs: &[&debian::GIT],
-        ..step("tidy", "the repository's own rules hold", |_| tidy::run())
+        ..step("tidy", "the repository's own rules hold", tidy::run)
     },
     step("typos", "words are spelt right", lint::spelling),
     step(
@@ -83,11 +96,7 @@ const STEPS: &[Step] = &[
     ),
 ];
 
-const fn step(
-    name: &'static str,
-    about: &'static str,
-    run: fn(&Workspace) -> Result<(), Failure>,
-) -> Step {
+const fn step(name: &'static str, about: &'static str, run: fn(&Shell) -> Result<()>) -> Step {
     Step {
         name,
         about,
@@ -99,11 +108,7 @@ const fn step(
 }
 
 /// A step that builds the whole workspace.
-const fn building(
-    name: &'static str,
-    about: &'static str,
-    run: fn(&Workspace) -> Result<(), Failure>,
-) -> Step {
+const fn building(name: &'static str, about: &'static str, run: fn(&Shell) -> Result<()>) -> Step {
     Step {
         needs: debian::BUILD,
         ..step(name, about, run)
@@ -114,7 +119,7 @@ const fn building(
 const fn with_peers(
     name: &'static str,
     about: &'static str,
-    run: fn(&Workspace) -> Result<(), Failure>,
+    run: fn(&Shell) -> Result<()>,
 ) -> Step {
     Step {
         peers: debian::PEERS,
@@ -123,34 +128,25 @@ const fn with_peers(
 }
 
 /// The steps with these names, in the order of CI. Without names, all steps.
-pub(crate) fn select(names: &[String]) -> Result<Vec<&'static Step>, String> {
-    let unknown = |name: &&String| STEPS.iter().all(|step| step.name != name.as_str());
-    if let Some(name) = names.iter().find(unknown) {
-        return Err(format!(
-            "no step `{name}`; `cargo xtask ci --list` lists them"
-        ));
-    }
+fn select(names: &[String]) -> Vec<&'static Step> {
     let wanted = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
-    Ok(STEPS.iter().filter(wanted).collect())
-}
-
-/// Prints the name and the description of every step.
-pub(crate) fn list() {
-    for step in STEPS {
-        println!("{:<12} {}", step.name, step.about);
-    }
+    STEPS.iter().filter(wanted).collect()
 }
 
 /// Runs the steps, and prints how long each took.
-pub(crate) fn run(steps: &[&'static Step]) -> Result<(), Failure> {
-    let workspace = workspace::load()?;
+pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
+    if options.list {
+        for step in STEPS {
+            println!("{:<12} {}", step.name, step.about);
+        }
+        return Ok(());
+    }
+    let steps = select(&options.steps);
     let watch = Stopwatch::start();
     if steps.len() == STEPS.len() {
-        run_all(&workspace)?;
+        run_all(sh)?;
     } else {
-        steps
-            .iter()
-            .try_for_each(|step| run_step(step, &workspace))?;
+        steps.iter().try_for_each(|step| run_step(sh, step))?;
     }
     let time = clock::display(watch.elapsed());
     println!("\n== {} steps ok after {time}", steps.len());
@@ -158,34 +154,43 @@ pub(crate) fn run(steps: &[&'static Step]) -> Result<(), Failure> {
 }
 
 /// The tests mostly wait for servers and timers. The background steps run meanwhile, in a process of low priority.
-fn run_all(workspace: &Workspace) -> Result<(), Failure> {
+fn run_all(sh: &Shell) -> Result<()> {
     let mut steps = STEPS.iter().peekable();
     while let Some(step) = steps.next_if(|step| !step.is_background) {
-        run_step(step, workspace)?;
+        run_step(sh, step)?;
     }
     let (background, foreground): (Vec<&Step>, Vec<&Step>) =
         steps.partition(|step| step.is_background);
-    let names: Vec<_> = background.iter().map(|step| step.name).collect();
-    let background = Invocation::new("nice", &["-n", "19", "cargo", "xtask", "ci"]).args(&names);
-    let background = background.spawn(&workspace.target.join("background.log"))?;
-    let result = foreground
-        .iter()
-        .try_for_each(|step| run_step(step, workspace));
+    let names = background.iter().map(|step| step.name);
+    let command = cmd!(sh, "nice -n 19 cargo xtask ci {names...}");
+    let log = workspace::target(sh)?.join("background.log");
+    println!("\n$ {command} > {} 2>&1 &", log.display());
+    let file = File::create(&log)?;
+    let mut job = Command::from(command)
+        .stdout(file.try_clone()?)
+        .stderr(file)
+        .spawn()?;
+    let result = foreground.iter().try_for_each(|step| run_step(sh, step));
     // Waits after a failure too, so that no build outlives CI.
-    result.and(background.wait())
+    println!("\nwaiting for the background steps");
+    let status = job.wait()?;
+    print!("{}", sh.read_file(log)?);
+    result?;
+    ensure!(status.success(), "a background step failed ({status})");
+    Ok(())
 }
 
-fn run_step(step: &Step, workspace: &Workspace) -> Result<(), Failure> {
-    println!("\n== {}: {}", step.name, step.about);
+fn run_step(sh: &Shell, step: &Step) -> Result<()> {
+    let Step { name, about, .. } = step;
+    println!("\n== {name}: {about}");
     let watch = Stopwatch::start();
     let result =
-        debian::ensure(&[step.needs, step.peers].concat()).and_then(|()| (step.run)(workspace));
+        debian::ensure(sh, &[step.needs, step.peers].concat()).and_then(|()| (step.run)(sh));
     let word = if result.is_ok() { "ok" } else { "failed" };
     let time = clock::display(watch.elapsed());
-    println!("-- {}: {word} after {time}", step.name);
-    result.map_err(|cause| Failure::Step {
-        name: step.name,
-        cause: Box::new(cause),
+    println!("-- {name}: {word} after {time}");
+    result.map_err(|error| {
+        anyhow!("step `{name}`: {error:#}\nrun only this step: cargo xtask ci {name}")
     })
 }
 
@@ -193,21 +198,20 @@ fn run_step(step: &Step, workspace: &Workspace) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    fn names(asked: &[&str]) -> Result<Vec<&'static str>, String> {
+    fn names(asked: &[&str]) -> Vec<&'static str> {
         let asked: Vec<_> = asked.iter().map(ToString::to_string).collect();
-        Ok(select(&asked)?.iter().map(|step| step.name).collect())
+        select(&asked).iter().map(|step| step.name).collect()
     }
 
     #[test]
     fn named_steps_run_once_and_in_the_order_of_ci() {
-        assert_eq!(names(&["test", "fmt", "test"]).unwrap(), ["fmt", "test"]);
-        assert_eq!(names(&[]).unwrap().len(), STEPS.len());
-        assert!(names(&["fmt", "fnt"]).unwrap_err().contains("`fnt`"));
+        assert_eq!(names(&["test", "fmt", "test"]), ["fmt", "test"]);
+        assert_eq!(names(&[]).len(), STEPS.len());
     }
 
     #[test]
     fn no_two_steps_share_a_name() {
-        let mut all = names(&[]).unwrap();
+        let mut all = names(&[]);
         all.sort_unstable();
         all.dedup();
         assert_eq!(all.len(), STEPS.len());

@@ -1,10 +1,12 @@
-//! Reads the clock and formats durations.
+//! Reads the clock, waits for conditions and formats durations.
 #![allow(
     clippy::disallowed_methods,
     reason = "this is the clock file of this package"
 )]
 
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
 
 /// A running stopwatch.
 #[derive(Debug, Clone, Copy)]
@@ -19,6 +21,18 @@ impl Stopwatch {
     /// The time since it was started.
     pub(crate) fn elapsed(self) -> Duration {
         self.0.elapsed()
+    }
+}
+
+/// Repeats `attempt` until it succeeds. After `timeout`, returns its last error.
+pub(crate) fn retry<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let watch = Stopwatch::start();
+    loop {
+        let result = attempt();
+        if result.is_ok() || watch.elapsed() > timeout {
+            return result.with_context(|| format!("after {}", display(timeout)));
+        }
+        std::thread::sleep(Duration::from_millis(250));
     }
 }
 

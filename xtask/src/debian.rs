@@ -1,7 +1,7 @@
 //! Installs the Debian packages that CI needs. Without root or `apt-get` it prints the command instead.
 
-use crate::failure::Failure;
-use crate::invocation::Invocation;
+use anyhow::{Error, Result, anyhow, ensure};
+use xshell::{Shell, cmd};
 
 /// A program or file that must be installed.
 #[derive(Debug)]
@@ -111,66 +111,47 @@ const fn server(package: &'static str, probe: &'static [&'static str]) -> Need {
 }
 
 /// Installs those of `needs` that are missing.
-pub(crate) fn ensure(needs: &[&Need]) -> Result<(), Failure> {
-    let missing = find_missing(needs);
+pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
+    let missing = find_missing(sh, needs);
     if missing.is_empty() {
         return Ok(());
     }
-    let packages: Vec<_> = missing.iter().map(|need| need.package).collect();
-    let install = Invocation::new("apt-get", &["install", "--yes", "--no-install-recommends"])
-        .args(&packages)
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        // Prevents the packages from starting their servers. Tests start their own.
-        .env("RUNLEVEL", "1");
-    if !(is_root() && Invocation::new("apt-get", &["--version"]).succeeds()) {
-        return Err(absent(&missing));
-    }
+    let has_apt = cmd!(sh, "apt-get --version").output().is_ok();
+    ensure!(has_apt && is_root(sh), absent(&missing));
     for need in &missing {
         println!("installing {} for {}", need.package, need.purpose);
     }
-    Invocation::new("apt-get", &["update"]).run()?;
-    install.run()?;
-    let still = find_missing(needs);
-    if still.is_empty() {
-        Ok(())
-    } else {
-        Err(absent(&still))
-    }
+    cmd!(sh, "apt-get update").run()?;
+    cmd!(sh, "apt-get install --yes --no-install-recommends")
+        .args(missing.iter().map(|need| need.package))
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        // Prevents the packages from starting their servers. Tests start their own.
+        .env("RUNLEVEL", "1")
+        .run()?;
+    let missing = find_missing(sh, needs);
+    ensure!(missing.is_empty(), absent(&missing));
+    Ok(())
 }
 
-fn find_missing<'a>(needs: &[&'a Need]) -> Vec<&'a Need> {
-    let is_installed = |need: &Need| match need.probe.split_first() {
-        Some((program, arguments)) => Invocation::new(program, arguments).succeeds(),
-        None => true,
+fn find_missing<'a>(sh: &Shell, needs: &[&'a Need]) -> Vec<&'a Need> {
+    let is_missing = |need: &&Need| sh.cmd("env").args(need.probe).output().is_err();
+    needs.iter().copied().filter(is_missing).collect()
+}
+
+fn is_root(sh: &Shell) -> bool {
+    cmd!(sh, "id -u").read().is_ok_and(|user| user == "0")
+}
+
+fn absent(needs: &[&Need]) -> Error {
+    let describe = |need: &&Need| {
+        (
+            format!("{}, for {}", need.package, need.purpose),
+            need.package,
+        )
     };
-    needs
-        .iter()
-        .copied()
-        .filter(|need| !is_installed(need))
-        .collect()
-}
-
-fn is_root() -> bool {
-    Invocation::new("id", &["-u"])
-        .output()
-        .is_ok_and(|user| user.trim() == "0")
-}
-
-fn absent(needs: &[&Need]) -> Failure {
-    let list = |part: fn(&Need) -> String, between: &str| {
-        let parts: Vec<_> = needs.iter().map(|need| part(need)).collect();
-        parts.join(between)
-    };
-    Failure::Missing {
-        what: list(
-            |need| format!("{}, for {}", need.package, need.purpose),
-            "; ",
-        ),
-        remedy: format!(
-            "apt-get install {}",
-            list(|need| need.package.to_owned(), " ")
-        ),
-    }
+    let (what, packages): (Vec<_>, Vec<_>) = needs.iter().map(describe).unzip();
+    let (what, packages) = (what.join("; "), packages.join(" "));
+    anyhow!("missing: {what}; run: apt-get install {packages}")
 }
 
 #[cfg(test)]
@@ -190,12 +171,13 @@ mod tests {
 
     #[test]
     fn only_absent_packages_are_missing() {
-        let missing: Vec<_> = find_missing(&[&PRESENT, &ABSENT])
+        let sh = &Shell::new().unwrap();
+        let missing: Vec<_> = find_missing(sh, &[&PRESENT, &ABSENT])
             .iter()
             .map(|need| need.package)
             .collect();
         assert_eq!(missing, ["nosuch"]);
-        assert!(ensure(&[&PRESENT]).is_ok());
+        assert!(ensure(sh, &[&PRESENT]).is_ok());
     }
 
     #[test]

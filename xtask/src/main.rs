@@ -5,16 +5,12 @@
     reason = "a command-line tool prints to its terminal"
 )]
 
-mod bench;
 mod ci;
-mod cli;
 mod clock;
 mod debian;
-mod failure;
 mod fix;
 mod fuzz;
-mod harness;
-mod invocation;
+mod http;
 mod simulate;
 mod soak;
 mod tidy;
@@ -23,43 +19,62 @@ mod workspace;
 
 use std::process::ExitCode;
 
-use cli::Command;
-use failure::Failure;
+use anyhow::Result;
+use clap::Parser;
+use xshell::cmd;
+
+/// The tasks of the project
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask")]
+enum Task {
+    /// Run the steps that a change must pass
+    Ci(ci::Options),
+    /// Format, apply clippy's suggestions, correct spelling
+    Fix,
+    /// Check the rules of the repository: layers, links, comments
+    Tidy,
+    /// Run the benchmarks; arguments are passed to health-bench
+    #[command(disable_help_flag = true)]
+    Bench {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
+    /// Run the long tests: leaks, mutated requests, random schedules, fuzzing
+    Soak,
+    /// Test the engine with random schedules, or repeat one
+    Simulate(simulate::Options),
+}
 
 fn main() -> ExitCode {
-    let command = match cli::parse(lexopt::Parser::from_env()) {
-        Ok(command) => command,
-        Err(message) => {
-            eprintln!("xtask: {message}");
-            return ExitCode::from(2);
+    if let Err(error) = run(Task::parse()) {
+        eprintln!("xtask: {error:#}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+fn run(task: Task) -> Result<()> {
+    let sh = &workspace::shell()?;
+    match task {
+        Task::Ci(options) => ci::run(sh, &options),
+        Task::Fix => fix::run(sh),
+        Task::Tidy => tidy::run(sh),
+        Task::Bench { arguments } => {
+            Ok(cmd!(sh, "cargo run --release -p health-bench -- {arguments...}").run()?)
         }
-    };
-    match run(&command) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprintln!("xtask: {failure}");
-            ExitCode::FAILURE
-        }
+        Task::Soak => soak::run(sh),
+        Task::Simulate(options) => simulate::run(sh, &options),
     }
 }
 
-fn run(command: &Command) -> Result<(), Failure> {
-    // All tasks use paths relative to the root.
-    workspace::enter_root()?;
-    match command {
-        Command::Usage => {
-            print!("{}", cli::USAGE);
-            Ok(())
-        }
-        Command::ListSteps => {
-            ci::list();
-            Ok(())
-        }
-        Command::Ci(steps) => ci::run(steps),
-        Command::Fix => fix::run(),
-        Command::Tidy => tidy::run(),
-        Command::Bench(arguments) => bench::run(arguments),
-        Command::Simulate(options) => simulate::run(options),
-        Command::Soak => soak::run(),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_passed_to_the_benchmarks() {
+        let given = ["--help", "idle", "--quick"];
+        let task = Task::try_parse_from(["xtask", "bench"].iter().chain(&given));
+        assert!(matches!(task, Ok(Task::Bench { arguments }) if arguments == given));
     }
 }

@@ -12,24 +12,23 @@ mod tree;
 mod violation;
 mod words;
 
-use crate::failure::Failure;
+use anyhow::{Result, ensure};
+use xshell::Shell;
+
 use crate::workspace::{self, Workspace};
 use tree::Tree;
 use violation::Violation;
 
 /// Checks the work tree.
-pub(crate) fn run() -> Result<(), Failure> {
-    let violations = check(&tree::read()?, &workspace::load()?);
+pub(crate) fn run(sh: &Shell) -> Result<()> {
+    let violations = check(&tree::read(sh)?, &workspace::load(sh)?);
     for violation in &violations {
         eprintln!("{violation}");
     }
-    match violations.len() {
-        0 => {
-            println!("tidy: no violation");
-            Ok(())
-        }
-        count => Err(Failure::Unmet(format!("tidy: {count} violations"))),
-    }
+    let count = violations.len();
+    ensure!(count == 0, "tidy: {count} violations");
+    println!("tidy: no violation");
+    Ok(())
 }
 
 fn check(tree: &Tree, workspace: &Workspace) -> Vec<Violation> {

@@ -1,12 +1,11 @@
 //! Installs tools at pinned versions into a Python environment in the target folder, when a step first needs them.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::debian;
-use crate::failure::Failure;
-use crate::invocation::Invocation;
-use crate::workspace::Workspace;
+use anyhow::Result;
+use xshell::{Shell, cmd};
+
+use crate::{debian, workspace};
 
 /// A tool that is installed by pip.
 #[derive(Debug)]
@@ -101,46 +100,25 @@ const GRPC: Tool = Tool {
 pub(crate) const FOR_TESTS: &[&Tool] = &[&AXE, &ENVOY, &KUBERNETES, &GRAFANA, &GRPC];
 
 impl Tool {
-    /// The tool with arguments. Installs the tool if necessary.
-    pub(crate) fn invocation(
-        &self,
-        workspace: &Workspace,
-        arguments: &[&str],
-    ) -> Result<Invocation, Failure> {
-        let program = self.ensure(workspace)?;
-        Ok(Invocation::new(&program.display().to_string(), arguments))
-    }
-
     /// The path of the tool. Installs the tool if necessary.
-    pub(crate) fn ensure(&self, workspace: &Workspace) -> Result<PathBuf, Failure> {
-        let home = workspace.target.join("tools");
+    pub(crate) fn ensure(&self, sh: &Shell) -> Result<PathBuf> {
+        let home = workspace::target(sh)?.join("tools");
         let program = home.join("bin").join(self.program);
         let stamp = home.join(format!("{}.installed", self.program));
-        let is_there = fs::read_to_string(&stamp).is_ok_and(|text| text == self.requirement);
+        let is_there = sh.read_file(&stamp).is_ok_and(|it| it == self.requirement);
         if !is_there || self.is_program && !program.exists() {
-            self.install(&home)?;
-            fs::write(&stamp, self.requirement).map_err(|source| Failure::File {
-                path: stamp.display().to_string(),
-                source,
-            })?;
+            debian::ensure(sh, &[&debian::PYTHON])?;
+            let python = home.join("bin/python3");
+            if !python.exists() {
+                cmd!(sh, "python3 -m venv {home}").run()?;
+            }
+            cmd!(sh, "{python} -m pip install --quiet --no-deps")
+                .args(["--disable-pip-version-check", self.requirement])
+                .args(self.with)
+                .run()?;
+            sh.write_file(stamp, self.requirement)?;
         }
         Ok(program)
-    }
-
-    fn install(&self, home: &Path) -> Result<(), Failure> {
-        debian::ensure(&[&debian::PYTHON])?;
-        let python = home.join("bin").join("python3");
-        if !python.exists() {
-            let home = home.display().to_string();
-            Invocation::new("python3", &["-m", "venv", &home]).run()?;
-        }
-        Invocation::new(
-            &python.display().to_string(),
-            &["-m", "pip", "install", "--quiet", "--no-deps"],
-        )
-        .args(&["--disable-pip-version-check", self.requirement])
-        .args(self.with)
-        .run()
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result};
 use serde_json::Value;
-
-use crate::failure::Failure;
-use crate::invocation::Invocation;
+use xshell::{Shell, cmd};
 
 /// A package of the workspace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,24 +37,28 @@ pub(crate) struct Workspace {
     pub(crate) packages: Vec<Package>,
 }
 
-/// Makes the root of the repository the current folder.
-pub(crate) fn enter_root() -> Result<(), Failure> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    std::env::set_current_dir(&root).map_err(|source| Failure::File {
-        path: root.display().to_string(),
-        source,
-    })
+/// A shell at the root of the repository.
+pub(crate) fn shell() -> Result<Shell> {
+    let sh = Shell::new()?;
+    sh.change_dir(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("..")
+            .canonicalize()?,
+    );
+    // A build from scratch is faster without incremental data.
+    sh.set_var("CARGO_INCREMENTAL", "0");
+    Ok(sh)
 }
 
 /// Runs `cargo metadata`.
-pub(crate) fn load() -> Result<Workspace, Failure> {
-    let json = Invocation::cargo(&["metadata", "--no-deps", "--format-version", "1"]).output()?;
-    parse(&json).ok_or_else(|| {
-        Failure::Unmet(
-            "the output of `cargo metadata` is not understood; update xtask/src/workspace.rs"
-                .to_owned(),
-        )
-    })
+pub(crate) fn load(sh: &Shell) -> Result<Workspace> {
+    let json = cmd!(sh, "cargo metadata --no-deps --format-version 1").read()?;
+    parse(&json).context("cannot parse `cargo metadata`; update xtask/src/workspace.rs")
+}
+
+/// The target folder.
+pub(crate) fn target(sh: &Shell) -> Result<PathBuf> {
+    Ok(load(sh)?.target)
 }
 
 fn parse(json: &str) -> Option<Workspace> {

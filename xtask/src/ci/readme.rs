@@ -1,14 +1,13 @@
 //! Builds and runs each program of the README as a new project, with the dependencies above it, and waits until
 //! it is healthy.
 
-use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::net::TcpStream;
 
-use super::smoke::Example;
-use crate::failure::Failure;
-use crate::invocation::Invocation;
-use crate::workspace::Workspace;
+use anyhow::{Result, ensure};
+use xshell::{Shell, cmd};
+
+use super::smoke::{Example, await_ok};
+use crate::workspace;
 
 const README: &str = "README.md";
 /// The address on which the programs of the README listen.
@@ -25,74 +24,41 @@ struct Program<'a> {
     code: String,
 }
 
-pub(super) fn run(workspace: &Workspace) -> Result<(), Failure> {
-    let text = read(Path::new(README))?;
+pub(super) fn run(sh: &Shell) -> Result<()> {
+    let text = sh.read_file(README)?;
     let programs = programs(&text);
-    if programs.is_empty() {
-        return Err(Failure::Unmet(format!("{README} has no program")));
-    }
+    ensure!(!programs.is_empty(), "{README} has no program");
     // Outside the workspace, like the project of a user.
-    let folder = std::env::temp_dir().join(format!("health-readme-{}", std::process::id()));
-    let done = programs
-        .iter()
-        .enumerate()
-        .try_for_each(|(index, program)| try_program(workspace, &folder, index + 1, program));
-    let _ = fs::remove_dir_all(&folder);
-    done
-}
-
-fn try_program(
-    workspace: &Workspace,
-    folder: &Path,
-    number: usize,
-    program: &Program<'_>,
-) -> Result<(), Failure> {
-    let name = format!("readme-{number}");
-    let project = folder.join(&name);
-    let manifest = format!(
-        "[package]\nname = \"{name}\"\nversion = \"0.1.0\"\nedition = \"2024\"\n\n{}",
-        program.dependencies
-    );
-    write(&project.join("Cargo.toml"), &manifest)?;
-    write(&project.join("src/main.rs"), &program.code)?;
-    // The tested versions, so that a new release of a dependency cannot break CI.
-    write(&project.join("Cargo.lock"), &read(Path::new("Cargo.lock"))?)?;
-    let checkout = folder.join(CHECKOUT);
-    if !checkout.exists() {
-        let root = std::env::current_dir().and_then(|root| symlink(root, &checkout));
-        root.map_err(|source| failure(&checkout, source))?;
-    }
-    let manifest = project.join("Cargo.toml").display().to_string();
+    let folder = sh.create_temp_dir()?;
+    let (root, folder) = (sh.current_dir(), folder.path());
+    cmd!(sh, "ln -s {root} {folder}/{CHECKOUT}").run()?;
     // A separate folder, because the background steps lock that of the workspace.
-    let target = workspace.target.join("readme");
-    Invocation::cargo(&["build", "--manifest-path", &manifest])
-        .env("CARGO_TARGET_DIR", &target.display().to_string())
-        .env("CARGO_PROFILE_DEV_DEBUG", "0")
-        .run()?;
-    // Without a database, a program with a critical check is unhealthy but alive.
-    let path = if program.code.contains(".critical()") {
-        "/livez"
-    } else {
-        "/health"
-    };
-    answers(&target.join("debug").join(name), path)
-}
-
-/// Starts the program, and waits until `path` responds with 200.
-fn answers(program: &Path, path: &str) -> Result<(), Failure> {
-    if std::net::TcpStream::connect(ADDRESS).is_ok() {
-        return Err(Failure::Unmet(format!(
-            "{ADDRESS} is in use; stop the program that listens there, because the programs of the README need the address"
-        )));
+    let target = workspace::target(sh)?.join("readme");
+    for (number, Program { dependencies, code }) in (1..).zip(programs) {
+        let name = format!("readme-{number}");
+        let project = folder.join(&name);
+        let manifest = format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{dependencies}");
+        sh.write_file(project.join("Cargo.toml"), manifest)?;
+        sh.write_file(project.join("src/main.rs"), &code)?;
+        // The tested versions, so that a new release of a dependency cannot break CI.
+        sh.copy_file("Cargo.lock", &project)?;
+        cmd!(sh, "cargo build --manifest-path {project}/Cargo.toml")
+            .env("CARGO_TARGET_DIR", &target)
+            .env("CARGO_PROFILE_DEV_DEBUG", "0")
+            .run()?;
+        ensure!(
+            TcpStream::connect(ADDRESS).is_err(),
+            "the programs of the README need {ADDRESS}; stop the program that listens there"
+        );
+        // No database listens there. A program with a critical check is then unhealthy but alive.
+        let program = sh.cmd(target.join("debug").join(name));
+        let _running = Example::start(
+            sh,
+            program.env("DATABASE_URL", "postgres://127.0.0.1:1/none"),
+        )?;
+        let is_critical = code.contains(".critical()");
+        await_ok(ADDRESS, if is_critical { "/livez" } else { "/health" })?;
     }
-    // No database listens there, so the service is degraded.
-    let invocation = Invocation::new::<&str>(&program.display().to_string(), &[])
-        .env("DATABASE_URL", "postgres://127.0.0.1:1/none");
-    println!("$ {invocation}");
-    let _running = Example::start(&invocation)?;
-    super::smoke::await_ok(ADDRESS, path)
-        .map_err(|message| Failure::Unmet(format!("{message}: {invocation}")))?;
-    println!("GET {path}: 200");
     Ok(())
 }
 
@@ -123,24 +89,6 @@ fn programs(text: &str) -> Vec<Program<'_>> {
 fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let parts = text.split("\n```").skip(1).step_by(2);
     parts.filter_map(|block| block.split_once('\n'))
-}
-
-fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|source| failure(path, source))
-}
-
-fn write(path: &PathBuf, text: &str) -> Result<(), Failure> {
-    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-    folder
-        .and_then(|()| fs::write(path, text))
-        .map_err(|source| failure(path, source))
-}
-
-fn failure(path: &Path, source: std::io::Error) -> Failure {
-    Failure::File {
-        path: path.display().to_string(),
-        source,
-    }
 }
 
 #[cfg(test)]

@@ -1,17 +1,15 @@
 //! Starts the examples, probes them, and stops them with SIGTERM.
 
-use std::io::{BufRead, BufReader};
-use std::path::Path;
-use std::process::{Child, ChildStdout, ExitStatus, Stdio};
-use std::sync::mpsc::{self, Receiver};
-use std::thread;
+use std::fs::{self, File};
+use std::process::{Child, Command};
 use std::time::Duration;
 
-use super::probe;
-use crate::clock::Stopwatch;
-use crate::failure::Failure;
-use crate::invocation::Invocation;
-use crate::workspace::Workspace;
+use anyhow::{Context, Result, ensure};
+use xshell::{Cmd, Shell, TempDir, cmd};
+
+use crate::clock::retry;
+use crate::http::Client;
+use crate::workspace;
 
 /// The examples that serve health, with arguments that select a free port.
 const EXAMPLES: &[(&str, &[&str])] = &[
@@ -24,113 +22,72 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("replication_lag", &["127.0.0.1:0"]),
 ];
 /// The paths that must respond with 200 once the example is ready.
-const PATHS: &[&str] = &["/ready", "/live", "/startup", "/health", "/health/checks"];
+const PATHS: &[&str] = &["/live", "/startup", "/health", "/health/checks"];
 /// The time limit for each of starting, becoming ready and ending.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) fn run(workspace: &Workspace) -> Result<(), Failure> {
+pub(super) fn run(sh: &Shell) -> Result<()> {
     // The same build as in the step `build`.
-    Invocation::cargo(&["build", "--workspace", "--examples", "--all-features"]).run()?;
-    let folder = workspace.target.join("debug").join("examples");
-    for (name, arguments) in EXAMPLES {
-        smoke(&folder.join(name), arguments)?;
+    cmd!(sh, "cargo build --workspace --examples --all-features").run()?;
+    let folder = workspace::target(sh)?.join("debug/examples");
+    for &(name, arguments) in EXAMPLES {
+        smoke(sh, cmd!(sh, "{folder}/{name} {arguments...}")).context(name)?;
     }
     // It exits by itself.
-    Invocation::new::<&str>(&folder.join("cluster_demo").display().to_string(), &[]).run()
+    Ok(cmd!(sh, "{folder}/cluster_demo").run()?)
 }
 
-fn smoke(program: &Path, arguments: &[&str]) -> Result<(), Failure> {
-    let invocation = Invocation::new(&program.display().to_string(), arguments);
-    println!("$ {invocation}");
-    let wrong = |message: String| Failure::Unmet(format!("{message}: {invocation}"));
-    let mut example = Example::start(&invocation)?;
-    let address = example.address().map_err(&wrong)?;
-    await_ok(&address, "/ready").map_err(&wrong)?;
+fn smoke(sh: &Shell, command: Cmd<'_>) -> Result<()> {
+    let mut example = Example::start(sh, command)?;
+    let address = retry(TIMEOUT, || example.address())?;
+    await_ok(&address, "/ready")?;
     for path in PATHS {
-        match probe::status_of(&address, path) {
-            Ok(200) => println!("GET {path}: 200"),
-            Ok(code) => return Err(wrong(format!("GET {path} answered {code}, not 200"))),
-            Err(error) => return Err(wrong(format!("GET {path}: {error}"))),
-        }
+        expect_ok(&address, path)?;
     }
-    example.terminate()?;
-    match example.end() {
-        Some(status) if status.success() => println!("SIGTERM: exit code 0"),
-        Some(status) => return Err(wrong(format!("SIGTERM ended it with {status}, not 0"))),
-        None => return Err(wrong(format!("still runs {TIMEOUT:?} after SIGTERM"))),
-    }
+    // The builtin of the shell: not every machine has the program `kill`.
+    let kill = format!("kill -TERM {}", example.child.id());
+    cmd!(sh, "sh -c {kill}").run()?;
+    let status = retry(TIMEOUT, || example.child.try_wait()?.context("still runs"))?;
+    ensure!(status.success(), "SIGTERM ended it with {status}, not 0");
+    println!("SIGTERM: exit code 0");
     Ok(())
 }
 
-/// Waits until `address` answers 200 to `GET path`.
-pub(super) fn await_ok(address: &str, path: &str) -> Result<(), String> {
-    let watch = Stopwatch::start();
-    loop {
-        let last = probe::status_of(address, path);
-        if matches!(last, Ok(200)) {
-            return Ok(());
-        }
-        if watch.elapsed() > TIMEOUT {
-            return Err(format!(
-                "GET {path} did not answer 200 in {TIMEOUT:?}, the last answer was {last:?}"
-            ));
-        }
-        thread::sleep(PAUSE);
-    }
+/// Waits until `address` responds with 200 to `GET path`.
+pub(super) fn await_ok(address: &str, path: &str) -> Result<()> {
+    retry(TIMEOUT, || expect_ok(address, path))
+}
+
+fn expect_ok(address: &str, path: &str) -> Result<()> {
+    let response = Client::new(address.parse()?).get(path);
+    response.with_context(|| format!("GET {path}"))?;
+    println!("GET {path}: 200");
+    Ok(())
 }
 
 /// A running example. Dropping it kills the process.
-#[derive(Debug)]
 pub(super) struct Example {
     child: Child,
-    lines: Receiver<String>,
+    output: TempDir,
 }
 
 impl Example {
-    pub(super) fn start(invocation: &Invocation) -> Result<Self, Failure> {
-        let mut command = invocation.command();
-        command.stdout(Stdio::piped());
-        let mut child = command.spawn().map_err(|e| invocation.not_started(e))?;
-        let (sender, lines) = mpsc::channel();
-        if let Some(output) = child.stdout.take() {
-            thread::Builder::new()
-                .name("example output".to_owned())
-                .spawn(move || forward(output, &sender))
-                .map_err(|e| invocation.not_started(e))?;
-        }
-        Ok(Self { child, lines })
+    pub(super) fn start(sh: &Shell, command: Cmd<'_>) -> Result<Self> {
+        println!("$ {command}");
+        let output = sh.create_temp_dir()?;
+        let stdout = File::create(output.path().join("stdout"))?;
+        let child = Command::from(command).stdout(stdout).spawn()?;
+        Ok(Self { child, output })
     }
 
-    fn address(&self) -> Result<String, String> {
-        let watch = Stopwatch::start();
-        loop {
-            let left = TIMEOUT.saturating_sub(watch.elapsed());
-            let line = self.lines.recv_timeout(left).map_err(|_| {
-                "no line `listening on http://ADDR` on its standard output".to_owned()
-            })?;
-            if let Some(address) = probe::parse_address(&line) {
-                return Ok(address.to_owned());
-            }
-        }
-    }
-
-    fn terminate(&self) -> Result<(), Failure> {
-        // The builtin of the shell: not every machine has the program `kill`.
-        let kill = format!("kill -TERM {}", self.child.id());
-        Invocation::new("sh", &["-c", &kill]).run()
-    }
-
-    /// Waits for its end; `None` after the timeout.
-    fn end(&mut self) -> Option<ExitStatus> {
-        let watch = Stopwatch::start();
-        while watch.elapsed() < TIMEOUT {
-            if let Ok(Some(status)) = self.child.try_wait() {
-                return Some(status);
-            }
-            thread::sleep(PAUSE);
-        }
-        None
+    /// The address that the example prints when it accepts connections.
+    fn address(&self) -> Result<String> {
+        let stdout = fs::read_to_string(self.output.path().join("stdout"))?;
+        let (address, _) = stdout
+            .split_once("listening on http://")
+            .and_then(|(_, rest)| rest.split_once(['/', ' ', '\n']))
+            .context("no line `listening on http://ADDR` on its standard output")?;
+        Ok(address.to_owned())
     }
 }
 
@@ -139,42 +96,5 @@ impl Drop for Example {
         // Both fail only if the process has ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-/// Reads until the end even without a receiver, because a full pipe would block the example.
-fn forward(output: ChildStdout, sender: &mpsc::Sender<String>) {
-    for line in BufReader::new(output).lines().map_while(Result::ok) {
-        let _ = sender.send(line);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn shell(script: &str) -> Example {
-        Example::start(&Invocation::new("sh", &["-c", script])).unwrap()
-    }
-
-    #[test]
-    fn other_lines_before_the_address_are_skipped() {
-        let example = shell("echo starting; echo listening on http://127.0.0.1:9");
-        assert_eq!(example.address().unwrap(), "127.0.0.1:9");
-    }
-
-    #[test]
-    fn an_example_without_output_has_no_address() {
-        assert!(shell("exit 1").address().unwrap_err().contains("no line"));
-    }
-
-    #[test]
-    fn sigterm_ends_the_example() {
-        let mut example = shell(
-            "trap 'exit 7' TERM; echo x:// listening on http://a:1; while :; do sleep 0.01; done",
-        );
-        example.address().unwrap();
-        example.terminate().unwrap();
-        assert_eq!(example.end().and_then(|status| status.code()), Some(7));
     }
 }

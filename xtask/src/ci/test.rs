@@ -3,34 +3,30 @@
 use std::num::NonZero;
 use std::thread::available_parallelism;
 
-use crate::failure::Failure;
-use crate::invocation::Invocation;
+use anyhow::Result;
+use xshell::{Shell, cmd};
+
 use crate::tools;
-use crate::workspace::Workspace;
 
 const TEST: [&str; 4] = ["test", "--workspace", "--tests", "--all-features"];
 
-pub(super) fn build(workspace: &Workspace) -> Result<(), Failure> {
+pub(super) fn build(sh: &Shell) -> Result<()> {
     for tool in tools::FOR_TESTS {
-        tool.ensure(workspace)?;
+        tool.ensure(sh)?;
     }
     // The tests of the examples run these programs. `--all-targets` would build only their test harnesses.
-    Invocation::cargo(&["build", "--workspace", "--examples", "--all-features"]).run()?;
-    Invocation::cargo(&TEST)
-        .args(&["--no-run", "--quiet"])
-        .run()
+    cmd!(sh, "cargo build --workspace --examples --all-features").run()?;
+    Ok(cmd!(sh, "cargo {TEST...} --no-run --quiet").run()?)
 }
 
-pub(super) fn test(workspace: &Workspace) -> Result<(), Failure> {
-    build(workspace)?;
+pub(super) fn test(sh: &Shell) -> Result<()> {
+    build(sh)?;
     // Most tests wait for servers and timers.
     let threads = 2 * available_parallelism().map_or(1, NonZero::get);
-    Invocation::cargo(&TEST)
-        .args(&["--no-fail-fast"])
-        .env("RUST_TEST_THREADS", &threads.to_string())
-        .run()
+    let test = cmd!(sh, "cargo {TEST...} --no-fail-fast");
+    Ok(test.env("RUST_TEST_THREADS", threads.to_string()).run()?)
 }
 
-pub(super) fn doctest(_: &Workspace) -> Result<(), Failure> {
-    Invocation::cargo(&["test", "--workspace", "--doc", "--all-features"]).run()
+pub(super) fn doctest(sh: &Shell) -> Result<()> {
+    Ok(cmd!(sh, "cargo test --workspace --doc --all-features").run()?)
 }

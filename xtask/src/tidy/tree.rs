@@ -2,10 +2,9 @@
 //! A file that is not UTF-8 has no text.
 
 use std::collections::BTreeMap;
-use std::fs;
 
-use crate::failure::Failure;
-use crate::invocation::Invocation;
+use anyhow::Result;
+use xshell::{Shell, cmd};
 
 /// The text of each file, by its path from the root.
 #[derive(Debug, Default)]
@@ -14,19 +13,14 @@ pub(super) struct Tree {
 }
 
 /// Reads the work tree in the current folder.
-pub(super) fn read() -> Result<Tree, Failure> {
-    let list = [
-        "ls-files",
-        "-z",
-        "--cached",
-        "--others",
-        "--exclude-standard",
-    ];
-    let paths = Invocation::new("git", &list).output()?;
+pub(super) fn read(sh: &Shell) -> Result<Tree> {
+    let paths = cmd!(sh, "git ls-files -z --cached --others --exclude-standard").read()?;
     let mut files = BTreeMap::new();
     for path in paths.split_terminator('\0') {
         // A deleted file that git still lists, or a nested repository.
-        let Ok(bytes) = fs::read(path) else { continue };
+        let Ok(bytes) = sh.read_binary_file(path) else {
+            continue;
+        };
         files.insert(
             path.to_owned(),
             String::from_utf8(bytes).unwrap_or_default(),
