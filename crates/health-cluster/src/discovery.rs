@@ -75,7 +75,7 @@ async fn run(shared: &Shared, discovery: impl Discovery) {
         let lookup = catch_panic(|| async { timeout(TIMEOUT, discovery.members()).await? });
         match lookup.await.unwrap_or_else(|panic| Err(panic.into())) {
             Ok(names) => {
-                shared.lock().roster.expected = names.into_iter().take(MAX_EXPECTED).collect();
+                shared.lock().member_list.expected = names.into_iter().take(MAX_EXPECTED).collect();
                 was_failing = false;
             }
             Err(_) if was_failing => {}

@@ -16,8 +16,8 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::leadership::TermPublisher;
+use crate::member_list::Source;
 use crate::peers::Transport;
-use crate::roster::Source;
 use crate::shared::{ElectionCommand, NAME, Shared};
 use budgets::Budgets;
 use check::ClusterCheck;
@@ -150,7 +150,7 @@ async fn exchange_with_peers(
         let me = shared.next_heartbeat();
         let mut responses = Vec::new();
         if let Some(transport) = &transport {
-            let peers = shared.lock().roster.peers_to_query(has_store, round);
+            let peers = shared.lock().member_list.peers_to_query(has_store, round);
             let me = &me;
             responses = join_all(peers.into_iter().map(|peer| async move {
                 let response =
@@ -169,7 +169,7 @@ async fn exchange_with_peers(
             .then_some(Source::Peers);
         let mut state = shared.lock();
         state
-            .roster
+            .member_list
             .observe_responses(responses, has_store, shared.clock.now());
         if !has_store && state.store_failure.is_some() {
             state.source = source;

@@ -98,13 +98,13 @@ mod leadership;
 #[cfg(feature = "mdns")]
 mod mdns;
 mod member;
+mod member_list;
 mod memory;
 mod partition;
 mod peers;
 #[cfg(feature = "recovery")]
 mod recovery;
 mod restart;
-mod roster;
 mod shared;
 #[cfg(test)]
 mod simulation;

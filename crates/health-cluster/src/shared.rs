@@ -23,9 +23,9 @@ use crate::findings::Findings;
 use crate::incident::{Incident, Incidents};
 use crate::leadership::{JobEvent, Leadership};
 use crate::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
+use crate::member_list::{MemberList, Source};
 use crate::partition::SplitBrain;
 use crate::peers::Responder;
-use crate::roster::{Roster, Source};
 use crate::stability::Stability;
 use crate::store::{StoreError, Timings};
 
@@ -93,7 +93,7 @@ pub(crate) struct Shared {
 
 /// What the lock protects. No code of the node or of the user runs under the lock.
 pub(crate) struct State {
-    pub(crate) roster: Roster,
+    pub(crate) member_list: MemberList,
     pub(crate) notices: Notices,
     /// Stops the lookups of the expected members.
     pub(crate) discovery: Option<AbortHandle>,
@@ -136,7 +136,7 @@ impl State {
         }: Timings,
     ) -> Self {
         Self {
-            roster: Roster::new(me, interval),
+            member_list: MemberList::new(me, interval),
             discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
             events: EventTracker::default(),
@@ -159,11 +159,11 @@ impl State {
     /// The notices of this member and of the others.
     #[cfg(feature = "admin")]
     pub(crate) fn all_notices(&self) -> impl Iterator<Item = &Notices> {
-        self.roster.notices().chain([&self.notices])
+        self.member_list.notices().chain([&self.notices])
     }
 
     pub(crate) fn update_findings(&mut self, me: &Heartbeat) {
-        let all: Vec<_> = self.roster.heartbeats().chain([Some(me)]).collect();
+        let all: Vec<_> = self.member_list.heartbeats().chain([Some(me)]).collect();
         let live: Vec<_> = all.iter().copied().flatten().collect();
         self.findings.update(&live, all.len());
     }
@@ -228,7 +228,7 @@ impl Shared {
             .map(|(_, fingerprint)| fingerprint.clone());
         let digests = member.height.map(|_| {
             let heights = state
-                .roster
+                .member_list
                 .heartbeats()
                 .filter_map(|it| it?.member.height)
                 .collect();
@@ -250,7 +250,7 @@ impl Shared {
         let (me, now) = (self.member(), self.clock.now());
         let state = self.lock();
         let (leader, epoch) = state.leader().unzip();
-        let members = state.roster.members(me, now);
+        let members = state.member_list.members(me, now);
         let store = match &state.store_failure {
             Some(failure) if failure.reported_from <= now => Status::Unhealthy,
             _ => Status::Healthy,
@@ -325,11 +325,11 @@ impl Shared {
 
 impl Responder for Shared {
     fn owner(&self, fingerprint: &str) -> Option<MemberId> {
-        self.lock().roster.owner(fingerprint).cloned()
+        self.lock().member_list.owner(fingerprint).cloned()
     }
 
     fn respond(&self, peer: Heartbeat) -> Heartbeat {
-        self.lock().roster.observe_peer(peer, self.clock.now());
+        self.lock().member_list.observe_peer(peer, self.clock.now());
         self.next_heartbeat()
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::document::{Decision, Document, Evidence};
 use super::records::DocumentRecords;
-use crate::roster::Source;
+use crate::member_list::Source;
 use crate::shared::Shared;
 use crate::store::StoreError;
 
@@ -45,7 +45,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// The revisions in all heartbeats, by document.
 fn announced_revisions(shared: &Shared) -> BTreeMap<String, BTreeSet<u64>> {
     let state = shared.lock();
-    let others = state.roster.last_states().flat_map(|member| &member.config);
+    let others = state
+        .member_list
+        .last_states()
+        .flat_map(|member| &member.config);
     let mut revisions = BTreeMap::<_, BTreeSet<_>>::new();
     for (name, config) in others.chain(&state.config) {
         revisions

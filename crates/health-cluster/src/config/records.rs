@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::document::{Document, Edition};
 use crate::member::ConfigState;
-use crate::roster::Process;
+use crate::member_list::Process;
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
@@ -30,7 +30,7 @@ impl DocumentRecords<'_> {
         let mut processes = self
             .shared
             .lock()
-            .roster
+            .member_list
             .processes(me, self.shared.clock.now());
         processes.retain(|it| it.member.config_version(self.name).is_some());
         processes

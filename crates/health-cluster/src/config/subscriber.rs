@@ -12,7 +12,7 @@ use super::document::{Document, Edition};
 use super::records::DocumentRecords;
 use super::validator::Validator;
 use crate::member::{CONFIG_CHECK, Vote};
-use crate::roster::Liveness;
+use crate::member_list::Liveness;
 use crate::shared::Shared;
 
 /// How often a member validates an active version again that it has refused.

@@ -6,7 +6,7 @@ use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::member::{CONFIG_CHECK, Member, count};
-use crate::roster::{Liveness, Process};
+use crate::member_list::{Liveness, Process};
 
 /// The observation of the active version.
 #[derive(Clone, Debug, Serialize, Deserialize)]

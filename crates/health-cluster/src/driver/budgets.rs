@@ -12,7 +12,7 @@ use health_core::{CheckState, Health, Status};
 
 use crate::budget::Failure;
 use crate::member::{Member, fails};
-use crate::roster::Source;
+use crate::member_list::Source;
 use crate::shared::Shared;
 
 /// Dropping it lets each critical failure make the node unready again.
@@ -110,7 +110,9 @@ impl<'a> Budgets<'a> {
                 continue;
             };
             let state = self.shared.lock();
-            let others = state.roster.observed(source.unwrap_or(Source::Peers), now);
+            let others = state
+                .member_list
+                .observed(source.unwrap_or(Source::Peers), now);
             let failure = Failure {
                 check: name,
                 budget,

@@ -29,7 +29,7 @@ pub(super) async fn run(
     loop {
         let fitness = fitness(shared);
         let now = shared.clock.now();
-        let has_fitter = shared.lock().roster.has_fitter(fitness, now);
+        let has_fitter = shared.lock().member_list.has_fitter(fitness, now);
         election.candidacy = candidacy(shared, fitness == Fitness::Unready || has_fitter);
         if has_fitter && event == ElectionEvent::Due && election.term(now).is_some() {
             tracing::info!("this member cannot serve; handing over to one that can");
@@ -126,8 +126,8 @@ fn candidacy(shared: &Shared, defers: bool) -> Candidacy {
         lacks_quorum: shared.requires_quorum
             && shared
                 .size
-                .is_some_and(|size| !state.roster.has_quorum(size, shared.clock.now())),
-        epoch: state.roster.epoch(),
+                .is_some_and(|size| !state.member_list.has_quorum(size, shared.clock.now())),
+        epoch: state.member_list.epoch(),
         unix_ms: shared.clock.unix_ms(),
         summary: summary.map(|(_, revision)| revision),
     }
@@ -167,7 +167,7 @@ fn pause(shared: &Shared, fitness: Fitness, pause: Duration) -> Duration {
     let first = (lease / 64).max(min_read_interval);
     match leader
         .filter(|leader| **leader != shared.me && fitness != Fitness::Unready)
-        .map(|leader| state.roster.rank(leader))
+        .map(|leader| state.member_list.rank(leader))
     {
         Some(0) => pause.min(first),
         Some(1) => pause.min(first * 4),

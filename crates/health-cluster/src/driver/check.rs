@@ -72,13 +72,13 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
-        if state.roster.has_duplicate() {
+        if state.member_list.has_duplicate() {
             let name = &self.shared.me.name;
             problems.push(format!(
                 "another process also uses the member name `{name}`; rename one"
             ));
         }
-        if let Some((peer, error)) = state.roster.unreachable(now) {
+        if let Some((peer, error)) = state.member_list.unreachable(now) {
             let (name, address) = (&peer.id, peer.address.as_deref().unwrap_or("no address"));
             problems.push(format!("cannot reach the member `{name}` ({address}): {error}; check its address and the firewall"));
         }

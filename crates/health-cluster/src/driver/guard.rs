@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use health_core::extension::{CriticalFailure, Guard, Veto};
 
 use crate::member::{Fitness, Member, is_critical};
+use crate::member_list::Source;
 use crate::restart::{RestartRequest, Restarts};
-use crate::roster::Source;
 use crate::shared::Shared;
 use crate::store::keys;
 
@@ -38,7 +38,7 @@ impl Guard for Shared {
         let reserve = |restarts: &mut Restarts| {
             let mut state = self.lock();
             state.may_be_restarting = true;
-            let others = state.roster.observed(Source::Store, self.clock.now());
+            let others = state.member_list.observed(Source::Store, self.clock.now());
             restarts.reserve(request, &others, self.clock.unix_ms())
         };
         let decision = self
@@ -48,7 +48,7 @@ impl Guard for Shared {
         decision
             .unwrap_or_else(|error| {
                 let state = self.lock();
-                let others = state.roster.observed(Source::Peers, self.clock.now());
+                let others = state.member_list.observed(Source::Peers, self.clock.now());
                 // The list of members is known once the store has been read.
                 let is_alone = others.is_empty() && state.stability.epoch > 0;
                 if is_alone || state.source == Some(Source::Peers) {

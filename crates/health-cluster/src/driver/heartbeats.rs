@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::findings::Findings;
 use crate::member::{Heartbeat, Member};
-use crate::roster::{Source, SummaryEntry};
+use crate::member_list::{Source, SummaryEntry};
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
@@ -116,7 +116,7 @@ impl Heartbeats {
         if !reads_all && shared.lease.epoch().is_none() && self.fetch_summary(shared).await {
             shared
                 .lock()
-                .roster
+                .member_list
                 .observe_summary(&self.summary.members, shared.clock.now());
             return Ok(Some(Source::Summary));
         }
@@ -133,7 +133,7 @@ impl Heartbeats {
         }
         shared
             .lock()
-            .roster
+            .member_list
             .observe_store(heartbeats, shared.clock.now());
         Ok(Some(Source::Store))
     }
@@ -168,7 +168,7 @@ impl Heartbeats {
         me: Heartbeat,
     ) -> Option<(u64, u64)> {
         let revision = me.beat;
-        let members = shared.lock().roster.summary(me, shared.clock.now());
+        let members = shared.lock().member_list.summary(me, shared.clock.now());
         if members.len() < MIN_SUMMARY_MEMBERS {
             return None;
         }
@@ -213,7 +213,7 @@ async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {
     if shared.is_watching_config() {
         return Ok(());
     }
-    let gone = shared.lock().roster.gone();
+    let gone = shared.lock().member_list.gone();
     for member in gone {
         shared
             .store

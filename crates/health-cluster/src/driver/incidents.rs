@@ -49,7 +49,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     let (state, now) = (&mut *shared.lock(), shared.clock.now());
     let mut faults = Vec::new();
     if let Some(size) = shared.size {
-        let members = state.roster.seen(state.source, now);
+        let members = state.member_list.seen(state.source, now);
         if members.len() <= size / 2 {
             let message = format!(
                 "sees {} of {size} members; a majority is {}",
@@ -66,7 +66,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     let leader = state.live_leader(now);
     let rivals = state.split_brain.observe(
         leader.as_ref(),
-        state.roster.received(now),
+        state.member_list.received(now),
         shared.timings,
         now,
     );

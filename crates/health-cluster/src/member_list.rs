@@ -23,7 +23,7 @@ const SAMPLE: usize = 12;
 
 /// The other members. All times are by the clock of this member.
 #[derive(Debug)]
-pub(crate) struct Roster {
+pub(crate) struct MemberList {
     me: MemberId,
     interval: Duration,
     /// When silence was last counted.
@@ -115,7 +115,7 @@ impl Entry {
     }
 }
 
-impl Roster {
+impl MemberList {
     pub(crate) fn new(me: MemberId, interval: Duration) -> Self {
         Self {
             me,
@@ -512,7 +512,7 @@ pub(crate) enum Liveness {
 }
 
 #[cfg(feature = "config")]
-impl Roster {
+impl MemberList {
     pub(crate) fn last_states(&self) -> impl Iterator<Item = &Member> {
         self.others.values().map(|entry| &entry.heartbeat.member)
     }
@@ -597,61 +597,69 @@ mod tests {
         }
     }
 
-    fn roster() -> Roster {
-        Roster::new(heartbeat("a", 0, true).member.member_id(), SECOND)
+    fn member_list() -> MemberList {
+        MemberList::new(heartbeat("a", 0, true).member.member_id(), SECOND)
     }
 
     #[test]
     fn a_member_without_heartbeats_is_silent_and_then_gone() {
-        let mut roster = roster();
+        let mut member_list = member_list();
         for at in 0..700 {
             // An hour in which this member is cut off counts as two intervals.
             let now = SECOND * (at + 3600 * u32::from(at > 1));
-            roster.observe_store(vec![heartbeat("b", at.min(1), true)], now);
-            let is_silent = roster
+            member_list.observe_store(vec![heartbeat("b", at.min(1), true)], now);
+            let is_silent = member_list
                 .observed(Source::Store, now)
                 .first()
                 .map(|it| it.is_silent);
             assert_eq!(is_silent, (at <= 600).then_some(at > 5), "{at}");
-            assert_eq!(roster.has_fitter(Fitness::Unready, now), at == 1, "{at}");
+            assert_eq!(
+                member_list.has_fitter(Fitness::Unready, now),
+                at == 1,
+                "{at}"
+            );
         }
-        assert_eq!(roster.gone().len(), 1);
+        assert_eq!(member_list.gone().len(), 1);
     }
 
     #[test]
     fn a_member_that_restarts_while_the_store_is_down_stays_away() {
-        let (mut roster, mut b, c) = (roster(), heartbeat("b", 1, false), heartbeat("c", 1, true));
+        let (mut member_list, mut b, c) = (
+            member_list(),
+            heartbeat("b", 1, false),
+            heartbeat("c", 1, true),
+        );
         b.member.status = CheckStatus::Stopping;
-        roster.observe_store(vec![b.clone(), c.clone()], SECOND);
+        member_list.observe_store(vec![b.clone(), c.clone()], SECOND);
         for at in 2..700 {
             let responses = vec![
                 (b.member.member_id(), Err(String::new())),
                 (c.member.member_id(), Ok(c.clone())),
             ];
-            roster.observe_responses(responses, false, SECOND * at);
+            member_list.observe_responses(responses, false, SECOND * at);
         }
-        assert!(roster.observed(Source::Peers, SECOND * 700)[0].is_silent);
+        assert!(member_list.observed(Source::Peers, SECOND * 700)[0].is_silent);
     }
 
     #[test]
     fn a_direct_heartbeat_overrides_older_ones_while_it_is_recent() {
-        let mut roster = roster();
-        let summary = roster.summary(heartbeat("b", 1, true), SECOND);
-        roster.observe_summary(&summary, SECOND);
-        roster.observe_peer(heartbeat("b", 9, false), SECOND);
-        roster.observe_peer(heartbeat("stranger", 1, true), SECOND);
-        roster.observe_store(vec![heartbeat("b", 8, true)], SECOND);
+        let mut member_list = member_list();
+        let summary = member_list.summary(heartbeat("b", 1, true), SECOND);
+        member_list.observe_summary(&summary, SECOND);
+        member_list.observe_peer(heartbeat("b", 9, false), SECOND);
+        member_list.observe_peer(heartbeat("stranger", 1, true), SECOND);
+        member_list.observe_store(vec![heartbeat("b", 8, true)], SECOND);
         for (at, ready) in [(6, false), (7, true)] {
-            roster.observe_summary(&summary, SECOND * at);
-            let observed = roster.observed(Source::Summary, SECOND * at);
+            member_list.observe_summary(&summary, SECOND * at);
+            let observed = member_list.observed(Source::Summary, SECOND * at);
             assert_eq!((observed.len(), observed[0].member.ready), (1, ready));
         }
     }
 
     #[test]
     fn queries_are_bounded_and_move_past_unreachable_peers() {
-        let mut roster = roster();
-        roster.observe_store(
+        let mut member_list = member_list();
+        member_list.observe_store(
             (0..100)
                 .map(|it| heartbeat(&it.to_string(), 1, true))
                 .collect(),
@@ -659,11 +667,11 @@ mod tests {
         );
         let mut queried = BTreeSet::new();
         for round in 0..9 {
-            let peers = roster.peers_to_query(false, round);
+            let peers = member_list.peers_to_query(false, round);
             assert!(peers.len() <= 2 * SAMPLE);
             let ids = || peers.iter().map(|peer| peer.member.member_id());
             queried.extend(ids());
-            roster.observe_responses(
+            member_list.observe_responses(
                 ids().map(|id| (id, Err(String::new()))).collect(),
                 false,
                 SECOND,
