@@ -432,15 +432,12 @@ impl MemberList {
         })
     }
 
-    /// The position of this member among the ready candidates to succeed `leader`.
-    pub(crate) fn rank(&self, leader: &MemberId) -> usize {
-        let may_lead = |entry: &Entry| {
-            entry.heartbeat.member.ready && entry.silence <= self.interval * FRESH_INTERVALS
-        };
-        let before = self.others.range(..&self.me);
-        before
-            .filter(|(id, entry)| *id != leader && may_lead(entry))
-            .count()
+    /// The other ready members that could succeed `leader`, in an order on which all members agree.
+    pub(crate) fn candidates(&self, leader: &MemberId) -> impl Iterator<Item = &MemberId> {
+        self.others.iter().filter_map(move |(id, entry)| {
+            let is_fresh = entry.silence <= self.interval * FRESH_INTERVALS;
+            (id != leader && entry.heartbeat.member.ready && is_fresh).then_some(id)
+        })
     }
 
     /// Whether another running process uses the name of this member.

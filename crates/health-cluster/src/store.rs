@@ -82,7 +82,7 @@ pub struct Timings {
     pub lease: Duration,
     /// See [`ClusterBuilder::interval`](crate::ClusterBuilder::interval); 1 s by default.
     pub interval: Duration,
-    /// The shortest time between two reads of the lease by the leader's successor; 40 ms by default.
+    /// The shortest time between two reads of the lease that watch for a handover; 40 ms by default.
     pub min_read_interval: Duration,
 }
 

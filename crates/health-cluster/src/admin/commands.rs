@@ -151,7 +151,7 @@ async fn find(shared: &Shared, name: &str) -> Result<MemberId, CommandError> {
     }
 }
 
-/// Reads the store, because the member_list may not show the effect of the latest command yet.
+/// Reads the store, because the member list may not show the effect of the latest command yet.
 async fn live_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
     let heartbeats = shared
         .store
@@ -248,7 +248,7 @@ async fn submit(shared: &Shared, order: &Order) -> Result<(), CommandError> {
     ))
 }
 
-/// Waits until the store has a heartbeat that shows the effect, and adds it to the member_list. Returns `false` at the timeout.
+/// Waits until the store has a heartbeat that shows the effect, and adds it to the member list. Returns `false` at the timeout.
 async fn wait_for_heartbeat(shared: &Shared, target: &MemberId, receipt: &Receipt) -> bool {
     let observed = poll(shared, || async {
         let (_, heartbeat) = shared

@@ -12,7 +12,10 @@ use crate::election::{Candidacy, Claim, Election, ElectionAction, ElectionEvent}
 use crate::leadership::TermPublisher;
 use crate::member::Fitness;
 use crate::shared::{ElectionCommand, Shared};
-use crate::store::{StoreError, Timings, keys};
+use crate::store::{StoreError, keys};
+
+/// How many candidates watch for a handover.
+const SUCCESSORS: usize = 3;
 
 /// Takes part in the election until the command to leave arrives.
 pub(super) async fn run(
@@ -151,26 +154,48 @@ fn publish_leader(shared: &Shared, leader: Option<(&Claim, Duration)>, now: Dura
     state.leader = leader.map(|(claim, expiry)| (claim.clone(), expiry));
 }
 
-/// How long to wait instead of `pause` before the next read. The first two candidates read often, so that one of them
-/// takes over at once when the leader hands over.
+/// How long to wait instead of `pause` before the next read. The first candidates take turns to read often, so that one
+/// of them takes over at once when the leader hands over.
 fn pause(shared: &Shared, fitness: Fitness, pause: Duration) -> Duration {
-    let Timings {
-        lease,
-        min_read_interval,
-        ..
-    } = shared.timings;
     let state = shared.lock();
     let leader = state
         .leader
         .as_ref()
         .and_then(|(claim, _)| claim.leader.as_ref());
-    let first = (lease / 64).max(min_read_interval);
-    match leader
-        .filter(|leader| **leader != shared.me && fitness != Fitness::Unready)
-        .map(|leader| state.member_list.rank(leader))
-    {
-        Some(0) => pause.min(first),
-        Some(1) => pause.min(first * 4),
-        _ => pause,
+    let Some(leader) = leader.filter(|it| **it != shared.me && fitness != Fitness::Unready) else {
+        return pause;
+    };
+    let others = || state.member_list.candidates(leader).take(SUCCESSORS);
+    let rank = others().filter(|other| **other < shared.me).count();
+    let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);
+    let turn = next_turn(rank, others().count() + 1, slot, shared.clock.unix_ms());
+    turn.map_or(pause, |turn| turn.min(pause))
+}
+
+/// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make the turns uneven.
+fn next_turn(rank: usize, candidates: usize, slot: Duration, unix_ms: u64) -> Option<Duration> {
+    let slot_ms = u64::try_from(slot.as_millis()).ok()?.max(1);
+    let period = slot_ms * candidates.min(SUCCESSORS) as u64;
+    let elapsed = (unix_ms + slot_ms * rank as u64) % period;
+    (rank < SUCCESSORS).then(|| Duration::from_millis(period - elapsed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_candidate_reads_in_each_slot() {
+        for (unix_ms, expected) in [
+            (1_200, &[Some(40)][..]),
+            (1_210, &[Some(70), Some(30)]),
+            (1_200, &[Some(120), Some(80), Some(40), None, None]),
+            (1_250, &[Some(70), Some(30), Some(110), None]),
+        ] {
+            for (rank, wait) in expected.iter().enumerate() {
+                let turn = next_turn(rank, expected.len(), Duration::from_millis(40), unix_ms);
+                assert_eq!(turn, wait.map(Duration::from_millis));
+            }
+        }
     }
 }

@@ -172,6 +172,21 @@ async fn a_member_that_does_not_respond_aborts_a_change_but_not_a_rollback() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_validator_that_hangs_does_not_block_a_rollback() {
+    let store = FaultyStore::default();
+    let users = start("a", &store).await;
+    users[0].set(102).await.unwrap();
+    users[0].set(1).await.unwrap();
+    let _strict = start("strict", &store).await;
+    let result = users[0]
+        .run("rollback", json!({"version": 1}))
+        .await
+        .unwrap();
+    assert_eq!([&result["applied"], &result["members"]], [1, 2]);
+    assert_limit(&users, 102);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
     let store = FaultyStore::default();
     let mut users = start("a", &store).await;

@@ -54,15 +54,15 @@ fn store_traffic(program: &Path) -> Result<Row> {
     let large_rest = mean_without_successors(large_rates, large_leader.index);
     let small_rest = mean_without_successors(small_rates, small_leader.index);
     Ok(Row::new(STORE_TRAFFIC, "", large / small).details(format!(
-        "{large:.0} ÷ {small:.0} B/s; without the two successors {large_rest:.0} ÷ {small_rest:.0} B/s = {:.2}",
+        "{large:.0} ÷ {small:.0} B/s; without the three successors {large_rest:.0} ÷ {small_rest:.0} B/s = {:.2}",
         large_rest / small_rest
     )))
 }
 
-/// The first two members beside the leader poll the lease often, which weighs more in a small cluster.
+/// The first three members beside the leader poll the lease often, which weighs more in a small cluster.
 fn mean_without_successors(mut rates: Vec<f64>, leader: usize) -> f64 {
     let leader = rates.remove(leader);
-    rates.splice(..2, [leader]);
+    rates.splice(..3, [leader]);
     mean(&rates)
 }
 
