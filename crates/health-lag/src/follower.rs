@@ -12,7 +12,7 @@ use crate::sample::{Sample, SampleError, lag_from_seconds};
 use crate::shared::{FollowerEntry, RegisteredState, Shared, lock};
 use crate::source::{SourceError, short_message};
 use crate::status::FollowerStatus;
-use crate::tracker::{FollowerTracker, Measurement};
+use crate::tracker::{FollowerTracker, LastSample, Measurement, PollTiming};
 
 /// The longest name of a follower or leader, in bytes.
 pub(crate) const MAX_NAME: usize = 60;
@@ -91,11 +91,19 @@ pub enum RegisterFollowerError {
     Full,
 }
 
+/// The status of a follower, and the sample that it is based on.
+pub(crate) struct Snapshot {
+    pub(crate) status: FollowerStatus,
+    pub(crate) last: Option<LastSample>,
+    /// How long ago the positions may have been read.
+    pub(crate) age: Duration,
+}
+
 /// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
 /// not unregister the follower, which then has no data.
 #[derive(Clone, Debug)]
 pub struct Follower {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     entry: Arc<FollowerEntry>,
 }
 
@@ -194,6 +202,8 @@ impl Follower {
         };
         counter.fetch_add(1, Ordering::Relaxed);
         self.shared.report(&self.entry, tracker, &observed?, at);
+        drop(state);
+        self.shared.sampled.notify_waiters();
         Ok(())
     }
 
@@ -219,8 +229,9 @@ impl Follower {
         }
     }
 
-    pub(crate) fn set_remark(&self, remark: Option<&str>) {
+    pub(crate) fn describe_poll(&self, timing: PollTiming, remark: Option<&str>) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
+            tracker.poll = timing;
             tracker.remark = remark.map(|it| short_message(&self.shared.redaction, it));
         }
     }
@@ -237,6 +248,16 @@ impl Follower {
     /// Like [`status`](Self::status), at the given time.
     pub fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
         self.inspect_at(now, |tracker| self.entry.status(tracker, now))
+    }
+
+    /// `None` if the follower is no longer registered.
+    pub(crate) fn snapshot(&self) -> Option<Snapshot> {
+        let now = self.shared.now();
+        self.inspect_at(now, |tracker| {
+            let status = self.entry.status(tracker, now);
+            let (last, age) = (tracker.last, status.silence + tracker.poll.latency);
+            Snapshot { status, last, age }
+        })
     }
 
     /// Reads the state of the follower as it is at `now`.

@@ -60,6 +60,12 @@
 //! # Ok(()) }
 //! ```
 //!
+//! # Acting on lag
+//!
+//! - [`Throttle::ready`] paces a backfill.
+//! - [`LagMonitor::followers_within`] returns the followers that may serve a read.
+//! - [`Follower::wait_for`] waits until a follower has a write.
+//!
 //! # The check
 //!
 //! One check, `lag`, reports the worst follower or source every second. Its details are the [`FollowerStatus`]
@@ -133,12 +139,16 @@ mod position;
 mod rates;
 mod sample;
 mod section;
+mod selection;
 mod shared;
 mod source;
 mod statistics;
 mod status;
+mod throttle;
 mod timeline;
 mod tracker;
+mod wait;
+mod wait_for;
 
 pub use alerts::log::AlertPage;
 pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind};
@@ -153,6 +163,10 @@ pub use policy::{BuildError, LagPolicy};
 pub use polling::{PollError, PollWatch, Poller, Polling};
 pub use rates::Rates;
 pub use sample::{Evidence, Lag, Sample, SampleError};
+pub use selection::Selection;
 pub use source::{FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError};
 pub use statistics::Statistics;
 pub use status::FollowerStatus;
+pub use throttle::Throttle;
+pub use wait::{UnprovableLag, WaitError, WaitReason};
+pub use wait_for::Position;

@@ -5,13 +5,13 @@ mod group;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use health_core::integration::catch_panic;
 use health_core::model::{Cause, Lifecycle};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{sleep_until, timeout, timeout_at};
 
 use self::followers::PolledFollowers;
 use crate::clock;
@@ -20,6 +20,7 @@ use crate::logging::FailureLog;
 use crate::monitor::LagMonitor;
 use crate::shared::{PolledSource, lock};
 use crate::source::{LagSource, PollState, Readings, SourceError};
+use crate::tracker::PollTiming;
 
 /// The longest interval and timeout.
 const MAX_DURATION: Duration = Duration::from_hours(24);
@@ -66,6 +67,7 @@ impl LagMonitor {
             expected: BTreeSet::new(),
             source: Arc::new(source),
             interval: Duration::from_secs(1),
+            requested: watch::Sender::default(),
             timeout: Duration::from_secs(5),
             max_backoff: None,
         }
@@ -80,6 +82,7 @@ pub struct Poller {
     expected: BTreeSet<String>,
     source: Arc<dyn LagSource>,
     interval: Duration,
+    requested: watch::Sender<Duration>,
     timeout: Duration,
     max_backoff: Option<Duration>,
 }
@@ -112,7 +115,8 @@ impl Poller {
         self
     }
 
-    /// The time from the start of a poll to that of the next.
+    /// The time from the start of a poll to that of the next. Calls that [act on lag](crate#acting-on-lag) shorten it
+    /// while they are in use.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
@@ -160,6 +164,7 @@ impl Poller {
         let source = PolledSource {
             leader: self.followers.leader().to_owned(),
             state: state.clone(),
+            requested: self.requested.clone(),
         };
         lock(&monitor.shared.sources).push(source);
         let stop = watch::Sender::new(false);
@@ -187,11 +192,14 @@ impl Poller {
         let mut running = JoinSet::new();
         let mut failures = 0_u32;
         loop {
+            self.requested.send_replace(self.interval);
             let begin = clock::instant();
             let result = poll(&mut running, &self.source, self.timeout).await;
             let end = clock::instant();
             state.polls += 1;
-            let next = match result {
+            let (interval, latency) = (self.interval, end - begin);
+            self.followers.timing = PollTiming { interval, latency };
+            match result {
                 Ok(readings) => {
                     failures = 0;
                     state.error = None;
@@ -201,7 +209,6 @@ impl Poller {
                         .map(|it| shared.redaction.line(it));
                     state.succeeded_at = Some(shared.now());
                     (state.followers, state.unmonitored) = self.followers.update(readings, end);
-                    (begin + self.interval).max(end)
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
@@ -209,9 +216,8 @@ impl Poller {
                     let error = error.redacted(&shared.redaction);
                     state.followers = self.followers.fail(&error);
                     state.error = Some(error);
-                    end + self.backoff(failures)
                 }
-            };
+            }
             log.write(
                 self.followers.leader(),
                 state.error.as_ref(),
@@ -219,7 +225,23 @@ impl Poller {
                 end,
             );
             publish.send_replace(Arc::new(state.clone()));
-            sleep_until(next.into()).await;
+            match failures {
+                0 => self.pause(begin, latency).await,
+                _ => sleep_until((end + self.backoff(failures)).into()).await,
+            }
+        }
+    }
+
+    /// Waits for the end of the interval, or of a shorter one that is requested. Requests keep the source busy for at
+    /// most half of the time.
+    async fn pause(&self, begin: Instant, latency: Duration) {
+        let mut requested = self.requested.subscribe();
+        loop {
+            let interval = (2 * latency).max(*requested.borrow_and_update());
+            let next = begin + interval.min(self.interval);
+            if timeout_at(next.into(), requested.changed()).await.is_err() {
+                return;
+            }
         }
     }
 

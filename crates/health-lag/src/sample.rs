@@ -17,6 +17,7 @@ use crate::convert::seconds;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Sample {
     /// How far the leader has written.
     pub leader: u64,
@@ -36,6 +37,8 @@ pub struct Sample {
     pub stopped: bool,
     /// Only the start of one entry lies between `applied` and `leader`.
     pub partial_entry: bool,
+    /// A read from the follower sees each write whose position is at most `applied`.
+    pub waitable: bool,
     /// The history that the positions belong to: a timeline, a term, a replication id. Positions of
     /// different epochs are not compared.
     pub epoch: u64,
@@ -55,6 +58,7 @@ impl Sample {
             unproven: false,
             stopped: false,
             partial_entry: false,
+            waitable: true,
             epoch: 0,
         }
     }
@@ -103,6 +107,13 @@ impl Sample {
     /// entry yet, so it is not behind.
     pub fn partial_entry(mut self, is_partial: bool) -> Self {
         self.partial_entry = is_partial;
+        self
+    }
+
+    /// Whether a read from the follower sees each write whose position is at most `applied`; true by default.
+    /// Otherwise, as for a heartbeat, [`Follower::wait_for`](crate::Follower::wait_for) returns an error.
+    pub fn waitable(mut self, is_waitable: bool) -> Self {
+        self.waitable = is_waitable;
         self
     }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use health_core::Health;
 use health_core::integration::{Redaction, WeakHealth, redaction};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::{Notify, broadcast, watch};
 
 use crate::alerts::log::AlertLog;
 use crate::alerts::{Alert, AlertKind};
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) registry: Mutex<Registry>,
     alerts: Mutex<AlertLog>,
     pub(crate) events: broadcast::Sender<LagEvent>,
+    /// Notified after each sample.
+    pub(crate) sampled: Notify,
     pub(crate) samples: AtomicU64,
     pub(crate) refused: AtomicU64,
     pub(crate) level_changes: AtomicU64,
@@ -50,6 +52,8 @@ pub(crate) struct Shared {
 pub(crate) struct PolledSource {
     pub(crate) leader: String,
     pub(crate) state: watch::Receiver<Arc<PollState>>,
+    /// The shortest interval that was requested since the last poll started.
+    pub(crate) requested: watch::Sender<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -82,6 +86,7 @@ impl Shared {
             registry: Mutex::default(),
             alerts: Mutex::new(AlertLog::new(alert_log)),
             events: broadcast::channel(CAPACITY).0,
+            sampled: Notify::new(),
             samples: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             level_changes: AtomicU64::new(0),
@@ -104,6 +109,17 @@ impl Shared {
                 .is_some_and(|it| it.strong_count() == 0)
         {
             registry.leaders.remove(name);
+        }
+    }
+
+    /// Requests that the next poll of the matching leaders starts `interval` after the previous one, at the latest.
+    pub(crate) fn request_poll(&self, matches: impl Fn(&str) -> bool, interval: Duration) {
+        for source in lock(&self.sources).iter().filter(|it| matches(&it.leader)) {
+            source.requested.send_if_modified(|requested| {
+                let is_shorter = interval < *requested;
+                *requested = interval.min(*requested);
+                is_shorter
+            });
         }
     }
 

@@ -47,11 +47,23 @@ pub(crate) struct LastSample {
     pub(crate) is_stopped: bool,
     pub(crate) applied: u64,
     pub(crate) has_positions: bool,
+    pub(crate) is_waitable: bool,
+    pub(crate) epoch: u64,
     lag: Lag,
+}
+
+/// How the last sample was polled; zero if samples are pushed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PollTiming {
+    /// The configured interval. Polls may be more frequent for a while.
+    pub(crate) interval: Duration,
+    /// How long the poll took. Its positions may be that much older than the sample.
+    pub(crate) latency: Duration,
 }
 
 #[derive(Debug)]
 pub(crate) struct FollowerTracker {
+    pub(crate) poll: PollTiming,
     pub(crate) last: Option<LastSample>,
     pub(crate) state: StateTracker,
     pub(crate) samples: u64,
@@ -73,6 +85,7 @@ pub(crate) struct FollowerTracker {
 impl FollowerTracker {
     pub(crate) fn new(now: Duration) -> Self {
         Self {
+            poll: PollTiming::default(),
             last: None,
             state: StateTracker::new(now),
             samples: 0,
@@ -105,8 +118,7 @@ impl FollowerTracker {
             Measurement::Positions(sample) => self.observe_positions(at, sample, leader),
             Measurement::Lag { lag, entries } => self.observe_lag(at, *lag, *entries),
         };
-        self.state
-            .observe(&observation, self.rates.interval(), policy);
+        self.state.observe(&observation, self.interval(), policy);
         self.observe_trend(&observation, policy);
         self.breach
             .observe(at, observation.lag.duration(), self.breach(policy), policy);
@@ -157,6 +169,8 @@ impl FollowerTracker {
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
             has_positions: true,
+            is_waitable: sample.waitable,
+            epoch: sample.epoch,
         };
         (observation, last)
     }
@@ -195,6 +209,8 @@ impl FollowerTracker {
             backlog: entries,
             is_stopped: false,
             has_positions: false,
+            is_waitable: false,
+            epoch: 0,
         };
         (observation, last)
     }
@@ -227,8 +243,13 @@ impl FollowerTracker {
         // After an error the sample is known to be missing, whatever the interval is.
         let after_error = self.source_error.as_ref().map(|_| Duration::ZERO);
         self.state
-            .advance(now, self.rates.interval().or(after_error), policy);
+            .advance(now, self.interval().or(after_error), policy);
         self.update_alerts(from, now, policy)
+    }
+
+    /// The time until the next sample is due; `None` before the second one.
+    fn interval(&self) -> Option<Duration> {
+        Some(self.rates.interval()?.max(self.poll.interval))
     }
 
     fn update_alerts(&mut self, from: FollowerState, now: Duration, policy: &LagPolicy) -> Changes {

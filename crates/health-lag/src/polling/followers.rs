@@ -10,6 +10,7 @@ use crate::position::PreviousSample;
 use crate::sample::Sample;
 use crate::shared::lock;
 use crate::source::{FollowerReading, LeaderReading, Readings, SourceError};
+use crate::tracker::PollTiming;
 
 /// The maximum number of followers of one source. If there are more, those that are not named are
 /// unregistered first.
@@ -24,6 +25,7 @@ pub(super) struct PolledFollowers {
     pub(super) prefix: String,
     pub(super) min_followers: usize,
     pub(super) retire_after: Duration,
+    pub(super) timing: PollTiming,
     leader: String,
     expected: BTreeSet<String>,
     /// The follower that has become the leader, and in which epoch.
@@ -52,6 +54,7 @@ impl PolledFollowers {
             prefix: String::new(),
             min_followers: 0,
             retire_after: Duration::MAX,
+            timing: PollTiming::default(),
             expected: BTreeSet::new(),
             promoted: None,
             placeholder: None,
@@ -211,7 +214,9 @@ impl PolledFollowers {
             (known.last_named, known.epoch) = (now, epoch);
         }
         let reading = known.group.merge(name, readings);
-        known.follower.set_remark(reading.remark.as_deref());
+        known
+            .follower
+            .describe_poll(self.timing, reading.remark.as_deref());
         match &reading.sample {
             // The follower counts the samples that it refuses.
             Ok(sample) => drop(known.follower.push(*sample)),

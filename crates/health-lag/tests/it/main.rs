@@ -10,6 +10,7 @@
     reason = "tests spawn what they stop, read the paused clock, and give up in the end"
 )]
 
+mod acting;
 mod alerts;
 mod attached;
 mod check;
@@ -28,6 +29,7 @@ mod recording;
 mod section;
 mod status;
 mod threads;
+mod throttle_simulation;
 mod time;
 
 use std::time::Duration;

@@ -1,0 +1,209 @@
+//! The throttle's rule for one follower: a congestion window. Pure: time is an argument.
+//!
+//! The backlog may be as large as what the follower has applied in the last half limit. At that rate, an entry
+//! written now is applied within half the limit, and within the limit if the rate halves. While the follower keeps
+//! up, each applied batch makes room for two more, like TCP's slow start.
+//!
+//! The rule holds in two units. Batches are known between samples, so a fast writer cannot outrun the poller.
+//! Positions include other writers, and batches that become larger.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::convert::float;
+
+/// The rate of a follower that has applied all batches is only a lower bound. Its window is larger by this factor.
+const PROBE_GAIN: f64 = 1.25;
+/// A history has about this many points per limit.
+const RESOLUTION: u32 = 200;
+
+/// A sample whose lag is proven.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    pub(super) at: Duration,
+    pub(super) lag: Duration,
+    /// The applied position and the distance to the leader; both 0 if only the lag is known.
+    pub(super) applied: u64,
+    pub(super) behind: u64,
+    pub(super) epoch: u64,
+}
+
+impl Progress {
+    /// The follower has everything that was written until this time.
+    fn applied_until(&self) -> Duration {
+        self.at.saturating_sub(self.lag)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Window {
+    limit: Duration,
+    created: Duration,
+    last: Progress,
+    /// Positions count from here, so that they fit into a float.
+    origin: u64,
+    written_batches: History,
+    applied_batches: History,
+    applied_positions: History,
+    /// The size of the window in both units.
+    batches: f64,
+    positions: f64,
+}
+
+impl Window {
+    /// A window for one batch. `written` is the number of batches that have ended so far.
+    pub(super) fn new(limit: Duration, progress: Progress, written: u64, now: Duration) -> Self {
+        let history = |value| History::new(limit, progress.at, value);
+        Self {
+            limit,
+            created: now,
+            last: progress,
+            origin: progress.applied,
+            written_batches: history(float(written)),
+            applied_batches: history(float(written)),
+            applied_positions: history(0.0),
+            batches: 0.0,
+            positions: 0.0,
+        }
+    }
+
+    /// Adds a sample, unless it is known. `written` batches had ended when it was taken.
+    pub(super) fn observe(&mut self, progress: Progress, written: u64, now: Duration) {
+        let (last, at) = (self.last, progress.at);
+        if at <= last.at {
+            return;
+        }
+        if progress.epoch != last.epoch || progress.applied < last.applied {
+            *self = Self::new(self.limit, progress, written, now);
+            return;
+        }
+        self.last = progress;
+        self.written_batches.push(at, float(written));
+        // Some servers report progress rarely. The next step then counts for the whole time since the previous one.
+        if progress.behind > 0 && progress.applied == last.applied {
+            return;
+        }
+        let batches = self.written_batches.value_at(progress.applied_until());
+        let positions = float(progress.applied - self.origin);
+        self.applied_batches.push(at, batches);
+        self.applied_positions.push(at, positions);
+
+        let start = at.saturating_sub(self.limit / 2);
+        self.batches = (batches - self.applied_batches.value_at(start)).max(0.0);
+        self.positions = positions - self.applied_positions.value_at(start);
+        if batches >= float(written) {
+            self.batches = (self.batches * PROBE_GAIN).ceil();
+            self.positions *= PROBE_GAIN;
+        }
+    }
+
+    /// Whether another batch may start after `started` batches.
+    pub(super) fn has_room(&self, started: u64) -> bool {
+        let applied_until = self.last.applied_until();
+        // The backlog from before this window is of unknown duration.
+        if applied_until < self.created {
+            return false;
+        }
+        let backlog = float(started) - self.written_batches.value_at(applied_until);
+        // A batch may be larger than the window. It starts shortly before the follower runs out of work.
+        let fits = backlog + 1.0 <= self.batches || backlog <= self.batches / 4.0;
+        backlog <= 0.0 || (fits && float(self.last.behind) <= self.positions)
+    }
+}
+
+/// The values of a counter during the last `span`, interpolated linearly.
+#[derive(Debug)]
+struct History {
+    span: Duration,
+    points: VecDeque<(Duration, f64)>,
+}
+
+impl History {
+    fn new(span: Duration, at: Duration, value: f64) -> Self {
+        let points = VecDeque::from([(at, value)]);
+        Self { span, points }
+    }
+
+    fn push(&mut self, at: Duration, value: f64) {
+        let age = |point: &(Duration, f64)| at.saturating_sub(point.0);
+        let second_newest = self.points.iter().nth_back(1);
+        if second_newest.is_some_and(|it| age(it) < self.span / RESOLUTION) {
+            self.points.pop_back();
+        }
+        self.points.push_back((at, value));
+        while self.points.get(1).is_some_and(|it| age(it) > self.span) {
+            self.points.pop_front();
+        }
+    }
+
+    /// Outside the history, the nearest value.
+    fn value_at(&self, time: Duration) -> f64 {
+        let next = self.points.partition_point(|(at, _)| *at <= time);
+        let before = self.points.get(next.saturating_sub(1));
+        let (start, from) = before.copied().unwrap_or_default();
+        match self.points.get(next) {
+            Some(&(end, to)) if end > start => {
+                let elapsed = time.saturating_sub(start);
+                from + (to - from) * elapsed.div_duration_f64(end.saturating_sub(start))
+            }
+            _ => from,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Time and lag in milliseconds, written batches, applied position, positions behind.
+    type Step = (u64, u64, u64, u64, u64);
+
+    /// How many batches may start after these samples, with a limit of 2 s.
+    fn room(steps: &[Step]) -> usize {
+        let progress = |(at, lag, _, applied, behind): Step| Progress {
+            at: Duration::from_millis(10_000 + at),
+            lag: Duration::from_millis(lag),
+            applied: u64::MAX / 2 + applied,
+            behind,
+            epoch: 0,
+        };
+        let first = progress(steps[0]);
+        let mut window = Window::new(Duration::from_secs(2), first, 0, first.at);
+        for &step in steps {
+            window.observe(progress(step), step.2, progress(step).at);
+        }
+        let written = steps[steps.len() - 1].2;
+        (written..1_000).filter(|it| window.has_room(*it)).count()
+    }
+
+    #[test]
+    fn the_window_is_what_was_applied_in_half_the_limit() {
+        const IDLE: Step = (0, 0, 0, 0, 0);
+        #[rustfmt::skip]
+        let cases: [(&str, &[Step], usize); 10] = [
+            ("cold start", &[IDLE], 1),
+            ("an earlier backlog", &[(0, 100, 0, 0, 50)], 0),
+            ("not applied yet", &[IDLE, (100, 100, 1, 0, 10)], 0),
+            ("slow start", &[IDLE, (100, 0, 1, 10, 0), (200, 0, 3, 30, 0)], 4),
+            ("30 applied, 10 waiting", &[IDLE, (1_000, 250, 40, 300, 100)], 20),
+            ("another writer", &[IDLE, (1_000, 250, 40, 300, 301)], 0),
+            ("only the lag is known", &[IDLE, (1_000, 250, 40, 0, 0)], 20),
+            ("a late report", &[IDLE, (1_900, 1_900, 40, 0, 400), (2_000, 0, 40, 400, 0)], 25),
+            ("idle again", &[IDLE, (100, 0, 40, 400, 0), (1_100, 0, 40, 400, 0)], 1),
+            ("a reset", &[IDLE, (100, 0, 40, 400, 0), (200, 0, 40, 5, 0)], 1),
+        ];
+        for (case, steps, expected) in cases {
+            assert_eq!(room(steps), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_history_is_bounded() {
+        let mut history = History::new(Duration::from_secs(1), Duration::ZERO, 0.0);
+        for step in 1..30_000 {
+            history.push(Duration::from_micros(100 * step), float(step));
+        }
+        assert!(history.points.len() <= 2 * RESOLUTION as usize);
+        assert!((history.value_at(Duration::from_secs(2)) - 20_000.0).abs() < 0.01);
+    }
+}

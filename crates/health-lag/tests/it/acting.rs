@@ -1,0 +1,238 @@
+//! Acting on lag: the throttle, `followers_within` and `wait_for`.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use health_core::Health;
+use health_lag::{
+    FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample, Selection,
+    SourceError, Throttle, WaitError,
+};
+use tokio::time::{sleep, timeout};
+
+use crate::{alert_log, secs, started};
+
+const LIMIT: Duration = Duration::from_secs(2);
+/// Shorter than the default poll interval.
+const MOMENT: Duration = Duration::from_millis(300);
+
+/// Returns the given result, or hangs if there is none.
+#[derive(Clone, Default)]
+struct Source(Arc<Mutex<Option<Result<Readings, SourceError>>>>);
+
+impl Source {
+    fn set(&self, followers: &[(&str, Sample)]) {
+        let readings = followers
+            .iter()
+            .map(|it| FollowerReading::new(it.0, Ok(it.1)));
+        *self.0.lock().unwrap() = Some(Ok(readings.fold(Readings::new(), Readings::follower)));
+    }
+}
+
+#[async_trait]
+impl LagSource for Source {
+    async fn poll(&self) -> Result<Readings, SourceError> {
+        let result = self.0.lock().unwrap().clone();
+        match result {
+            Some(result) => result,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+fn idle() -> Sample {
+    Sample::new(100, 100)
+}
+
+/// A node that has polled the idle followers `a` and `b` of `db`.
+async fn polled() -> (Health, LagMonitor, Source, Polling) {
+    let (health, monitor) = started();
+    let source = Source::default();
+    source.set(&[("a", idle()), ("b", idle())]);
+    let polling = monitor.poll("db", source.clone()).start().unwrap();
+    polling.watch().next().await;
+    (health, monitor, source, polling)
+}
+
+fn within(selection: &Selection) -> String {
+    let followers = selection.followers_within(LIMIT).unwrap();
+    followers.iter().map(health_lag::Follower::name).collect()
+}
+
+#[track_caller]
+fn assert_timeout(result: Result<(), WaitError>, words: &str) {
+    match result {
+        Err(WaitError::Timeout(reason)) if reason.to_string().contains(words) => {}
+        other => panic!("expected a timeout with {words:?}: {other:?}"),
+    }
+}
+
+async fn write(throttle: &mut Throttle, batches: u32) {
+    for _ in 0..batches {
+        throttle.ready().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unknown_stale_or_unproven_lag_is_too_much() {
+    type Fault = fn(&Source);
+    #[rustfmt::skip]
+    let faults: [(Fault, &str, &str); 6] = [
+        (|it| it.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 100))]), "a", "b: lag"),
+        (|it| it.set(&[("a", idle())]), "a", "does not name it"),
+        (|it| it.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
+        (|it| it.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
+        (|it| *it.0.lock().unwrap() = Some(Err(SourceError::new("refused"))), "", "refused"),
+        (|it| *it.0.lock().unwrap() = None, "", "ago; the limit is 2s"),
+    ];
+    for (fault, readable, reason) in faults {
+        let (_health, monitor, source, _) = polled().await;
+        let mut throttle = monitor.throttle(LIMIT);
+        write(&mut throttle, 100).await;
+        assert_eq!(within(&monitor.select()), "ab");
+
+        fault(&source);
+        sleep(secs(3)).await;
+        assert_eq!(within(&monitor.select()), readable, "{reason}");
+        assert_timeout(throttle.clone().timeout(MOMENT).ready().await, reason);
+
+        source.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 200))]);
+        write(&mut throttle, 100).await;
+        assert_eq!(throttle.reason(), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_throttle_waits_for_followers_that_it_does_not_know() {
+    let (_health, monitor, _, polling) = polled().await;
+    let mut throttle = monitor.throttle(LIMIT).timeout(secs(30));
+    let source = Source::default();
+    let other = monitor.poll("other", source.clone()).min_followers(2);
+    let other = other.start().unwrap();
+    assert_timeout(throttle.ready().await, "source of other");
+    source.set(&[("c", idle())]);
+    assert_timeout(throttle.ready().await, "at least 2");
+    write(&mut monitor.select().leader("db").throttle(LIMIT), 10).await;
+
+    tokio::join!(other.stop(), polling.stop());
+    assert_timeout(throttle.ready().await, "no follower");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_cannot_prove_is_an_error_unless_excluded() {
+    let (_health, monitor, _, _) = polled().await;
+    let follower = monitor.follower("c").unwrap();
+    follower.push(idle().unproven(true)).unwrap();
+    let error = monitor.followers_within(LIMIT).unwrap_err();
+    assert_eq!(&*error.follower, "c");
+    assert_eq!(monitor.throttle(LIMIT).ready().await, Err(error.into()));
+    follower.wait_for(100, Duration::ZERO).await.unwrap();
+
+    let others = monitor.select().exclude("c").exclude("a");
+    assert_eq!(within(&others), "b");
+    write(&mut others.throttle(LIMIT), 10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelled_calls_and_paused_writers_do_not_block_the_throttle() {
+    let (_health, monitor, _, _) = polled().await;
+    let mut paused = monitor.throttle(LIMIT).timeout(LIMIT);
+    let mut other = paused.clone();
+    paused.ready().await.unwrap();
+    for _ in 0..100 {
+        let call = timeout(Duration::from_millis(1), other.ready());
+        call.await.unwrap_err();
+    }
+    assert!(paused.reason().unwrap().follower().is_some());
+    write(&mut other, 1_000).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_throttle_starts_slowly_after_a_failover() {
+    let (_health, monitor, source, _) = polled().await;
+    let mut throttle = monitor.throttle(LIMIT).timeout(MOMENT);
+    write(&mut throttle.clone(), 100).await;
+    source.set(&[("a", idle().epoch(2)), ("b", idle().epoch(2))]);
+    sleep(MOMENT).await;
+    throttle.ready().await.unwrap();
+    let mut throttle = throttle.timeout(Duration::ZERO);
+    assert_timeout(throttle.ready().await, "earlier writes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_ends_the_throttle_first_and_reads_last() {
+    let (health, monitor) = started();
+    let follower = monitor.follower("a").unwrap();
+    let mut throttle = monitor.throttle(Duration::MAX).timeout(Duration::MAX);
+    let writer = tokio::spawn(async move { throttle.ready().await });
+    let reader = tokio::spawn(async move { follower.wait_for(1, Duration::MAX).await });
+    sleep(MOMENT).await;
+    health.begin_shutdown();
+    assert_eq!(writer.await.unwrap(), Err(WaitError::Shutdown));
+    sleep(MOMENT).await;
+    assert!(!reader.is_finished());
+    health.stop().await;
+    assert_eq!(reader.await.unwrap(), Err(WaitError::Shutdown));
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_needs_the_position_in_the_same_epoch() {
+    let (_health, monitor, source, polling) = polled().await;
+    let follower = monitor.get("a").unwrap();
+    assert_timeout(follower.wait_for(101, MOMENT).await, "applied 100 of 101");
+    source.set(&[("a", Sample::new(200, 101))]);
+    follower.wait_for(101, MOMENT).await.unwrap();
+    let lost = monitor.get("b").unwrap();
+    assert_timeout(lost.wait_for(100, MOMENT).await, "does not name it");
+
+    source.set(&[("a", Sample::new(300, 300).epoch(1))]);
+    for position in [200.into(), Position::new(200, 0)] {
+        assert_timeout(follower.wait_for(position, MOMENT).await, "from epoch 0");
+    }
+    let (result, ()) = tokio::join!(follower.wait_for(400, MOMENT), polling.stop());
+    assert_eq!(result, Err(WaitError::Unregistered("a".into())));
+
+    let measured = monitor.follower("c").unwrap();
+    measured.push_lag(0.0, 0).unwrap();
+    let result = measured.wait_for(1, MOMENT).await;
+    assert_eq!(result, Err(WaitError::NoPositions("c".into())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn polling_is_fast_only_while_a_call_needs_it() {
+    let (_health, monitor) = started();
+    let source = Source::default();
+    source.set(&[("a", idle())]);
+    let poller = monitor.poll("db", source).expect("a").interval(secs(20));
+    let polling = poller.start().unwrap();
+    let follower = monitor.get("a").unwrap();
+    let wait = || follower.wait_for(101, secs(1));
+    let _ = tokio::join!(wait(), wait(), wait());
+    sleep(MOMENT).await;
+    let polls = polling.state().polls;
+    assert!((100..=102).contains(&polls), "{polls}");
+
+    sleep(secs(70)).await;
+    assert_eq!(polling.state().polls, polls + 3);
+    assert_eq!(alert_log(&monitor), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_response_is_stale_when_it_arrives() {
+    struct Slow;
+
+    #[async_trait]
+    impl LagSource for Slow {
+        async fn poll(&self) -> Result<Readings, SourceError> {
+            sleep(LIMIT + MOMENT).await;
+            Ok(Readings::new().follower(FollowerReading::new("a", Ok(idle()))))
+        }
+    }
+
+    let (_health, monitor) = started();
+    let polling = monitor.poll("db", Slow).start().unwrap();
+    polling.watch().next().await;
+    assert_eq!(within(&monitor.select()), "");
+    assert_eq!(monitor.followers_within(2 * LIMIT).unwrap().len(), 1);
+}
