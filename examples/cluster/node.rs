@@ -45,16 +45,16 @@ pub(crate) struct Flags {
     /// The key of the audit log: at least 16 bytes, the same for all replicas
     #[arg(long, value_name = "FILE")]
     audit_key_file: Option<PathBuf>,
-    /// Where the replicas meet: sqlite:PATH, <postgres://USER@HOST/DATABASE>, or, with the feature `etcd`,
-    /// <etcd://HOST:PORT,HOST:PORT>
+    /// Where the replicas meet: sqlite:PATH, <postgres://USER@HOST/DATABASE>, or, with the feature of that name,
+    /// <etcd://HOST:PORT,HOST:PORT> or kubernetes:NAME
     #[arg(long)]
     store: String,
-    /// How long after its last renewal a leader is replaced
-    #[arg(long, default_value = "3s", value_parser = humantime::parse_duration)]
-    lease: Duration,
-    /// How often a replica publishes its health
-    #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
-    interval: Duration,
+    /// How long after its last renewal a leader is replaced [default: 3s; etcd 8s; Kubernetes 15s]
+    #[arg(long, value_parser = humantime::parse_duration)]
+    lease: Option<Duration>,
+    /// How often a replica publishes its health [default: 1s; Kubernetes 5s]
+    #[arg(long, value_parser = humantime::parse_duration)]
+    interval: Option<Duration>,
     /// How many replicas may be unready because they fail the same check with a budget
     #[arg(long, default_value = "30%", value_parser = percent)]
     budget: f64,
@@ -113,9 +113,13 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
 
     let listener = TcpListener::bind(flags.listen).await?;
     let address = listener.local_addr()?;
-    let mut cluster = Cluster::builder(&health)
-        .lease(flags.lease)
-        .interval(flags.interval);
+    let mut cluster = Cluster::builder(&health);
+    if let Some(lease) = flags.lease {
+        cluster = cluster.lease(lease);
+    }
+    if let Some(interval) = flags.interval {
+        cluster = cluster.interval(interval);
+    }
     if let Some(address) = flags.peer_listen {
         cluster = cluster.peers(address);
     }
@@ -128,10 +132,13 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         tracing::warn!("commands are logged but not stored; add --audit-key-file");
     }
     let cluster = join(cluster, &flags.store).await?;
-    let limits = cluster.config("limits", Limits::validate).await?;
-    if let Some(length) = flags.queue {
-        let fits = move |_| std::future::ready(length <= limits.borrow().max_queue);
-        health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
+    // In Kubernetes a document needs the optional Role for ConfigMaps.
+    if flags.admin.is_some() || flags.queue.is_some() || !flags.store.starts_with("kubernetes:") {
+        let limits = cluster.config("limits", Limits::validate).await?;
+        if let Some(length) = flags.queue {
+            let fits = move |_| std::future::ready(length <= limits.borrow().max_queue);
+            health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
+        }
     }
     for text in &flags.file_check {
         health.register(file_check(text, cluster.budget(flags.budget))?)?;
@@ -182,7 +189,21 @@ async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn E
         }
         #[cfg(not(feature = "etcd"))]
         Some(("etcd", _)) => return Err("--store: etcd needs `--features etcd`".into()),
-        _ => return Err("--store: write sqlite:PATH, postgres://… or etcd://…".into()),
+        #[cfg(feature = "kubernetes")]
+        Some(("kubernetes", name)) if !name.is_empty() => {
+            let client = health_kubernetes::infer_client().await?;
+            let store = health_kubernetes::KubernetesStore::new(client, name);
+            cluster.join(store).await
+        }
+        #[cfg(not(feature = "kubernetes"))]
+        Some(("kubernetes", _)) => {
+            return Err("--store: Kubernetes needs `--features kubernetes`".into());
+        }
+        _ => {
+            return Err(
+                "--store: write sqlite:PATH, postgres://…, etcd://… or kubernetes:NAME".into(),
+            );
+        }
     };
     Ok(joined?)
 }

@@ -1,0 +1,93 @@
+//! Reads the names of the expected members from the EndpointSlices of a Service.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use async_trait::async_trait;
+use health_cluster::{Discovery, DiscoveryError};
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
+use kube::api::ListParams;
+use kube::{Api, Client};
+
+use crate::error::Access;
+
+/// Discovers the pods of a Service. It needs a [permission](crate#permissions).
+///
+/// A pod is expected from the moment it has an address until it terminates, whether it is ready or not. Its name is
+/// its host name, which is the default node id and usually the pod's name.
+///
+/// # Examples
+///
+/// ```
+/// use health_kubernetes::{EndpointSlices, kube::Client};
+///
+/// # fn example(cluster: &health_cluster::Cluster, client: Client) {
+/// cluster.expect_members(EndpointSlices::new(client, "shop"));
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct EndpointSlices {
+    client: Client,
+    namespace: String,
+    service: String,
+}
+
+impl EndpointSlices {
+    /// Looks up the Service with this name.
+    pub fn new(client: Client, service: impl Into<String>) -> Self {
+        Self {
+            namespace: client.default_namespace().to_owned(),
+            client,
+            service: service.into(),
+        }
+    }
+
+    /// The namespace of the Service. The default is the client's, which in a pod is the pod's namespace.
+    pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
+        self.namespace = namespace.into();
+        self
+    }
+}
+
+#[async_trait]
+impl Discovery for EndpointSlices {
+    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+        let (namespace, service) = (&self.namespace, &self.service);
+        let api = Api::<EndpointSlice>::namespaced(self.client.clone(), namespace);
+        let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
+        let access = Access {
+            verb: "list",
+            resource: "endpointslices",
+            namespace,
+        };
+        let slices = api.list(&params).await.map_err(|it| access.explain(it))?;
+        // A Service without pods has an empty slice.
+        if slices.items.is_empty() {
+            return Err(format!(
+                "the Service `{namespace}/{service}` has no EndpointSlices; check its name"
+            )
+            .into());
+        }
+        Ok(slices
+            .into_iter()
+            .flat_map(|slice| names(slice.endpoints))
+            .collect())
+    }
+}
+
+/// The endpoints are optional only in some API versions of `k8s-openapi`.
+fn names(endpoints: impl Into<Option<Vec<Endpoint>>>) -> impl Iterator<Item = String> {
+    let endpoints = endpoints.into().unwrap_or_default().into_iter();
+    endpoints
+        .filter(|it| it.conditions.as_ref().and_then(|it| it.terminating) != Some(true))
+        .filter_map(|it| it.hostname.or_else(|| it.target_ref?.name))
+}
+
+impl fmt::Debug for EndpointSlices {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EndpointSlices")
+            .field("namespace", &self.namespace)
+            .field("service", &self.service)
+            .finish_non_exhaustive()
+    }
+}

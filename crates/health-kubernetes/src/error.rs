@@ -1,0 +1,94 @@
+//! Classifies and explains failed requests.
+
+use std::error::Error;
+use std::iter::successors;
+
+use health_cluster::StoreError;
+
+/// A request, in the terms of a Role.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Access<'a> {
+    pub(crate) verb: &'a str,
+    pub(crate) resource: &'a str,
+    pub(crate) namespace: &'a str,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct RequestError {
+    message: String,
+    source: Box<dyn Error + Send + Sync>,
+}
+
+impl Access<'_> {
+    pub(crate) fn explain(self, error: kube::Error) -> StoreError {
+        let Self {
+            verb,
+            resource,
+            namespace,
+        } = self;
+        let explained = |cause: &str, source| {
+            let message =
+                format!("cannot {verb} {resource} in the namespace `{namespace}`: {cause}");
+            Box::new(RequestError { message, source })
+        };
+        let kube::Error::Api(status) = error else {
+            let causes = successors(error.source(), |error| (*error).source());
+            let cause = causes.last().unwrap_or(&error).to_string();
+            return StoreError::Unavailable(explained(&cause, error.into()));
+        };
+        let cause = match (status.code, &*status.reason) {
+            (_, "AlreadyExists" | "Conflict") => return StoreError::Conflict,
+            (_, "NotFound") if matches!(verb, "patch" | "delete") => return StoreError::Conflict,
+            (code @ (408 | 429 | 500..), _) => {
+                let cause = format!("the API server responds with {code}");
+                return StoreError::Unavailable(explained(&cause, status));
+            }
+            (401, _) => {
+                "the API server rejects the credentials; check the service account".to_owned()
+            }
+            // A quota or an admission policy is a 403 too.
+            (403, _) if status.message.contains(&format!("cannot {verb} resource")) => {
+                "permission denied; grant it to the service account with a Role".to_owned()
+            }
+            _ => status.message.clone(),
+        };
+        StoreError::Refused(explained(&cause, status))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn responses_are_classified() {
+        for (verb, code, reason, expected) in [
+            ("create", 409, "AlreadyExists", "Conflict"),
+            ("patch", 409, "Conflict", "Conflict"),
+            ("patch", 404, "NotFound", "Conflict"),
+            ("patch", 404, "not from an API server", "Refused"),
+            ("create", 404, "NotFound", "Refused"),
+            ("get", 401, "Unauthorized", "Refused"),
+            ("create", 403, "Forbidden", "Refused"),
+            ("patch", 422, "Invalid", "Refused"),
+            ("list", 429, "TooManyRequests", "Unavailable"),
+            ("patch", 500, "", "Unavailable"),
+            ("patch", 504, "Timeout", "Unavailable"),
+        ] {
+            let access = Access {
+                verb,
+                resource: "leases",
+                namespace: "shop",
+            };
+            let status = Status::failure("exceeded quota", reason).with_code(code);
+            let error = format!("{:?}", access.explain(kube::Error::Api(status.boxed())));
+            assert!(
+                error.starts_with(expected) && !error.contains("Role"),
+                "{verb} {code}: {error}"
+            );
+        }
+    }
+}

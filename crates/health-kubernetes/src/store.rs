@@ -1,0 +1,171 @@
+//! Keeps the records of a cluster in the API server.
+
+use std::fmt;
+use std::sync::Once;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::jiff::Timestamp;
+use kube::Client;
+use kube::api::{
+    Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
+};
+
+use crate::client::without_retries;
+use crate::error::Access;
+use crate::object;
+
+/// The lease and the read interval are those of client-go. The leader's successor sends the most requests a second:
+/// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
+const TIMINGS: Timings = Timings {
+    lease: Duration::from_secs(15),
+    interval: Duration::from_secs(5),
+    min_read_interval: Duration::from_secs(2),
+};
+
+/// The records of a cluster as objects in one namespace. It needs [permissions](crate#permissions).
+///
+/// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of the cluster
+/// `shop` are named `health.shop.*`, and have the label `health-cluster/name=shop`.
+///
+/// The default lease is 15 s and the interval 5 s, so a member of a quiet cluster sends less than one request a second.
+/// The leader keeps its epoch through an outage of the API server of up to about 7 s. The cluster times out and retries
+/// the calls; the store does neither.
+///
+/// # Examples
+///
+/// ```
+/// # use health_cluster::{Cluster, JoinError};
+/// use health_kubernetes::{KubernetesStore, kube::Client};
+///
+/// # async fn example(health: health_core::Health, client: Client) -> Result<(), JoinError> {
+/// let store = KubernetesStore::new(client, "shop").namespace("shop-cluster");
+/// let cluster = Cluster::join(&health, store).await?;
+/// # Ok(()) }
+/// ```
+pub struct KubernetesStore {
+    client: Client,
+    namespace: String,
+    cluster: String,
+    delete_warning: Once,
+}
+
+impl KubernetesStore {
+    /// The store of the cluster with this name. Services that share a namespace need different names.
+    ///
+    /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a hash appended.
+    ///
+    /// # Panics
+    ///
+    /// Outside a Tokio runtime, like the creation of a [`Client`].
+    pub fn new(client: Client, cluster: impl Into<String>) -> Self {
+        Self {
+            namespace: client.default_namespace().to_owned(),
+            client: without_retries(client),
+            cluster: cluster.into(),
+            delete_warning: Once::new(),
+        }
+    }
+
+    /// The namespace of the objects. The default is the client's, which in a pod is the pod's namespace.
+    pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
+        self.namespace = namespace.into();
+        self
+    }
+
+    fn api(&self, key: &str) -> Api<DynamicObject> {
+        Api::namespaced_with(self.client.clone(), &self.namespace, &object::resource(key))
+    }
+
+    fn explain(&self, verb: &str, key: &str, error: kube::Error) -> StoreError {
+        let access = Access {
+            verb,
+            resource: &object::resource(key).plural,
+            namespace: &self.namespace,
+        };
+        access.explain(error)
+    }
+
+    fn decode(&self, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
+        let (_, record) = object::decode(&self.cluster, found).ok_or_else(|| {
+            let (kind, name) = (object::resource(key).kind, object::name(&self.cluster, key));
+            let message = format!("the {kind} `{name}` is not a record of this cluster; delete it, or rename the cluster");
+            StoreError::Refused(message.into())
+        })?;
+        Ok(record)
+    }
+}
+
+#[async_trait]
+impl Store for KubernetesStore {
+    async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        match self.api(key).get(&object::name(&self.cluster, key)).await {
+            Ok(found) => self.decode(key, &found).map(Some),
+            // `get_opt` would also accept the 404 of a proxy.
+            Err(kube::Error::Api(status)) if status.reason == "NotFound" => Ok(None),
+            Err(error) => Err(self.explain("get", key, error)),
+        }
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        // Without a `resourceVersion` the list is consistent.
+        let params = ListParams::default().labels(&object::selector(&self.cluster, prefix));
+        let found = self.api(prefix).list(&params).await;
+        let found = found.map_err(|error| self.explain("list", prefix, error))?;
+        let records = found
+            .iter()
+            .filter_map(|it| object::decode(&self.cluster, it));
+        Ok(records.filter(|(key, _)| key.starts_with(prefix)).collect())
+    }
+
+    async fn put(
+        &self,
+        key: &str,
+        expected: Option<&Version>,
+        value: &[u8],
+    ) -> Result<Version, StoreError> {
+        let (api, name) = (self.api(key), object::name(&self.cluster, key));
+        let mut object = object::encode(&self.cluster, key, value, &MicroTime(Timestamp::now()));
+        let (verb, written) = if let Some(version) = expected {
+            object.metadata.resource_version = Some(version.as_str().to_owned());
+            // A PUT would create a deleted Lease again, whatever the version.
+            let (params, patch) = (PatchParams::default(), Patch::Merge(object));
+            ("patch", api.patch(&name, &params, &patch).await)
+        } else {
+            ("create", api.create(&PostParams::default(), &object).await)
+        };
+        let written = written.map_err(|error| self.explain(verb, key, error))?;
+        Ok(self.decode(key, &written)?.version)
+    }
+
+    async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        let params = DeleteParams::default().preconditions(Preconditions {
+            resource_version: Some(expected.as_str().to_owned()),
+            uid: None,
+        });
+        let name = object::name(&self.cluster, key);
+        let deleted = self.api(key).delete(&name, &params).await;
+        let deleted = deleted.map_err(|error| self.explain("delete", key, error));
+        // The cluster keeps working without deletions, so no check reports this.
+        if let Err(StoreError::Refused(error)) = &deleted {
+            self.delete_warning
+                .call_once(|| tracing::warn!(%error, "old records will accumulate"));
+        }
+        deleted.map(drop)
+    }
+
+    fn timings(&self) -> Timings {
+        TIMINGS
+    }
+}
+
+impl fmt::Debug for KubernetesStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KubernetesStore")
+            .field("namespace", &self.namespace)
+            .field("cluster", &self.cluster)
+            .finish_non_exhaustive()
+    }
+}
