@@ -1,5 +1,9 @@
 //! The check of one server.
 
+mod synchronous;
+
+use std::sync::{Mutex, PoisonError};
+
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
@@ -7,6 +11,7 @@ use health_checks::server::{
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
+use self::synchronous::SynchronousCommits;
 use crate::NAME;
 use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 
@@ -43,6 +48,7 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 pub struct PostgresCheck {
     source: ConnectionSource,
     expectations: Expectations,
+    commits: Mutex<SynchronousCommits>,
 }
 
 impl PostgresCheck {
@@ -53,6 +59,7 @@ impl PostgresCheck {
         Self {
             source: source.into(),
             expectations: Expectations::default(),
+            commits: Mutex::default(),
         }
     }
 
@@ -72,8 +79,11 @@ impl PostgresCheck {
         ConnectionSource::connect(address).map(Self::new)
     }
 
-    /// Unhealthy unless the server accepts writes: it is not a replica, and
-    /// `default_transaction_read_only` is off for the connection of the check.
+    /// Unhealthy unless the server accepts writes: it is not a replica,
+    /// `default_transaction_read_only` is off for the connection of the check, and the synchronous standbys
+    /// that its commits require are connected. A connected standby that hangs is noticed once two runs see the
+    /// same commit wait. No privilege is needed; without `pg_monitor` standbys count by their names, and only
+    /// the commits of the same user are seen.
     ///
     /// A value set for a database or a role applies to new connections. A kept or pooled connection
     /// shows it only after it was replaced.
@@ -103,6 +113,16 @@ impl PostgresCheck {
             .limit_connections(NAME, degraded, unhealthy)?;
         Ok(self)
     }
+
+    /// Parses the response; `None` if it is malformed.
+    fn read(&self, response: &ResultSet) -> Option<ServerState> {
+        let mut state = state(response)?;
+        if state.writable == Some(Ok(())) {
+            let mut commits = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
+            state.writable = Some(commits.observe(response.rows.get(1..)?, server::now())?);
+        }
+        Some(state)
+    }
 }
 
 impl From<PostgresCheck> for Registration {
@@ -116,13 +136,16 @@ health_core::registration_options!(PostgresCheck);
 #[async_trait]
 impl Check for PostgresCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let query = self.source.query(
-            sql(self.expectations),
-            target(self.expectations),
-            server::deadline(cx),
-        );
+        let sql = match sql(self.expectations) {
+            PING => PING.to_owned(),
+            state => format!("{state}; {}", synchronous::SQL),
+        };
+        let query = self
+            .source
+            .query(&sql, target(self.expectations), server::deadline(cx));
         let state = query.await.and_then(|answer| {
-            state(&answer).ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))
+            self.read(&answer)
+                .ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))
         });
         match state {
             Ok(state) => judge(NAME, self.expectations, &state),

@@ -17,16 +17,18 @@
 //! | source | knows | does not know |
 //! |---|---|---|
 //! | [`PostgresPrimary`] | every connected standby: received, flushed, applied | the position of a standby that is not connected; while the primary is idle, a standby reports only every `wal_receiver_status_interval` |
-//! | [`PostgresStandby`] | one standby at this moment | the position of the primary, except for what the primary last sent |
+//! | [`PostgresStandby`] with its [primary](PostgresStandby::primary) | one standby at this moment, also in a cascade, and why its replay waits | |
+//! | [`PostgresStandby`] alone | a lower bound of the lag | the position of the primary, so it never proves that the standby has caught up |
 //! | [`PostgresSlots`] | what the consumer of a slot confirmed, and how much of the log the slot retains | how far the standby of a physical slot has applied |
 //!
 //! All of them need a user with `pg_monitor`, and work with PostgreSQL 10 and later. Each poll is one
-//! round trip.
+//! round trip per server.
 //!
 //! Positions are log sequence numbers: bytes of the write-ahead log. The epoch is the timeline. The
 //! position of the leader is `pg_current_wal_flush_lsn()`. `pg_current_wal_insert_lsn()` is further
 //! than what can be sent, so that a standby of an idle primary would seem to be behind. `replay_lag`
-//! and `pg_last_xact_replay_timestamp()` are wrong while the primary is idle.
+//! and `pg_last_xact_replay_timestamp()` are wrong while the primary is idle, so they count only for a
+//! follower that was already behind when polling started.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -47,7 +49,27 @@ macro_rules! leader_sql {
     };
 }
 
+/// Adds to [`leader_sql`]: a snapshot, and the application name, slot and address that the server had as a
+/// standby. `primary_conninfo` may contain a password, so only the name leaves the server.
+macro_rules! primary_sql {
+    () => {
+        concat!(
+            leader_sql!(),
+            ", pg_catalog.txid_current_snapshot(), \
+             CASE WHEN conninfo <> '' THEN coalesce(pg_catalog.btrim(substring(conninfo FROM \
+             '[[:<:]]application_name *= *(''[^'']*''|[^ &]+)'), ''''), \
+             nullif(pg_catalog.current_setting('cluster_name'), ''), 'walreceiver') END, \
+             nullif(pg_catalog.current_setting('primary_slot_name', true), ''), \
+             pg_catalog.host(pg_catalog.inet_server_addr()) \
+             FROM (SELECT CASE WHEN pg_catalog.pg_has_role('pg_read_all_settings', 'usage') \
+             THEN pg_catalog.current_setting('primary_conninfo', true) END AS conninfo) settings"
+        )
+    };
+}
+
+mod partial_record;
 mod primary;
+mod promotion;
 mod slots;
 mod standby;
 
@@ -60,7 +82,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 async fn query(
     source: &ConnectionSource,
-    sql: &'static str,
+    sql: &str,
     target: Target,
 ) -> Result<Vec<TextRow>, SourceError> {
     let answer = source.query(sql, target, server::now() + TIMEOUT).await;
@@ -91,6 +113,11 @@ fn number<T: FromStr>(row: &TextRow, column: usize) -> Result<Option<T>, SourceE
     let text = text(row, column)?;
     text.map(|text| text.parse().map_err(|_| unexpected_answer()))
         .transpose()
+}
+
+/// A time in seconds. A negative one, from clocks that differ, is `None`.
+fn duration(row: &TextRow, column: usize) -> Result<Option<Duration>, SourceError> {
+    Ok(number(row, column)?.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()))
 }
 
 fn boolean(row: &TextRow, column: usize) -> Result<bool, SourceError> {
@@ -147,6 +174,12 @@ mod tests {
     pub(super) fn row(columns: &[&str]) -> TextRow {
         let column = |text: &&str| Some((*text).to_owned()).filter(|text| !text.is_empty());
         columns.iter().map(column).collect()
+    }
+
+    /// The result of `primary_sql`.
+    #[cfg(feature = "tokio-postgres")]
+    pub(super) fn primary_row() -> TextRow {
+        row(&["0/100", "000000020000000000000003", "7:7:", "", "", ""])
     }
 
     #[test]

@@ -11,7 +11,9 @@ use health_checks::InvalidCheck;
 use health_checks::server;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
-use super::{leader, position, query, text, unexpected_answer};
+use super::partial_record::FlushPosition;
+use super::promotion::Promotion;
+use super::{duration, leader, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// The standbys are read first, so that they cannot appear ahead of the primary. Subscribers are
@@ -19,11 +21,12 @@ use crate::connection::{ConnectionSource, Target, TextRow};
 const SQL: &str = concat!(
     "SELECT r.application_name, s.slot_name, \
      pg_catalog.host(r.client_addr), r.state, r.write_lsn, r.flush_lsn, r.replay_lsn, \
-     r.sync_state, pg_catalog.to_jsonb(r) ->> 'reply_time' \
+     r.sync_state, pg_catalog.to_jsonb(r) ->> 'reply_time', r.pid, \
+     extract(epoch FROM r.replay_lag)::float8 \
      FROM pg_catalog.pg_stat_replication r \
      LEFT JOIN pg_catalog.pg_replication_slots s ON s.active_pid = r.pid \
      WHERE s.slot_type IS DISTINCT FROM 'logical' AND r.state IS DISTINCT FROM 'backup'; ",
-    leader_sql!()
+    primary_sql!()
 );
 
 /// Where the name of a standby comes from.
@@ -48,15 +51,26 @@ pub enum NamedBy {
 /// apply nothing (`pg_receivewal`, backups), are left out; for subscribers see
 /// [`PostgresSlots`](super::PostgresSlots). Details: `state`, `sync_state`.
 ///
+/// If the address follows a failover, the promoted standby is retired. The primary cannot see that replay is
+/// paused: such a standby is stalled once it has been behind for 10 s by default.
+///
 /// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails.
 #[derive(Debug)]
 pub struct PostgresPrimary {
     source: ConnectionSource,
     named_by: NamedBy,
     silence: Duration,
-    /// The `reply_time` of each standby, and since when it has not changed. The clocks of the
+    history: Mutex<History>,
+}
+
+/// What earlier polls have shown.
+#[derive(Debug, Default)]
+struct History {
+    /// The `reply_time` of each WAL sender, and since when it has not changed. The clocks of the
     /// standbys are not compared with ours.
-    replies: Mutex<HashMap<String, (String, Instant)>>,
+    replies: HashMap<String, (String, Instant)>,
+    flush: FlushPosition,
+    promotion: Promotion,
 }
 
 impl PostgresPrimary {
@@ -66,7 +80,7 @@ impl PostgresPrimary {
             source: source.into(),
             named_by: NamedBy::default(),
             silence: Duration::from_mins(1),
-            replies: Mutex::default(),
+            history: Mutex::default(),
         }
     }
 
@@ -93,10 +107,19 @@ impl PostgresPrimary {
         let (primary, standbys) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
-        let mut replies = self.replies.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut earlier_replies = mem::take(&mut *replies);
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        history
+            .flush
+            .observe(end, text(primary, 2)?.unwrap_or_default());
+        let mut earlier_replies = mem::take(&mut history.replies);
+        let mut names = Vec::new();
         for row in standbys {
-            let name = self.name(row)?;
+            let (slot, address) = (text(row, 1)?, text(row, 2)?);
+            let name = self
+                .name(text(row, 0)?, slot, address)
+                .or(slot)
+                .or(address)
+                .unwrap_or("unnamed");
             let Some(state) = text(row, 3)? else {
                 return Err(SourceError::new(
                     "postgres hides the standbys from this user; GRANT pg_monitor TO it",
@@ -106,12 +129,15 @@ impl PostgresPrimary {
                 // `pg_receivewal` and the like apply nothing.
                 continue;
             };
+            let received = position(row, 4)?;
             let mut sample = Ok(Sample::new(end, applied)
-                .received(position(row, 4)?)
+                .received(received)
                 .flushed(position(row, 5)?)
+                .reported_lag(duration(row, 10)?)
+                .partial_entry(received == Some(end) && history.flush.is_partial(applied))
                 .epoch(timeline));
-            if let Some(reply_time) = text(row, 8)? {
-                let earlier = earlier_replies.remove(name);
+            if let (Some(reply_time), Some(sender)) = (text(row, 8)?, text(row, 9)?) {
+                let earlier = earlier_replies.remove(sender);
                 let reply = earlier
                     .filter(|(earlier, _)| earlier == reply_time)
                     .unwrap_or_else(|| (reply_time.to_owned(), now));
@@ -121,28 +147,36 @@ impl PostgresPrimary {
                         self.silence
                     )));
                 }
-                replies.insert(name.to_owned(), reply);
+                history.replies.insert(sender.to_owned(), reply);
             }
             let mut reading = FollowerReading::new(name, sample).detail("state", state);
             if let Some(sync_state) = text(row, 7)? {
                 reading = reading.detail("sync_state", sync_state);
             }
             readings = readings.follower(reading);
+            names.push(name.to_owned());
         }
-        Ok(readings)
+        let configured = self.name(text(primary, 3)?, text(primary, 4)?, text(primary, 5)?);
+        Ok(
+            match history.promotion.observe(timeline, configured, names) {
+                Some(name) => readings.promoted(name),
+                None => readings,
+            },
+        )
     }
 
-    fn name<'a>(&self, row: &'a TextRow) -> Result<&'a str, SourceError> {
-        let (application, slot, address) = (text(row, 0)?, text(row, 1)?, text(row, 2)?);
+    fn name<'a>(
+        &self,
+        application: Option<&'a str>,
+        slot: Option<&'a str>,
+        address: Option<&'a str>,
+    ) -> Option<&'a str> {
         let preferred = match self.named_by {
             NamedBy::ApplicationName => application,
             NamedBy::Slot => slot,
             NamedBy::Address => address,
         };
-        let mut names = [preferred, application, slot, address]
-            .into_iter()
-            .flatten();
-        Ok(names.find(|name| !name.is_empty()).unwrap_or("unnamed"))
+        preferred.or(application).filter(|name| !name.is_empty())
     }
 }
 
@@ -158,14 +192,10 @@ impl LagSource for PostgresPrimary {
 #[cfg(feature = "tokio-postgres")]
 mod tests {
     use super::*;
-    use crate::lag::tests::row;
+    use crate::lag::tests::{primary_row as leader, row};
 
     fn source() -> PostgresPrimary {
         PostgresPrimary::connect("host=db01").unwrap()
-    }
-
-    fn leader() -> TextRow {
-        row(&["0/100", "000000020000000000000003"])
     }
 
     fn standby(name: &str, applied: &str, reply_time: &str) -> TextRow {
@@ -179,6 +209,8 @@ mod tests {
             applied,
             "async",
             reply_time,
+            "77",
+            "",
         ])
     }
 

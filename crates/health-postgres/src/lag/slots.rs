@@ -1,11 +1,16 @@
 //! Replication slots: what their consumers have confirmed, and how much of the log they retain.
 
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
-use super::{boolean, leader, number, position, query, text, unexpected_answer};
+use super::partial_record::FlushPosition;
+use super::promotion::Promotion;
+use super::{boolean, duration, leader, number, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
@@ -13,18 +18,25 @@ use crate::connection::{ConnectionSource, Target, TextRow};
 const SQL: &str = concat!(
     "SELECT s.slot_name, s.slot_type, s.active, s.restart_lsn, \
      s.confirmed_flush_lsn, pg_catalog.to_jsonb(s) ->> 'wal_status', \
-     pg_catalog.to_jsonb(s) ->> 'safe_wal_size' \
+     pg_catalog.to_jsonb(s) ->> 'safe_wal_size', s.plugin, \
+     extract(epoch FROM r.flush_lag)::float8 \
      FROM pg_catalog.pg_replication_slots s \
+     LEFT JOIN pg_catalog.pg_stat_replication r ON r.pid = s.active_pid \
      WHERE NOT s.temporary AND s.slot_name::text !~ '^pg_[0-9]+_sync_[0-9]+_[0-9]+$'; ",
-    leader_sql!()
+    primary_sql!()
 );
 
 /// The replication slots of a primary, each as a follower. The position of a logical slot is what its
 /// subscriber has confirmed (`confirmed_flush_lsn`). That of a physical slot is what its standby has
-/// flushed (`restart_lsn`), but not necessarily applied.
+/// flushed (`restart_lsn`), but not necessarily applied, so its lag is a lower bound.
+///
+/// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
+/// so only their lag counts. [Limits on the backlog](health_lag::LagPolicy::warning_backlog) apply to the
+/// retained bytes.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has
-/// lost its log has no data. A slot that was dropped is unregistered. Details: `type`, `active`,
+/// lost its log has no data. A dropped slot is retired, but one that a failover loses is not.
+/// Details: `type`, `active`,
 /// `retained_bytes` (the log that is kept for the slot), and from PostgreSQL 13 on `wal_status` and,
 /// with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot loses its
 /// log; negative if it can lose it at any time).
@@ -37,11 +49,8 @@ const SQL: &str = concat!(
 ///
 /// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres")?.logical_only();
 /// # let health = health_core::Health::new();
-/// let monitor = LagMonitor::new(&health)?;
-/// let polling = monitor.poll("db1", slots).start()?;
-/// for slot in polling.state().followers.values() {
-///     println!("{:?}", slot.details.get("retained_bytes"));
-/// }
+/// let monitor = LagMonitor::builder(&health).critical_backlog(10 << 30).build()?;
+/// monitor.poll("db1", slots).start()?;
 /// # Ok(())
 /// # }
 /// ```
@@ -49,6 +58,7 @@ const SQL: &str = concat!(
 pub struct PostgresSlots {
     source: ConnectionSource,
     logical_only: bool,
+    history: Mutex<(FlushPosition, Promotion)>,
 }
 
 impl PostgresSlots {
@@ -57,6 +67,7 @@ impl PostgresSlots {
         Self {
             source: source.into(),
             logical_only: false,
+            history: Mutex::default(),
         }
     }
 
@@ -76,13 +87,24 @@ impl PostgresSlots {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline).complete();
+        let (flush, promotion) = &mut *self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        flush.observe(end, text(primary, 2)?.unwrap_or_default());
+        let mut physical = Vec::new();
         for row in slots {
             let slot = Slot::read(row)?;
+            if !slot.is_logical {
+                physical.push(slot.name.to_owned());
+            }
             if slot.is_logical || !self.logical_only {
-                readings = readings.follower(slot.reading(end, timeline));
+                readings = readings.follower(slot.reading(end, timeline, flush));
             }
         }
-        Ok(readings)
+        Ok(
+            match promotion.observe(timeline, text(primary, 4)?, physical) {
+                Some(name) => readings.promoted(name),
+                None => readings,
+            },
+        )
     }
 }
 
@@ -102,6 +124,8 @@ struct Slot<'a> {
     confirmed: Option<u64>,
     wal_status: Option<&'a str>,
     safe_bytes: Option<i64>,
+    plugin: Option<&'a str>,
+    reported_lag: Option<Duration>,
 }
 
 impl<'a> Slot<'a> {
@@ -114,16 +138,18 @@ impl<'a> Slot<'a> {
             confirmed: position(row, 4)?,
             wal_status: text(row, 5)?,
             safe_bytes: number(row, 6)?,
+            plugin: text(row, 7)?,
+            reported_lag: duration(row, 8)?,
         })
     }
 
-    fn reading(&self, end: u64, timeline: u64) -> FollowerReading {
+    fn reading(&self, end: u64, timeline: u64, flush: &FlushPosition) -> FollowerReading {
         let kind = if self.is_logical {
             "logical"
         } else {
             "physical"
         };
-        let mut reading = FollowerReading::new(self.name, self.sample(end, timeline))
+        let mut reading = FollowerReading::new(self.name, self.sample(end, timeline, flush))
             .detail("type", kind)
             .detail("active", self.is_active);
         if let Some(status) = self.wal_status {
@@ -132,7 +158,7 @@ impl<'a> Slot<'a> {
         if let Some(bytes) = self.safe_bytes {
             reading = reading.detail("safe_bytes", bytes);
         }
-        let retained = self.restart.map(|restart| end.saturating_sub(restart));
+        let retained = self.retained(end);
         if let Some(bytes) = retained {
             reading = reading.detail("retained_bytes", bytes);
         }
@@ -147,7 +173,16 @@ impl<'a> Slot<'a> {
         }
     }
 
-    fn sample(&self, end: u64, timeline: u64) -> Result<Sample, SourceError> {
+    fn retained(&self, end: u64) -> Option<u64> {
+        self.restart.map(|restart| end.saturating_sub(restart))
+    }
+
+    fn sample(
+        &self,
+        end: u64,
+        timeline: u64,
+        flush: &FlushPosition,
+    ) -> Result<Sample, SourceError> {
         if self.wal_status == Some("lost") {
             return Err(SourceError::new(
                 "the slot has lost its log; drop it, and set its consumer up again",
@@ -160,7 +195,16 @@ impl<'a> Slot<'a> {
         };
         let confirmed = confirmed
             .ok_or_else(|| SourceError::new("the slot was never used; connect its consumer"))?;
-        Ok(Sample::new(end, confirmed).epoch(timeline))
+        let is_streamed = !self.is_logical || self.plugin == Some("pgoutput");
+        // The server keeps reporting the last lag for a while after the consumer has caught up.
+        let reported_lag = self.reported_lag.filter(|_| confirmed < end);
+        Ok(Sample::new(end, confirmed)
+            .retained(self.retained(end))
+            .reported_lag(reported_lag)
+            .stopped(is_streamed && !self.is_active)
+            .unproven(!self.is_logical)
+            .partial_entry(self.is_logical && flush.is_partial(confirmed))
+            .epoch(timeline))
     }
 }
 
@@ -168,15 +212,14 @@ impl<'a> Slot<'a> {
 #[cfg(feature = "tokio-postgres")]
 mod tests {
     use super::*;
-    use crate::lag::tests::row;
+    use crate::lag::tests::{primary_row, row};
 
     /// Name, type, active, restart, confirmed, status, safe size.
     type Columns = [&'static str; 7];
 
     fn read(columns: Columns) -> Result<Readings, SourceError> {
-        let leader = row(&["0/100", "000000020000000000000003"]);
         let source = PostgresSlots::connect("host=db01").unwrap();
-        source.readings(&[row(&columns), leader])
+        source.readings(&[[row(&columns), row(&["", ""])].concat(), primary_row()])
     }
 
     #[test]
@@ -222,7 +265,12 @@ mod tests {
             let reading = &readings.followers()[0];
             match (&reading.sample, applied) {
                 (Ok(sample), Ok(applied)) => {
-                    assert_eq!(*sample, Sample::new(0x100, applied).epoch(2));
+                    assert_eq!(
+                        (sample.leader, sample.applied, sample.epoch),
+                        (0x100, applied, 2)
+                    );
+                    assert_eq!(sample.unproven, columns[1] == "physical");
+                    assert_eq!(sample.stopped, columns[1..3] == ["physical", "f"]);
                 }
                 (Err(error), Err(words)) => assert!(error.message().contains(words), "{error}"),
                 other => panic!("{columns:?}: {other:?}"),

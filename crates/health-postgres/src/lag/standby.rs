@@ -1,43 +1,63 @@
-//! The lag of a standby, read from the standby alone.
+//! The lag of a standby, read from the standby and optionally its primary.
 
+mod state;
+
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{FollowerReading, LagSource, Readings, SourceError};
+use tokio::time::{sleep, timeout};
 
-use super::{boolean, number, position, query, text, unexpected_answer};
+use self::state::StandbyState;
+use super::{leader, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
-/// The applied position is read first, so that it cannot exceed the received one. Columns that not every
-/// version has are read as JSON. The age of the last message is measured by the clock of the standby
-/// alone.
-const SQL: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
-    pg_catalog.pg_last_wal_replay_lsn(), \
-    CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END; \
-    SELECT pg_catalog.pg_last_wal_receive_lsn(), w.pid, w.status, w.latest_end_lsn, \
-    w.received_tli, coalesce(pg_catalog.to_jsonb(w) ->> 'flushed_lsn', \
-    pg_catalog.to_jsonb(w) ->> 'received_lsn'), \
-    extract(epoch FROM pg_catalog.clock_timestamp() - w.last_msg_receipt_time)::float8 \
-    FROM (SELECT) one LEFT JOIN pg_catalog.pg_stat_wal_receiver w ON true";
+/// Adds the identity of the database system to the position of a primary.
+const IDENTITY_SQL: &str = concat!(
+    leader_sql!(),
+    ", system_identifier FROM pg_catalog.pg_control_system()"
+);
 
-/// The lag of one standby, under a name of your choice. Compares what the standby has applied with
-/// the latest known position of its primary.
+/// The time in which a working standby applies a write.
+const APPLY_TIME: Duration = Duration::from_millis(250);
+/// How long a poll waits for the former primary of a promoted standby.
+const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The lag of one standby, under a name of your choice.
 ///
-/// That position is what the standby has received, or `latest_end_lsn`: how far the primary had
-/// written when it sent its last message. So a primary that is ahead of what it sends, or is cut off,
-/// is not noticed at once; [`PostgresPrimary`](super::PostgresPrimary) notices it. There is no data
-/// while the standby is not connected to its primary, or has had no message from it for a minute (an
-/// idle primary sends one every half `wal_receiver_timeout`, 30 s). A standby that only restores from
-/// an archive never has data. If replay is paused, a remark and the detail `paused` say so.
+/// With its [primary](Self::primary) the lag is proven. Without it the lag is a lower bound: the age of what the
+/// standby has received and not applied, or the delay of the link. That delay compares the clocks of two servers.
+/// For a standby that is behind when polling starts, the age of its last replayed commit counts. That age
+/// includes the time for which the primary was idle after the commit.
 ///
-/// The user needs `pg_monitor`. Without it there is no data.
+/// A standby is not healthy while replay is paused, while it is not connected (also if it restores from an
+/// archive), or after a minute without a message from its primary. A remark says why replay waits. A promoted
+/// standby is retired, unless the given primary still runs as another primary. Detail: `paused`.
+///
+/// The user needs `pg_monitor` on the standby. Without it there is no data.
+///
+/// # Examples
+///
+/// ```
+/// # #[cfg(feature = "tokio-postgres")] {
+/// use health_postgres::{ConnectionSource, lag::PostgresStandby};
+///
+/// let standby = PostgresStandby::connect("db2", "postgres://watcher:secret@db2/postgres")?
+///     .primary(ConnectionSource::connect("postgres://watcher:secret@db1/postgres")?);
+/// # }
+/// # Ok::<(), health_postgres::InvalidCheck>(())
+/// ```
 #[derive(Debug)]
 pub struct PostgresStandby {
     name: String,
     source: ConnectionSource,
+    primary: Option<ConnectionSource>,
     silence: Duration,
+    /// The position of the leader in the first sample. From there on the monitor knows the age of the log.
+    first_position: OnceLock<u64>,
 }
 
 impl PostgresStandby {
@@ -46,6 +66,8 @@ impl PostgresStandby {
         Self {
             name: name.into(),
             source: source.into(),
+            primary: None,
+            first_position: OnceLock::new(),
             silence: Duration::from_mins(1),
         }
     }
@@ -56,175 +78,112 @@ impl PostgresStandby {
         Ok(Self::new(name, ConnectionSource::connect(address)?))
     }
 
-    /// How long the primary may send no message. It must be longer than half the
+    /// Compares the standby with the server that takes the writes, also in a cascade. While that server does not
+    /// respond, the standby has no data.
+    pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
+        self.primary = Some(primary.into());
+        self
+    }
+
+    /// How long the primary may send no message; 60 s by default. It must be longer than half the
     /// `wal_receiver_timeout`.
     pub fn silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
 
-    fn reading(&self, rows: &[TextRow]) -> Result<FollowerReading, SourceError> {
-        let [recovery, wal_receiver] = rows else {
+    async fn read(&self) -> Result<Readings, SourceError> {
+        let sql = format!("{}; {IDENTITY_SQL}", state::SQL);
+        let rows = query(&self.source, &sql, Target::Standby).await?;
+        let [replay, receiver, identity] = rows.as_slice() else {
             return Err(unexpected_answer());
         };
-        let is_paused = text(recovery, 2)? == Some("t");
-        let reading = FollowerReading::new(&self.name, self.sample(recovery, wal_receiver))
-            .detail("paused", is_paused);
-        Ok(if is_paused {
-            reading.remark("replay is paused; resume it with pg_wal_replay_resume()")
-        } else {
-            reading
+        if let Ok((_, timeline)) = leader(identity) {
+            let has_replayed = position(replay, 0)?.is_some();
+            let promotion = self.verify_promotion(identity, timeline, has_replayed);
+            return Ok(match promotion.await {
+                Ok(()) => Readings::new().promoted(&self.name),
+                Err(error) => {
+                    Readings::new().follower(FollowerReading::new(&self.name, Err(error)))
+                }
+            });
+        }
+        let state = StandbyState::read(replay, receiver, self.silence)?;
+        let primary = self.query_primary(identity).await?;
+        let sample = state.sample(primary).map(|sample| {
+            let end = sample.applied + sample.behind();
+            let first_position = *self.first_position.get_or_init(|| end);
+            let replay_age = state
+                .replay_age
+                .filter(|_| sample.applied < first_position.min(end));
+            sample.reported_lag(sample.reported_lag.max(replay_age))
+        });
+        let mut reading =
+            FollowerReading::new(&self.name, sample).detail("paused", state.is_paused);
+        reading.remark = state.cause().map(str::to_owned);
+        let readings = Readings::new().follower(reading);
+        Ok(match primary {
+            Some((end, timeline)) => readings.leader(end, timeline),
+            None => readings,
         })
     }
 
-    fn sample(&self, recovery: &TextRow, wal_receiver: &TextRow) -> Result<Sample, SourceError> {
-        let no_data = |reason: &'static str| Err(SourceError::new(reason));
-        if !boolean(recovery, 0)? {
-            return no_data(
-                "postgres is a primary where a standby is expected; check whether it failed over, or correct the address",
-            );
-        }
-        let process = text(wal_receiver, 1)?;
-        match text(wal_receiver, 2)? {
-            _ if process.is_none() => {
-                return no_data(
-                    "the standby is not connected to its primary, whose position is not known; check primary_conninfo, the primary and the network",
-                );
-            }
-            Some("streaming") => {}
-            Some(_) => {
-                return no_data(
-                    "the standby is connecting to its primary, whose position is not known yet",
-                );
-            }
-            None => {
-                return no_data(
-                    "postgres hides its WAL receiver from this user; GRANT pg_monitor TO it",
-                );
-            }
-        }
-        let (Some(applied), Some(primary), Some(timeline)) = (
-            position(recovery, 1)?,
-            position(wal_receiver, 3)?,
-            number(wal_receiver, 4)?,
-        ) else {
-            return no_data("the primary has not sent its position yet");
+    /// The position and the timeline of the primary, if there is one.
+    async fn query_primary(&self, identity: &TextRow) -> Result<Option<(u64, u64)>, SourceError> {
+        let Some(primary) = &self.primary else {
+            return Ok(None);
         };
-        let last_message: Option<f64> = number(wal_receiver, 6)?;
-        if last_message.is_some_and(|age| age > self.silence.as_secs_f64()) {
-            return Err(SourceError::new(format!(
-                "the standby has had no message from its primary for more than {:?}; check whether the primary hangs, or is cut off",
-                self.silence
-            )));
+        let rows = query(primary, IDENTITY_SQL, Target::Primary)
+            .await
+            .map_err(|error| {
+                let named = SourceError::new(format!("the primary of {}: {error}", self.name));
+                match error.error() {
+                    Some(private) => named.with_error(private.to_string()),
+                    None => named,
+                }
+            })?;
+        let row = rows.first().ok_or_else(unexpected_answer)?;
+        if text(row, 2)? != text(identity, 2)? {
+            return Err(SourceError::new(
+                "the standby is not a copy of this primary; correct one of the addresses",
+            ));
         }
-        // After a restore from an archive more is applied than was received.
-        let received = position(wal_receiver, 0)?.unwrap_or(applied).max(applied);
-        Ok(Sample::new(primary.max(received), applied)
-            .received(received)
-            .flushed(position(wal_receiver, 5)?)
-            .epoch(timeline))
+        leader(row).map(Some)
+    }
+
+    /// Distinguishes a promotion from a wrong address and from a split brain.
+    async fn verify_promotion(
+        &self,
+        identity: &TextRow,
+        timeline: u64,
+        has_replayed: bool,
+    ) -> Result<(), SourceError> {
+        let was_standby = has_replayed || self.first_position.get().is_some();
+        if timeline == 1 || !was_standby {
+            return Err(SourceError::new(
+                "postgres is a primary where a standby is expected; check whether it failed over, or correct the address",
+            ));
+        }
+        match timeout(FORMER_PRIMARY_TIMEOUT, self.query_primary(identity)).await {
+            Ok(Ok(Some((_, other)))) if other != timeline => Err(SourceError::new(
+                "the standby was promoted, but its primary still takes writes; stop one of them",
+            )),
+            _ => Ok(()),
+        }
     }
 }
 
 #[async_trait]
 impl LagSource for PostgresStandby {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let rows = query(&self.source, SQL, Target::Standby).await?;
-        Ok(Readings::new().follower(self.reading(&rows)?))
-    }
-}
-
-#[cfg(test)]
-#[cfg(feature = "tokio-postgres")]
-mod tests {
-    use super::*;
-    use crate::lag::tests::row;
-
-    fn read(recovery: &[&str], receiver: &[&str]) -> Result<FollowerReading, SourceError> {
-        let source = PostgresStandby::connect("s", "host=db02").unwrap();
-        source.reading(&[row(recovery), row(receiver)])
-    }
-
-    #[test]
-    fn positions() {
-        let streaming = |received, end| [received, "7", "streaming", end, "2", "0/B0", "1.5"];
-        for (applied, received, end, expected) in [
-            // The primary is ahead of what has arrived.
-            (
-                "0/A0",
-                "0/C0",
-                "0/100",
-                Sample::new(0x100, 0xA0).received(0xC0),
-            ),
-            // More has arrived since the primary reported its position.
-            (
-                "0/A0",
-                "0/C0",
-                "0/B0",
-                Sample::new(0xC0, 0xA0).received(0xC0),
-            ),
-            // Restored from an archive.
-            (
-                "0/F0",
-                "0/C0",
-                "0/B0",
-                Sample::new(0xF0, 0xF0).received(0xF0),
-            ),
-            ("0/A0", "", "0/B0", Sample::new(0xB0, 0xA0).received(0xA0)),
-        ] {
-            let reading = read(&["t", applied, "f"], &streaming(received, end)).unwrap();
-            let expected = expected.flushed(0xB0).epoch(2);
-            assert_eq!(reading.sample.unwrap(), expected);
-            assert_eq!(reading.remark, None);
+        let is_first = self.first_position.get().is_none();
+        let readings = self.read().await?;
+        let is_behind = |it: &FollowerReading| it.sample.as_ref().is_ok_and(|it| it.behind() > 0);
+        if is_first && readings.followers().iter().any(is_behind) {
+            // At the first write after an idle time the last commit is old, although the standby keeps up.
+            sleep(APPLY_TIME).await;
+            return self.read().await;
         }
-        let paused = read(&["t", "0/A0", "t"], &streaming("0/C0", "0/C0")).unwrap();
-        assert!(paused.remark.unwrap().contains("pg_wal_replay_resume"));
-        assert_eq!(paused.sample.unwrap().behind(), 0x20);
-    }
-
-    #[test]
-    fn no_data() {
-        let standby = ["t", "0/A0", "f"];
-        for (recovery, receiver, words) in [
-            (["f", "", ""], ["", "", "", "", "", "", ""], "is a primary"),
-            (
-                standby,
-                ["0/C0", "", "", "", "", "", ""],
-                "not connected to its primary",
-            ),
-            (
-                standby,
-                ["0/C0", "7", "", "", "", "", ""],
-                "GRANT pg_monitor",
-            ),
-            (
-                standby,
-                ["0/C0", "7", "waiting", "", "2", "", ""],
-                "is connecting",
-            ),
-            (
-                standby,
-                ["0/C0", "7", "streaming", "", "2", "", "1"],
-                "its position yet",
-            ),
-            (
-                standby,
-                ["0/C0", "7", "streaming", "0/C0", "2", "", "61.2"],
-                "for more than 60s",
-            ),
-            (
-                ["x", "0/A0", "f"],
-                ["0/C0", "", "", "", "", "", ""],
-                "correct its address",
-            ),
-            (
-                standby,
-                ["0/C0", "7", "streaming", "0/C0", "two", "", ""],
-                "correct its address",
-            ),
-        ] {
-            let error = read(&recovery, &receiver).unwrap().sample.unwrap_err();
-            assert!(error.message().contains(words), "{error}");
-        }
+        Ok(readings)
     }
 }

@@ -19,7 +19,7 @@ use tokio_postgres::Client;
 use crate::{pools, run};
 
 /// The default name of a standby.
-const STANDBY: &str = "walreceiver";
+pub(super) const STANDBY: &str = "walreceiver";
 const SHORT: Duration = Duration::from_secs(2);
 
 /// A source that a monitor polls in the background.
@@ -125,17 +125,17 @@ pub(super) async fn write(client: &Client, rows: u32) {
 
 /// Starts a standby, and writes to its primary. A standby learns the position of its primary with the
 /// first record, which an idle primary writes only after 15 s.
-async fn start_streaming_standby(primary: &Server) -> Server {
+pub(super) async fn start_streaming_standby(primary: &Server) -> Server {
     let standby = start_standby(primary);
     write(&admin(primary.port).await, 1).await;
     standby
 }
 
-fn primary_source(server: &Server) -> PostgresPrimary {
+pub(super) fn primary_source(server: &Server) -> PostgresPrimary {
     PostgresPrimary::connect(&admin_address(server.port)).unwrap()
 }
 
-fn standby_source(server: &Server) -> PostgresStandby {
+pub(super) fn standby_source(server: &Server) -> PostgresStandby {
     PostgresStandby::connect(STANDBY, &admin_address(server.port)).unwrap()
 }
 
@@ -253,7 +253,7 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
 }
 
 /// Waits until a query answers with `true`.
-async fn wait_until_true(client: &Client, sql: &str) {
+pub(super) async fn wait_until_true(client: &Client, sql: &str) {
     let end = Instant::now() + WAIT_LIMIT;
     while !client.query_one(sql, &[]).await.unwrap().get::<_, bool>(0) {
         assert!(Instant::now() < end, "timed out waiting for {sql}");
@@ -390,7 +390,9 @@ async fn a_failover_begins_another_epoch() {
     let on_standby = admin(standby.port).await;
     run(&on_standby, "SELECT pg_promote()").await;
     follower
-        .no_data(STANDBY, "is a primary where a standby is expected")
+        .until("the promotion", |state| {
+            state.promoted.is_some() && state.followers.is_empty()
+        })
         .await;
     let state = new
         .until("the new timeline", |state| {

@@ -17,8 +17,10 @@ mod failover;
 mod lag;
 mod locks;
 mod proxy;
+mod situations;
 mod slots;
 mod store;
+mod synchronous;
 mod tls;
 
 use std::time::Duration;
@@ -81,6 +83,12 @@ async fn retry<T>(call: impl AsyncFn() -> Option<T>) -> T {
         }
     };
     timeout(WAIT_LIMIT, attempts).await.unwrap()
+}
+
+/// Changes a setting of the server. It takes effect a moment later.
+async fn set(admin: &Client, name: &str, value: &str) {
+    run(admin, &format!("ALTER SYSTEM SET {name} = '{value}'")).await;
+    run(admin, "SELECT pg_reload_conf()").await;
 }
 
 async fn run(client: &Client, sql: &str) {

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ pub(crate) struct Proxy {
     accepted: AtomicUsize,
     /// Connections with a lower number lose all data.
     blackholed: AtomicUsize,
+    is_slow: AtomicBool,
 }
 
 impl Proxy {
@@ -49,9 +50,17 @@ impl Proxy {
         self.blackholed.store(self.accepted(), SeqCst);
     }
 
+    /// A slow link carries 40 KiB/s.
+    pub(crate) fn set_slow(&self, is_slow: bool) {
+        self.is_slow.store(is_slow, SeqCst);
+    }
+
     fn forward(&self, number: usize, mut from: &TcpStream, mut to: &TcpStream) {
         let mut buffer = [0; 4_096];
         while let Ok(length @ 1..) = from.read(&mut buffer) {
+            if self.is_slow.load(SeqCst) {
+                thread::sleep(Duration::from_millis(100));
+            }
             if number >= self.blackholed.load(SeqCst) {
                 let _ = to.write_all(&buffer[..length]);
             }

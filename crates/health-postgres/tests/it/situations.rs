@@ -1,0 +1,379 @@
+//! Situations that operators report, from real servers to the monitor's check.
+
+use std::time::Duration;
+
+use health_core::CheckStatus::{self, Healthy, Unhealthy};
+use health_core::Health;
+use health_lag::{
+    AlertKind, Evidence, FollowerStatus, LagMonitor, LagMonitorBuilder, LagSource, Level, Limits,
+    PollWatch, Poller,
+};
+use health_postgres::ConnectionSource;
+use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
+use health_testkit::harness::{WAIT_LIMIT, eventually};
+use health_testkit::postgres::{admin, admin_address, end, start, start_standby};
+use health_testkit::server::{PASSWORD, Server};
+use tokio::time::{Instant, sleep};
+
+use crate::lag::{
+    STANDBY, primary_source, standby_source, start_streaming_standby, wait_until_true, write,
+};
+use crate::proxy::Proxy;
+use crate::{run, set};
+
+const INTERVAL: Duration = Duration::from_millis(50);
+const CRITICAL: Duration = Duration::from_secs(1);
+
+/// A node that polls one source, with short limits.
+struct Node {
+    health: Health,
+    monitor: LagMonitor,
+    polls: PollWatch,
+}
+
+impl Node {
+    fn start(source: impl LagSource) -> Self {
+        Self::with(source, |monitor| monitor, |poller| poller)
+    }
+
+    fn with(
+        source: impl LagSource,
+        configure_monitor: impl FnOnce(LagMonitorBuilder) -> LagMonitorBuilder,
+        configure_poller: impl FnOnce(Poller) -> Poller,
+    ) -> Self {
+        let health = Health::new();
+        let builder = LagMonitor::builder(&health)
+            .warning(CRITICAL / 2)
+            .critical(CRITICAL)
+            .stalled(CRITICAL)
+            .silence(CRITICAL);
+        let monitor = configure_monitor(builder).build().unwrap();
+        let poller = monitor
+            .poll("db", source)
+            .interval(INTERVAL)
+            .max_backoff(INTERVAL);
+        let polls = configure_poller(poller).start().unwrap().watch();
+        health.start().unwrap();
+        Self {
+            health,
+            monitor,
+            polls,
+        }
+    }
+
+    /// Waits for a result of the check.
+    async fn reports(&self, status: CheckStatus, words: &str) {
+        let deadline = Instant::now() + WAIT_LIMIT;
+        loop {
+            let check = self.health.run_now("lag").await.unwrap();
+            if check.status == status && check.message.contains(words) {
+                return;
+            }
+            assert!(
+                Instant::now() < deadline,
+                "not {status:?}, {words}: {check:?}"
+            );
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Waits for a status of the only follower.
+    async fn until(&self, what: &str, expected: impl Fn(&FollowerStatus) -> bool) {
+        eventually(what, || {
+            Some(self.monitor.statuses()).filter(|all| !all.iter().any(&expected))
+        })
+        .await;
+    }
+
+    async fn first_status(mut self) -> FollowerStatus {
+        self.polls.next().await;
+        self.monitor.statuses().remove(0)
+    }
+}
+
+fn pair(standby: &Server, primary: &Server) -> PostgresStandby {
+    standby_source(standby)
+        .primary(ConnectionSource::connect(&admin_address(primary.port)).unwrap())
+}
+
+/// Limits that no lag in a test reaches.
+fn lenient() -> Limits {
+    Limits::new()
+        .warning(CRITICAL * 4_000)
+        .critical(CRITICAL * 5_000)
+}
+
+/// Connects a standby to this port, under this name.
+async fn follow(standby: &Server, port: u16, name: &str) {
+    let conninfo = format!(
+        "host=127.0.0.1 port={port} user=postgres password={PASSWORD} application_name={name}"
+    );
+    set(&admin(standby.port).await, "primary_conninfo", &conninfo).await;
+    let streams = format!(
+        "SELECT array_agg(application_name || state) IS NOT DISTINCT FROM '{{{name}streaming}}' FROM pg_stat_replication"
+    );
+    wait_until_true(&admin(port).await, &streams).await;
+}
+
+#[tokio::test]
+async fn a_standby_alone_proves_nothing_but_notices_a_slow_link() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (link, port) = Proxy::start(primary.port, Duration::ZERO);
+    follow(&standby, port, "far").await;
+    let node = Node::start(standby_source(&standby));
+    node.reports(Healthy, "unproven").await;
+    assert!(!node.monitor.statuses()[0].is_proven());
+
+    link.set_slow(true);
+    let on_primary = admin(primary.port).await;
+    let writes = async {
+        loop {
+            write(&on_primary, 14).await;
+            sleep(INTERVAL).await;
+        }
+    };
+    let recovers = async {
+        node.until("a lag with nothing to apply", |it| {
+            it.level == Level::Critical && it.behind == Some(0)
+        })
+        .await;
+        link.set_slow(false);
+        node.reports(Healthy, "unproven").await;
+    };
+    tokio::select! { () = writes => {}, () = recovers => {} }
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_cascade_is_compared_with_its_primary() {
+    let primary = start().await;
+    let middle = start_streaming_standby(&primary).await;
+    let on_middle = admin(middle.port).await;
+    let leaf = start_standby(&middle);
+    let [of_middle, of_leaf] = [&middle, &leaf].map(|it| Node::start(pair(it, &primary)));
+    of_leaf.reports(Healthy, "caught up").await;
+    set(&on_middle, "primary_conninfo", "").await;
+    of_middle.reports(Unhealthy, "is not connected").await;
+    write(&admin(primary.port).await, 1).await;
+    of_leaf
+        .until("the lag", |it| {
+            it.level == Level::Critical && it.is_proven()
+        })
+        .await;
+    Node::start(pair(&leaf, &middle))
+        .reports(Unhealthy, "where a primary is expected")
+        .await;
+    [leaf, middle, primary].into_iter().for_each(end);
+}
+
+#[tokio::test]
+async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
+    set(&on_standby, "wal_receiver_status_interval", "1s").await;
+    let node = Node::start(pair(&standby, &primary));
+    node.reports(Healthy, "caught up").await;
+    let alone = standby_source(&standby);
+    alone.poll().await.unwrap();
+    run(&on_standby, "SELECT pg_wal_replay_pause()").await;
+    node.reports(Unhealthy, "replay is paused").await;
+
+    // The idle time before a write does not count as lag.
+    sleep(CRITICAL).await;
+    let before = Instant::now();
+    write(&on_primary, 1).await;
+    node.until("the write", |it| {
+        it.behind > Some(0) && it.not_received == Some(0)
+    })
+    .await;
+    let sample = alone.poll().await.unwrap().followers()[0].sample.clone();
+    assert!(sample.unwrap().reported_lag <= Some(before.elapsed()));
+
+    wait_until_true(
+        &on_primary,
+        "SELECT count(*) = 1 FROM pg_stat_replication WHERE replay_lag > '1s'",
+    )
+    .await;
+    for (node, evidence) in [
+        (Node::start(primary_source(&primary)), Evidence::Reported),
+        (Node::start(pair(&standby, &primary)), Evidence::Reported),
+        (Node::start(standby_source(&standby)), Evidence::Unprovable),
+    ] {
+        let status = node.first_status().await;
+        assert_eq!(
+            (status.level, status.evidence),
+            (Level::Critical, Some(evidence))
+        );
+    }
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_why() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
+    let strict = Node::start(pair(&standby, &primary));
+    let with_limits = || {
+        Node::with(
+            pair(&standby, &primary),
+            |it| it.limits(STANDBY, lenient()),
+            |it| it,
+        )
+    };
+    strict.reports(Healthy, "caught up").await;
+    run(&on_standby, "BEGIN; SELECT FROM load").await;
+    run(&on_primary, "TRUNCATE load").await;
+    strict
+        .reports(Unhealthy, "a query on the standby blocks replay")
+        .await;
+    run(&on_standby, "COMMIT").await;
+
+    set(&on_standby, "recovery_min_apply_delay", "1h").await;
+    wait_until_true(
+        &on_standby,
+        "SELECT current_setting('recovery_min_apply_delay') = '1h'",
+    )
+    .await;
+    let early = with_limits();
+    early.reports(Healthy, STANDBY).await;
+    write(&on_primary, 1).await;
+    early
+        .until("a standstill", |it| {
+            it.no_progress > Some(CRITICAL + INTERVAL)
+        })
+        .await;
+    strict.reports(Unhealthy, "replay is delayed").await;
+    for node in [early, with_limits()] {
+        node.reports(Healthy, "replay is delayed").await;
+    }
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
+    let mut primary = start().await;
+    set(&admin(primary.port).await, "wal_level", "logical").await;
+    primary.kill();
+    primary.restart();
+    let (on_primary, writer) = (admin(primary.port).await, admin(primary.port).await);
+    let standby = start_streaming_standby(&primary).await;
+    drop(admin(standby.port).await);
+    run(
+        &on_primary,
+        "SELECT pg_create_logical_replication_slot('feed', 'test_decoding')",
+    )
+    .await;
+    let slots = || PostgresSlots::connect(&admin_address(primary.port)).unwrap();
+    let sources: [&dyn LagSource; 4] = [
+        &primary_source(&primary),
+        &pair(&standby, &primary),
+        &standby_source(&standby),
+        &slots(),
+    ];
+    Node::start(primary_source(&primary))
+        .reports(Healthy, "caught up")
+        .await;
+    run(&writer, "BEGIN").await;
+    let consume = "SELECT pg_replication_slot_advance('feed', replay_lsn) \
+                   FROM pg_stat_replication, pg_replication_slots WHERE replay_lsn > confirmed_flush_lsn";
+    let deadline = Instant::now() + WAIT_LIMIT;
+    for source in sources {
+        // Until the WAL writer has flushed the start of a record.
+        loop {
+            run(&on_primary, consume).await;
+            let sample = source.poll().await.unwrap().followers()[0]
+                .sample
+                .clone()
+                .unwrap();
+            if sample.applied < sample.leader && sample.behind() == 0 {
+                break;
+            }
+            assert!(Instant::now() < deadline, "{sample:?}");
+            if sample.applied == sample.leader {
+                write(&writer, 200).await;
+            }
+            sleep(INTERVAL * 5).await;
+        }
+    }
+    write(&writer, 200).await;
+    run(&writer, "COMMIT").await;
+    let limits = lenient().critical_backlog(100_000);
+    Node::with(slots(), |it| it.limits("feed", limits), |it| it)
+        .reports(Unhealthy, "limit 100000 (the slot has no consumer")
+        .await;
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_lost_standby_counts_until_it_is_retired() {
+    let primary = start().await;
+    let first = start_streaming_standby(&primary).await;
+    let two = Node::with(primary_source(&primary), |it| it, |it| it.min_followers(2));
+    two.reports(Unhealthy, "1 of at least 2 required followers")
+        .await;
+    eventually("the alert", || {
+        let alerts = two.monitor.alerts().active();
+        (!alerts
+            .iter()
+            .any(|it| it.firing && it.kind == AlertKind::NoData))
+        .then_some(alerts)
+    })
+    .await;
+    let second = start_streaming_standby(&primary).await;
+    two.reports(Healthy, "caught up").await;
+
+    let any = Node::start(primary_source(&primary));
+    any.reports(Healthy, "caught up").await;
+    end(second);
+    any.reports(Unhealthy, "only 1 of the 2 followers with this name")
+        .await;
+    any.monitor.get(STANDBY).unwrap().unregister();
+    any.reports(Healthy, "caught up").await;
+    end(first);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_promoted_standby_is_retired_once_the_old_primary_is_gone() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    follow(&standby, primary.port, "db2").await;
+    let hosts = format!(
+        "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
+        primary.port, standby.port
+    );
+    let of_primary = || {
+        Node::with(
+            PostgresPrimary::connect(&hosts).unwrap(),
+            |it| it,
+            |it| it.expect("db2"),
+        )
+    };
+    let nodes = [Node::start(pair(&standby, &primary)), of_primary()];
+    for node in &nodes {
+        node.reports(Healthy, "caught up").await;
+    }
+    Node::start(standby_source(&primary))
+        .reports(Unhealthy, "where a standby is expected")
+        .await;
+
+    run(&admin(standby.port).await, "SELECT pg_promote()").await;
+    nodes[0]
+        .reports(Unhealthy, "its primary still takes writes")
+        .await;
+    end(primary);
+    for node in nodes
+        .into_iter()
+        .chain([of_primary(), Node::start(standby_source(&standby))])
+    {
+        node.reports(Healthy, "no followers").await;
+    }
+    end(standby);
+}
