@@ -51,6 +51,11 @@ pub(crate) const BUILD: &[&Need] = &[
         ],
         purpose: "building the etcd checks",
     },
+    &Need {
+        package: "libpq-dev",
+        probe: &["test", "-e", "/usr/include/postgresql/libpq-fe.h"],
+        purpose: "linking the test of diesel",
+    },
 ];
 
 /// The servers and clients that tests start.

@@ -1,9 +1,12 @@
 //! Sends queries to a server, through a pool of the service or on a connection of its own.
 
+pub(crate) mod custom;
 #[cfg(feature = "mysql_async")]
 mod mysql_async;
+#[cfg(feature = "sqlx08")]
+mod sqlx08;
 #[cfg(feature = "sqlx")]
-mod sqlx;
+mod sqlx09;
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,13 +15,20 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, ServerError};
 
+/// Limits how long the following statement waits for a lock. For MySQL it is a comment.
+#[cfg(feature = "lag")]
+const MARIADB_LOCK_TIMEOUT: &str =
+    "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */";
+
 /// The source of connections for a check or a lag source. These types convert into it:
 ///
 /// | from | connection | feature |
 /// |---|---|---|
-/// | `sqlx::MySqlPool` | from the pool | `sqlx` |
+/// | `sqlx::MySqlPool` | from the pool | `sqlx` for 0.9, `sqlx08` for 0.8 |
 /// | `mysql_async::Pool` | from the pool | `mysql_async` |
 /// | `mysql_async::Opts` | one of its own, kept for the next query | `mysql_async` |
+///
+/// Any other client, such as diesel, needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.
@@ -61,17 +71,19 @@ impl ConnectionSource {
         selection: &str,
         deadline: Instant,
     ) -> Result<ResultSet, ServerError> {
-        // MariaDB executes the first comment, and MySQL the second.
-        let sql = format!(
-            "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */ \
-             SELECT /*+ MAX_EXECUTION_TIME(1000) */ {selection}"
-        );
+        // Only MySQL reads the optimizer hint.
+        let sql =
+            format!("{MARIADB_LOCK_TIMEOUT} SELECT /*+ MAX_EXECUTION_TIME(1000) */ {selection}");
         self.query(&sql, deadline).await
     }
 
     /// Sends an idempotent write, for which the server waits at most 1 s for a lock.
     #[cfg(feature = "lag")]
     pub(crate) async fn write(&self, sql: &str, deadline: Instant) -> Result<(), ServerError> {
+        if !self.0.has_session() {
+            let sql = format!("{MARIADB_LOCK_TIMEOUT} {sql}");
+            return self.query(&sql, deadline).await.map(drop);
+        }
         // MySQL has no per-statement timeout for writes. An error skips the statement that restores
         // the session, so the connection is then closed.
         let sql = format!(
@@ -102,6 +114,12 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
+    /// Whether a query may have several statements that change and restore a setting.
+    #[cfg(feature = "lag")]
+    fn has_session(&self) -> bool {
+        true
+    }
+
     async fn query(
         &self,
         sql: &str,
@@ -146,12 +164,11 @@ pub(crate) fn unexpected_answer() -> ServerError {
 }
 
 /// The table, or its database, does not exist.
-#[cfg(any(feature = "lag", feature = "mysql_async", feature = "sqlx"))]
 pub(crate) const NO_TABLE: ErrorKind =
     ErrorKind::Specific("has no such table; create it, or correct its name");
 
 /// Classifies a server error by its number in the error references of MySQL and MariaDB.
-#[cfg(any(feature = "mysql_async", feature = "sqlx"))]
+#[cfg(any(feature = "mysql_async", feature = "sqlx", feature = "sqlx08"))]
 fn classify_code(code: u16) -> ErrorKind {
     match code {
         // Refused, no password, host unknown, password expired, account locked (twice).

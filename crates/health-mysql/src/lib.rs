@@ -7,14 +7,14 @@
 //! # fn checks(sqlx: sqlx::MySqlPool, pool: mysql_async::Pool) -> Result<(), health_mysql::InvalidCheck> {
 //! use health_mysql::MysqlCheck;
 //!
-//! let check = MysqlCheck::new(sqlx); // feature `sqlx`
+//! let check = MysqlCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
 //! let check = MysqlCheck::new(pool); // `mysql_async::Pool`, feature `mysql_async`
 //! let check = MysqlCheck::connect("mysql://health:secret@db/shop")?; // feature `mysql_async`
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! For any other pool write a closure, with [`check_fn_with_state`](health_core::check_fn_with_state).
+//! For any other client see [`ConnectionSource::new`].
 //! For TLS of a connection of its own, enable `default-rustls-ring` of the crate `mysql_async` in the
 //! service.
 //!
@@ -28,8 +28,9 @@ mod replication;
 
 pub use check::MysqlCheck;
 pub use connection::ConnectionSource;
+pub use connection::custom::Row;
 pub use health_checks::InvalidCheck;
-pub use health_checks::server::DatabaseRole;
+pub use health_checks::server::{DatabaseRole, Query, QueryResult};
 
 /// The name of the check, and of the server in messages.
 const NAME: &str = "mysql";

@@ -2,14 +2,17 @@
 
 #[cfg(feature = "tokio-postgres")]
 mod client;
+mod custom;
 #[cfg(feature = "deadpool")]
 mod deadpool;
 #[cfg(any(feature = "cluster", feature = "tokio-postgres"))]
 pub(crate) mod dedicated;
 #[cfg(feature = "tokio-postgres")]
 pub(crate) mod own;
+#[cfg(feature = "sqlx08")]
+mod sqlx08;
 #[cfg(feature = "sqlx")]
-mod sqlx;
+mod sqlx09;
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -31,9 +34,11 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
 ///
 /// | from | feature |
 /// |---|---|
-/// | `sqlx::PgPool` | `sqlx` |
+/// | `sqlx::PgPool` | `sqlx` for 0.9, `sqlx08` for 0.8 |
 /// | `deadpool_postgres::Pool` | `deadpool` |
 /// | `tokio_postgres::Client`, also in an `Arc` | `tokio-postgres` |
+///
+/// Any other client, such as diesel, needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-postgres`: `cargo tree --duplicates` lists both.
@@ -57,7 +62,7 @@ impl ConnectionSource {
         target: Target,
         deadline: Instant,
     ) -> Result<ResultSet, ServerError> {
-        if sql == PING {
+        if sql == PING || !self.0.has_session() {
             return self.0.query(sql, target, deadline).await;
         }
         let remaining = deadline.saturating_duration_since(server::now());
@@ -131,6 +136,11 @@ impl fmt::Debug for ConnectionSource {
 
 #[async_trait]
 trait Executor: Send + Sync {
+    /// Whether a query may have several statements that change and restore a setting.
+    fn has_session(&self) -> bool {
+        true
+    }
+
     /// Closes the connection if the result misses `target`.
     async fn query(
         &self,

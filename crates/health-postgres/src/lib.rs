@@ -7,7 +7,7 @@
 //! # fn checks(sqlx: sqlx::PgPool, deadpool: deadpool_postgres::Pool, client: tokio_postgres::Client) -> Result<(), health_postgres::InvalidCheck> {
 //! use health_postgres::PostgresCheck;
 //!
-//! let check = PostgresCheck::new(sqlx); // feature `sqlx`
+//! let check = PostgresCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
 //! let check = PostgresCheck::new(deadpool); // feature `deadpool`
 //! let check = PostgresCheck::new(client); // `tokio_postgres::Client`, feature `tokio-postgres`
 //! let check = PostgresCheck::connect("postgres://health:secret@db/shop")?; // feature `tokio-postgres`
@@ -18,8 +18,8 @@
 //! The `connect` constructors also take several hosts: `postgres://user@db1:5432,db2:5432/shop`.
 //! `sqlx` cannot parse such a URL.
 //!
-//! For TLS see [`ConnectionSource::connect_with`]. For any other pool write a closure, with
-//! [`check_fn_with_state`](health_core::check_fn_with_state).
+//! For TLS see [`ConnectionSource::connect_with`]. For any other client, such as diesel, see
+//! [`ConnectionSource::new`].
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`. The store of a
 //! cluster is `PostgresStore`, behind the feature `cluster`.
@@ -36,7 +36,7 @@ pub use connection::ConnectionSource;
 #[cfg(feature = "cluster")]
 pub use connection::dedicated::PostgresConnector;
 pub use health_checks::InvalidCheck;
-pub use health_checks::server::DatabaseRole;
+pub use health_checks::server::{DatabaseRole, Query, QueryResult};
 #[cfg(feature = "cluster")]
 pub use store::PostgresStore;
 

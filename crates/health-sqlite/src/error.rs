@@ -1,7 +1,7 @@
 //! What the errors of SQLite mean.
 
 use health_checks::server::{ErrorKind, ServerError};
-use health_sqlx::server_error;
+use health_sqlx::v09::server_error;
 use sqlx::error::{DatabaseError, Error};
 
 pub(crate) fn sqlite_error(error: Error) -> ServerError {

@@ -8,6 +8,10 @@ pub mod axum {}
 #[cfg(doctest)]
 pub mod cluster {}
 
+#[doc = include_str!("../../../docs/databases.md")]
+#[cfg(doctest)]
+pub mod databases {}
+
 #[doc = include_str!("../../../docs/metrics.md")]
 #[cfg(doctest)]
 pub mod metrics {}

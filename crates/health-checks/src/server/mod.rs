@@ -62,6 +62,7 @@ mod credentials;
 mod endpoints;
 mod error;
 mod expectations;
+mod query;
 
 use std::time::{Duration, Instant};
 
@@ -78,6 +79,7 @@ pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{
     Assessment, ConnectionUsage, DatabaseRole, Expectations, ServerState, judge, worst,
 };
+pub use query::{CustomClient, Query, QueryResult};
 
 use crate::clock;
 

@@ -1,14 +1,15 @@
-//! A pool of `sqlx`.
+//! A pool of `sqlx`. Compiled once for each version.
 
 use std::time::Instant;
 
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, ServerError};
-use sqlx::error::DatabaseError;
-use sqlx::mysql::{MySqlDatabaseError, MySqlPool, MySqlRow};
-use sqlx::{Column as _, Row as _};
 
-use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
+use super::version;
+use super::version::sqlx::error::DatabaseError;
+use super::version::sqlx::mysql::{MySqlDatabaseError, MySqlPool, MySqlRow};
+use super::version::sqlx::{Column as _, Row as _};
+use crate::connection::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
 
 impl From<MySqlPool> for ConnectionSource {
     fn from(pool: MySqlPool) -> Self {
@@ -28,7 +29,7 @@ impl Executor for MySqlPool {
             rows: rows.iter().map(row).collect(),
             latency_ms,
         };
-        health_sqlx::query_and_keep_if(self, sql, deadline, classify, parse, keep).await
+        version::query_and_keep_if(self, sql, deadline, classify, parse, keep).await
     }
 }
 

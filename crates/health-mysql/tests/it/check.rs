@@ -37,11 +37,19 @@ pub(super) fn sqlx(address: &str, size: u32) -> MySqlPool {
     pool.connect_lazy(address).unwrap()
 }
 
+fn sqlx08(address: &str, size: u32) -> sqlx08::MySqlPool {
+    let pool = sqlx08::mysql::MySqlPoolOptions::new().max_connections(size);
+    pool.test_before_acquire(false)
+        .connect_lazy(address)
+        .unwrap()
+}
+
 /// A check through each kind of pool.
-pub(super) fn pooled(address: &str, size: u8) -> [MysqlCheck; 2] {
+pub(super) fn pooled(address: &str, size: u8) -> [MysqlCheck; 3] {
     [
         MysqlCheck::new(pool(address, size.into())),
         MysqlCheck::new(sqlx(address, size.into())),
+        MysqlCheck::new(sqlx08(address, size.into())),
     ]
 }
 

@@ -11,6 +11,7 @@
 
 mod check;
 mod conformance;
+mod custom;
 mod failover;
 mod lag;
 mod locks;

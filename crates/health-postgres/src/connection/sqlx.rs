@@ -1,14 +1,17 @@
-//! Queries through a pool of `sqlx`.
+//! Queries through a pool of `sqlx`. Compiled once for each version.
 
 use std::time::Instant;
 
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, ServerError};
-use sqlx::Row as _;
-use sqlx::error::DatabaseError;
-use sqlx::postgres::{PgPool, PgRow};
 
-use super::{ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate};
+use super::version;
+use super::version::sqlx::Row as _;
+use super::version::sqlx::error::DatabaseError;
+use super::version::sqlx::postgres::{PgPool, PgRow};
+use crate::connection::{
+    ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate,
+};
 
 impl From<PgPool> for ConnectionSource {
     fn from(pool: PgPool) -> Self {
@@ -25,7 +28,7 @@ impl Executor for PgPool {
         deadline: Instant,
     ) -> Result<ResultSet, ServerError> {
         let keep = |result: &_| !target.is_missed(result);
-        health_sqlx::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
+        version::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
     }
 }
 
@@ -53,11 +56,11 @@ mod connector {
     use std::time::Duration;
 
     use health_checks::server::{Stage, timed};
-    use sqlx::{
-        AssertSqlSafe, ConnectOptions as _, Connection as _, Error, Executor as _, PgConnection,
-        raw_sql,
-    };
 
+    use super::version::sqlx::{
+        ConnectOptions as _, Connection as _, Error, Executor as _, PgConnection,
+    };
+    use super::version::{self, raw_sql};
     use super::{
         ErrorKind, PgPool, ResultSet, ServerError, Target, async_trait, classify, result_set,
     };
@@ -96,7 +99,7 @@ mod connector {
                 Err(Error::PoolTimedOut) => {
                     Err(ServerError::new(ErrorKind::TimedOut(Stage::Connect)))
                 }
-                Err(error) => Err(health_sqlx::server_error(error, classify)),
+                Err(error) => Err(version::server_error(error, classify)),
             }
         }
     }
@@ -104,9 +107,9 @@ mod connector {
     #[async_trait]
     impl Session for PgConnection {
         async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
-            match timed(self.fetch_all(raw_sql(AssertSqlSafe(sql.to_owned())))).await {
+            match timed(self.fetch_all(raw_sql(sql))).await {
                 Ok((rows, latency_ms)) => Ok(result_set(rows, latency_ms)),
-                Err(error) => Err(health_sqlx::server_error(error, classify)),
+                Err(error) => Err(version::server_error(error, classify)),
             }
         }
 

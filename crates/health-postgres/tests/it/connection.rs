@@ -140,9 +140,9 @@ async fn exhausted_and_closed_pools(server: &Server) {
 
 async fn killed(server: &mut Server) {
     let client = postgres::client(server.port).await;
-    let [deadpool, sqlx] = pools(&address("app", server.port), 2).map(PostgresCheck::new);
+    let [deadpool, sqlx, sqlx08] = pools(&address("app", server.port), 2).map(PostgresCheck::new);
     let client = Monitored::start(PostgresCheck::new(client));
-    let others = [connect(server.port), deadpool, sqlx].map(Monitored::start);
+    let others = [connect(server.port), deadpool, sqlx, sqlx08].map(Monitored::start);
     for check in others.iter().chain([&client]) {
         let state = check.run_now().await;
         assert_eq!(state.message, "postgres answers");

@@ -49,11 +49,19 @@ fn sqlx(address: &str, size: u32) -> PgPool {
     pool.connect_lazy(address).unwrap()
 }
 
+fn sqlx08(address: &str, size: u32) -> sqlx08::PgPool {
+    let pool = sqlx08::postgres::PgPoolOptions::new().max_connections(size);
+    pool.test_before_acquire(false)
+        .connect_lazy(address)
+        .unwrap()
+}
+
 /// A pool of each kind.
-fn pools(address: &str, size: u8) -> [ConnectionSource; 2] {
+fn pools(address: &str, size: u8) -> [ConnectionSource; 3] {
     [
         deadpool(address, size.into()).into(),
         sqlx(address, size.into()).into(),
+        sqlx08(address, size.into()).into(),
     ]
 }
 

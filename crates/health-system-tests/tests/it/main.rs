@@ -8,6 +8,7 @@
 )]
 
 mod cluster;
+mod diesel;
 mod everything;
 mod examples;
 mod graceful;

@@ -1,0 +1,94 @@
+//! Queries through any client.
+
+use std::error::Error;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerError, timed};
+use health_core::integration::error_chain;
+
+use super::{ConnectionSource, Executor, Keep, NO_TABLE, ResultSet, TextRow};
+
+/// A row of a [`Query`]: the name and the text of each column, in order. `None` is NULL.
+pub type Row = Vec<(String, Option<String>)>;
+
+impl ConnectionSource {
+    /// Queries through any client that can return a [`Row`].
+    ///
+    /// The client keeps control of its connections: the source changes no settings on them, and never closes them.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[cfg(feature = "mysql_async")]
+    /// # fn example(pool: mysql_async::Pool) {
+    /// use health_mysql::{ConnectionSource, MysqlCheck, Query, QueryResult, Row};
+    /// use mysql_async::prelude::Queryable;
+    ///
+    /// struct Database(mysql_async::Pool);
+    ///
+    /// impl Query for Database {
+    ///     type Row = Row;
+    ///
+    ///     async fn query(&self, sql: &str) -> QueryResult<Row> {
+    ///         let convert = |row: mysql_async::Row| {
+    ///             let columns = row.columns_ref().iter().enumerate();
+    ///             columns.map(|(at, column)| (column.name_str().into(), row.get(at).flatten())).collect()
+    ///         };
+    ///         Ok(self.0.get_conn().await?.query_map(sql, convert).await?)
+    ///     }
+    /// }
+    ///
+    /// let check = MysqlCheck::new(ConnectionSource::new(Database(pool)));
+    /// # }
+    /// ```
+    pub fn new(client: impl Query<Row = Row>) -> Self {
+        Self(Box::new(CustomClient::new(client)))
+    }
+
+    /// Like [`new`](Self::new), with an async closure. It receives a clone of `pool`, and the statement.
+    pub fn from_fn<P, F, Fut>(pool: P, query: F) -> Self
+    where
+        P: Clone + Send + Sync + 'static,
+        F: Fn(P, String) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = QueryResult<Row>> + Send + 'static,
+    {
+        Self(Box::new(CustomClient::from_fn(pool, query)))
+    }
+
+    /// Like [`from_fn`](Self::from_fn), with a closure that blocks. Each call runs on a dedicated thread, so a call
+    /// that hangs delays neither the runtime nor the exit of the process.
+    pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
+    where
+        P: Send + Sync + 'static,
+        F: Fn(&P, &str) -> QueryResult<Row> + Send + Sync + 'static,
+    {
+        Self(Box::new(CustomClient::from_blocking_fn(pool, query)))
+    }
+}
+
+#[async_trait]
+impl Executor for CustomClient<Row> {
+    #[cfg(feature = "lag")]
+    fn has_session(&self) -> bool {
+        false
+    }
+
+    async fn query(&self, sql: &str, deadline: Instant, _: Keep) -> Result<ResultSet, ServerError> {
+        let (rows, latency_ms) = timed(self.rows(sql.to_owned(), deadline, classify)).await?;
+        Ok(ResultSet {
+            rows: rows.into_iter().map(TextRow).collect(),
+            latency_ms,
+        })
+    }
+}
+
+/// Recognizes a missing table, which the heartbeat then creates. Clients share only the server's message.
+fn classify(error: &(dyn Error + 'static)) -> ErrorKind {
+    let message = error_chain(error);
+    if message.contains("42S02") || message.contains("' doesn't exist") {
+        NO_TABLE
+    } else {
+        ErrorKind::Other
+    }
+}

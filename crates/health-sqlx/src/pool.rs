@@ -1,0 +1,93 @@
+//! Queries through a pool. Compiled once for each version of `sqlx`.
+
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use futures_util::future::{Either, select};
+use health_checks::server::{
+    ErrorKind, ServerError, Stage, timed, with_connection_kept_if, within,
+};
+use tokio::time::timeout;
+
+use super::raw_sql;
+use super::sqlx::error::DatabaseError;
+use super::sqlx::pool::PoolConnection;
+use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
+
+/// After this time without a connection, [`acquire`] looks for the reason.
+const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
+
+/// Classifies an error that the server returned.
+pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
+
+/// Sends `sql` on a connection from `pool`. `parse` converts the rows and the latency in milliseconds.
+///
+/// The connection returns to the pool only if there is a response, and `keep` accepts it.
+///
+/// # Errors
+///
+/// There is no connection, the query fails, or `deadline` passes.
+pub async fn query_and_keep_if<DB: Database, T>(
+    pool: &Pool<DB>,
+    sql: &str,
+    deadline: Instant,
+    classify: Classify,
+    parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
+    keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+) -> Result<T, ServerError>
+where
+    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
+{
+    let query = with_connection_kept_if(
+        acquire(pool, deadline, classify).await?,
+        |connection| drop(connection.detach()),
+        async |connection: &mut PoolConnection<DB>| match timed(connection.fetch_all(raw_sql(sql)))
+            .await
+        {
+            Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
+            Err(error) => Err(server_error(error, classify)),
+        },
+        keep,
+    );
+    within(deadline, Stage::Query, query).await?
+}
+
+/// Acquires a connection from `pool`.
+///
+/// While the server refuses connections, the pool tries again until its `acquire_timeout`, and then
+/// reports only a timeout. So if no connection is available after 100 ms, one connection is made
+/// outside of the pool, to find the reason. It does not count as one of the pool's
+/// `max_connections`.
+async fn acquire<DB: Database>(
+    pool: &Pool<DB>,
+    deadline: Instant,
+    classify: Classify,
+) -> Result<PoolConnection<DB>, ServerError> {
+    let acquired = |result: Result<_, Error>| result.map_err(|error| server_error(error, classify));
+    let mut acquire = pin!(pool.acquire());
+    if let Ok(result) = timeout(DIAGNOSE_AFTER, &mut acquire).await {
+        return acquired(result);
+    }
+    let options = pool.connect_options();
+    let connect = pin!(async { options.connect().await?.close().await });
+    let acquire = match within(deadline, Stage::Connect, select(acquire, connect)).await? {
+        Either::Left((result, _)) => return acquired(result),
+        Either::Right((Err(error), _)) => return Err(server_error(error, classify)),
+        Either::Right((Ok(()), acquire)) => acquire,
+    };
+    acquired(within(deadline, Stage::Pool, acquire).await?)
+}
+
+/// Converts an error of `sqlx`.
+pub fn server_error(error: Error, classify: Classify) -> ServerError {
+    let kind = match &error {
+        Error::Database(error) => classify(error.as_ref()),
+        Error::Io(error) => ErrorKind::from_io(error),
+        Error::Tls(_) => ErrorKind::Tls,
+        Error::Protocol(_) => ErrorKind::UnexpectedAnswer,
+        Error::PoolTimedOut => ErrorKind::TimedOut(Stage::Pool),
+        Error::PoolClosed => ErrorKind::PoolClosed,
+        _ => ErrorKind::Other,
+    };
+    ServerError::with_error(kind, error)
+}
