@@ -2,6 +2,7 @@
 
 pub(crate) mod blocking;
 pub(crate) mod closure;
+pub(crate) mod config;
 pub(crate) mod options;
 pub(crate) mod registration;
 

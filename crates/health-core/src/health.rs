@@ -115,7 +115,7 @@ impl Health {
 
     /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started.
     pub fn register(&self, registration: impl Into<Registration>) -> Result<(), Error> {
-        let Registration { spec, check } = registration.into();
+        let Registration { spec, check, .. } = registration.into().apply_configs();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let added = self
@@ -128,7 +128,7 @@ impl Health {
     /// Replaces the check of the same name, and drops its results. If the old check had failed, the new one
     /// counts as unknown until its first result.
     pub fn replace(&self, registration: impl Into<Registration>) -> Result<(), Error> {
-        let Registration { spec, check } = registration.into();
+        let Registration { spec, check, .. } = registration.into().apply_configs();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let (old, added) = self

@@ -48,7 +48,8 @@
 //!
 //! A shutdown manager, a lag monitor or a cluster attaches itself to the node as an [`extension`].
 //!
-//! The feature `testing` adds a check whose result a test sets.
+//! The feature `testing` adds a check whose result a test sets. The feature `deserialize` reads a [`CheckConfig`] from
+//! the service's configuration.
 
 mod check;
 mod clock;
@@ -71,6 +72,7 @@ pub mod testing;
 
 pub use check::blocking::{BlockingPool, blocking_fn};
 pub use check::closure::{check_fn, check_fn_with_state};
+pub use check::config::CheckConfig;
 pub use check::registration::Registration;
 pub use check::{Check, CheckContext};
 pub use error::Error;

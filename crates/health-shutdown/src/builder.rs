@@ -11,6 +11,8 @@ use health_core::model::Phase;
 use tokio::sync::{OnceCell, SetOnce};
 use tokio_util::sync::CancellationToken;
 
+#[cfg(feature = "deserialize")]
+use crate::config::{PolicyConfig, ShutdownConfig};
 use crate::error::Error;
 use crate::extension::{self, ShutdownExtension};
 use crate::log::BackgroundLog;
@@ -55,6 +57,8 @@ pub struct ShutdownBuilder {
     phase_deadlines: BTreeMap<Phase, Duration>,
     print_report: bool,
     termination_log: PathBuf,
+    #[cfg(feature = "deserialize")]
+    configs: Vec<ShutdownConfig>,
     #[cfg(feature = "systemd")]
     #[cfg_attr(not(unix), allow(dead_code, reason = "there is no systemd"))]
     systemd: bool,
@@ -83,6 +87,8 @@ impl Shutdown {
             phase_deadlines: BTreeMap::new(),
             print_report: true,
             termination_log: "/dev/termination-log".into(),
+            #[cfg(feature = "deserialize")]
+            configs: Vec::new(),
             #[cfg(feature = "systemd")]
             systemd: false,
         }
@@ -181,8 +187,16 @@ impl ShutdownBuilder {
     /// # Errors
     ///
     /// The drain delay or the deadline of a phase does not fit into the deadline, the node has a shutdown already,
-    /// or the system refuses a thread, a signal handler or the socket for systemd.
-    pub fn install(self) -> Result<Shutdown, Error> {
+    /// a configured policy has no `after`, or the system refuses a thread, a signal handler or the socket for systemd.
+    #[cfg_attr(
+        not(feature = "deserialize"),
+        expect(unused_mut, reason = "no configuration")
+    )]
+    pub fn install(mut self) -> Result<Shutdown, Error> {
+        #[cfg(feature = "deserialize")]
+        for config in std::mem::take(&mut self.configs) {
+            self.apply(config)?;
+        }
         let deadline = self.deadline;
         let drain_delay = self
             .drain_delay
@@ -253,5 +267,39 @@ impl ShutdownBuilder {
         #[cfg(all(feature = "systemd", unix))]
         inner.spawn_systemd_task();
         Ok(Shutdown { inner })
+    }
+}
+
+#[cfg(feature = "deserialize")]
+impl ShutdownBuilder {
+    /// Overrides options with those of the service's configuration. The configuration also wins over options that
+    /// are set after this call. [`install`](Self::install) validates the result.
+    pub fn configure(mut self, config: &ShutdownConfig) -> Self {
+        self.configs.push(config.clone());
+        self
+    }
+
+    fn apply(&mut self, config: ShutdownConfig) -> Result<(), Error> {
+        self.deadline = config.deadline.unwrap_or(self.deadline).min(MAX_DEADLINE);
+        self.drain_delay = config.drain_delay.or(self.drain_delay);
+        self.on_panic = config.on_panic.unwrap_or(self.on_panic);
+        self.print_report = config.print_report.unwrap_or(self.print_report);
+        if let Some(path) = config.termination_log {
+            self.termination_log = path;
+        }
+        for (phase, deadline) in config.phase_deadlines {
+            self.phase_deadlines.insert(phase, deadline.0);
+        }
+        let config = config.on_critical_failure;
+        if config.enabled == Some(false) {
+            self.policy = None;
+        } else if config != PolicyConfig::default() {
+            let policy = self
+                .policy
+                .take()
+                .or(config.after.map(CriticalPolicy::after));
+            self.policy = Some(policy.ok_or(Error::PolicyNeedsAfter)?.configure(config));
+        }
+        Ok(())
     }
 }

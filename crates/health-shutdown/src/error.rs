@@ -33,6 +33,10 @@ pub enum Error {
         /// The deadline of the whole shutdown.
         whole: Duration,
     },
+    /// The configuration has options of a critical policy, but neither it nor the code gives the policy's time.
+    #[cfg(feature = "deserialize")]
+    #[error("`on_critical_failure` has no `after`; set how long a check may fail, such as \"30s\"")]
+    PolicyNeedsAfter,
     /// Two steps, servers or workers have the same name.
     #[error("two steps are named `{0}`; give each its own name")]
     Duplicate(String),

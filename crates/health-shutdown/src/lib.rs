@@ -60,10 +60,13 @@
 //!
 //! # Features
 //!
+//! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
 //! - `systemd`: `ShutdownBuilder::systemd`
 
 mod builder;
 mod clock;
+#[cfg(feature = "deserialize")]
+mod config;
 mod error;
 mod extension;
 mod log;
@@ -85,6 +88,8 @@ mod watchdog;
 mod worker;
 
 pub use builder::ShutdownBuilder;
+#[cfg(feature = "deserialize")]
+pub use config::ShutdownConfig;
 pub use error::Error;
 pub use health_core::model::Phase;
 pub use report::{

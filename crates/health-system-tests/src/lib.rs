@@ -8,6 +8,10 @@ pub mod axum {}
 #[cfg(doctest)]
 pub mod cluster {}
 
+#[doc = include_str!("../../../docs/configuration.md")]
+#[cfg(doctest)]
+pub mod configuration {}
+
 #[doc = include_str!("../../../docs/databases.md")]
 #[cfg(doctest)]
 pub mod databases {}

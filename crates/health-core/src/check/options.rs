@@ -125,6 +125,8 @@ macro_rules! registration_options {
                 tag(tag: impl Into<String>);
                 /// It is shown, but does not run or count until it is enabled.
                 disabled();
+                /// Overrides options with those of the service's configuration.
+                configure(config: &$crate::CheckConfig);
             }
         }
     };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::check::Check;
+use crate::check::config::CheckConfig;
 use crate::check::options::common_options;
 use crate::model::hysteresis::Thresholds;
 use crate::model::spec::Spec;
@@ -30,6 +31,7 @@ use crate::model::status::Kind;
 pub struct Registration {
     pub(crate) spec: Spec,
     pub(crate) check: Arc<dyn Check>,
+    configs: Vec<CheckConfig>,
 }
 
 impl Registration {
@@ -39,6 +41,7 @@ impl Registration {
         Self {
             spec: Spec::new(name),
             check: Arc::new(check),
+            configs: Vec::new(),
         }
     }
 
@@ -75,7 +78,7 @@ impl Registration {
     pub fn wrap<C: Check>(self, wrap: impl FnOnce(Arc<dyn Check>) -> C) -> Self {
         Self {
             check: Arc::new(wrap(self.check)),
-            spec: self.spec,
+            ..self
         }
     }
 
@@ -174,6 +177,20 @@ impl Registration {
     pub fn disabled(mut self) -> Self {
         self.spec.enabled = false;
         self
+    }
+
+    /// Overrides options with those of the service's configuration. The configuration also wins over options that
+    /// are set after this call. [`Health::register`](crate::Health::register) validates the result.
+    pub fn configure(mut self, config: &CheckConfig) -> Self {
+        self.configs.push(config.clone());
+        self.apply_configs()
+    }
+
+    pub(crate) fn apply_configs(mut self) -> Self {
+        for config in &self.configs {
+            config.apply(&mut self.spec);
+        }
+        self.raise_interval()
     }
 }
 

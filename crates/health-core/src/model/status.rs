@@ -161,6 +161,11 @@ wire_names!(Cause {
 
 /// How a failing check affects the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(
+    feature = "deserialize",
+    derive(serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Impact {
     /// While it is unhealthy or unknown, the node is unhealthy and not ready.
     Critical,

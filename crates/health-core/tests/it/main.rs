@@ -13,6 +13,8 @@
 
 mod blocking;
 mod closures;
+#[cfg(feature = "deserialize")]
+mod config;
 mod disclosure;
 mod events;
 mod extension;

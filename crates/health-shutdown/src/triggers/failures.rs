@@ -72,7 +72,7 @@ pub(crate) struct FailureTracker {
 impl FailureTracker {
     /// `random`, from 0 to 1, is the share of the jitter that this node waits.
     pub(crate) fn new(policy: CriticalPolicy, random: f64, now: Instant) -> Self {
-        let jitter = policy.jitter.as_secs_f64() * random;
+        let jitter = policy.max_jitter().as_secs_f64() * random;
         Self {
             jitter: Duration::try_from_secs_f64(jitter).unwrap_or(Duration::MAX),
             policy,

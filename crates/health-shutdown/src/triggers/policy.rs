@@ -32,7 +32,7 @@ pub struct CriticalPolicy {
     pub(super) after: Duration,
     pub(super) is_dry_run: bool,
     pub(super) grace: Duration,
-    pub(super) jitter: Duration,
+    jitter: Option<Duration>,
     pub(super) veto_timeout: Duration,
     only: Option<BTreeSet<String>>,
     except: BTreeSet<String>,
@@ -48,7 +48,7 @@ impl CriticalPolicy {
             after: time,
             is_dry_run: false,
             grace: Duration::ZERO,
-            jitter: MAX_DEFAULT_JITTER.min(time / 10),
+            jitter: None,
             veto_timeout: DEFAULT_VETO_TIMEOUT,
             only: None,
             except: BTreeSet::new(),
@@ -87,7 +87,7 @@ impl CriticalPolicy {
     /// Waits longer by a random part of `time`, so that replicas do not stop at the same moment. The default is a
     /// tenth of the time given to [`after`](Self::after), at most 5 s.
     pub fn jitter(mut self, time: Duration) -> Self {
-        self.jitter = time;
+        self.jitter = Some(time);
         self
     }
 
@@ -109,6 +109,22 @@ impl CriticalPolicy {
     pub fn veto_timeout(mut self, timeout: Duration) -> Self {
         self.veto_timeout = timeout;
         self
+    }
+
+    pub(super) fn max_jitter(&self) -> Duration {
+        self.jitter
+            .unwrap_or(MAX_DEFAULT_JITTER.min(self.after / 10))
+    }
+
+    #[cfg(feature = "deserialize")]
+    pub(crate) fn configure(mut self, config: crate::config::PolicyConfig) -> Self {
+        self.after = config.after.unwrap_or(self.after);
+        self.is_dry_run = config.dry_run.unwrap_or(self.is_dry_run);
+        self.grace = config.grace.unwrap_or(self.grace);
+        self.jitter = config.jitter.or(self.jitter);
+        self.veto_timeout = config.veto_timeout.unwrap_or(self.veto_timeout);
+        self.only = config.only.or(self.only);
+        self.except(config.except)
     }
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {

@@ -13,6 +13,8 @@
 )]
 
 mod axum;
+#[cfg(feature = "deserialize")]
+mod config;
 mod critical;
 mod deadlines;
 #[cfg(unix)]

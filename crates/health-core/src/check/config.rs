@@ -1,0 +1,86 @@
+//! The options of a check that come from the service's configuration.
+
+use std::time::Duration;
+
+#[cfg(feature = "deserialize")]
+use crate::integration::duration;
+use crate::model::spec::Spec;
+use crate::model::status::Impact;
+
+/// Overrides the options of a check: see [`Registration::configure`](crate::Registration::configure). Implements
+/// `Deserialize` with the feature `deserialize`.
+///
+/// A missing key keeps the value that the code or the check has set. An unknown key is an error.
+///
+/// | key | value |
+/// |---|---|
+/// | `impact` | `"critical"`, `"non_critical"` or `"informational"` |
+/// | `interval`, `timeout`, `confirm_interval`, `initial_delay`, `jitter`, `max_age` | a duration, such as `"5s"` |
+/// | `thresholds.down`, `thresholds.up`, `history` | a number of runs |
+/// | `enabled` | `true` or `false` |
+///
+/// # Examples
+///
+/// ```
+/// # #[cfg(feature = "deserialize")] {
+/// use health_core::{CheckConfig, Impact, check_fn};
+///
+/// let config: CheckConfig = serde_json::from_str(r#"{"interval": "5s"}"#)?;
+/// let check = check_fn("queue", |_| async { true }).critical().configure(&config);
+/// assert_eq!(check.spec().interval.as_secs(), 5);
+/// assert_eq!(check.spec().impact, Impact::Critical);
+/// # }
+/// # Ok::<(), serde_json::Error>(())
+/// ```
+// The type exists without the feature, because `registration_options!` names it in other crates.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(
+    feature = "deserialize",
+    derive(serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
+pub struct CheckConfig {
+    impact: Option<Impact>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    interval: Option<Duration>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    timeout: Option<Duration>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    confirm_interval: Option<Duration>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    initial_delay: Option<Duration>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    jitter: Option<Duration>,
+    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
+    max_age: Option<Duration>,
+    thresholds: ThresholdsConfig,
+    history: Option<usize>,
+    enabled: Option<bool>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(
+    feature = "deserialize",
+    derive(serde::Deserialize),
+    serde(deny_unknown_fields, expecting = "the keys `down` and `up`")
+)]
+struct ThresholdsConfig {
+    down: Option<u32>,
+    up: Option<u32>,
+}
+
+impl CheckConfig {
+    pub(crate) fn apply(&self, spec: &mut Spec) {
+        spec.impact = self.impact.unwrap_or(spec.impact);
+        spec.interval = self.interval.unwrap_or(spec.interval);
+        spec.timeout = self.timeout.unwrap_or(spec.timeout);
+        spec.confirm_interval = self.confirm_interval.or(spec.confirm_interval);
+        spec.initial_delay = self.initial_delay.unwrap_or(spec.initial_delay);
+        spec.jitter = self.jitter.unwrap_or(spec.jitter);
+        spec.max_age = self.max_age.or(spec.max_age);
+        spec.thresholds.down = self.thresholds.down.unwrap_or(spec.thresholds.down);
+        spec.thresholds.up = self.thresholds.up.unwrap_or(spec.thresholds.up);
+        spec.history = self.history.unwrap_or(spec.history);
+        spec.enabled = self.enabled.unwrap_or(spec.enabled);
+    }
+}

@@ -1,0 +1,76 @@
+//! Options from the service's configuration.
+
+use std::error::Error;
+
+use health_core::check_fn;
+use health_shutdown::CriticalPolicy;
+use serde_json::{from_value, json};
+use tokio::time::timeout;
+
+use crate::journal::running;
+use crate::secs;
+
+#[tokio::test(start_paused = true)]
+async fn the_configuration_changes_only_the_options_of_the_policy_that_it_names() {
+    let slow = || CriticalPolicy::after(secs(999));
+    let fast = || CriticalPolicy::after(secs(5));
+    for (policy, config, shuts_down) in [
+        (None, json!({}), false),
+        (None, json!({"after": "5s"}), true),
+        (Some(fast()), json!({}), true),
+        (Some(fast()), json!({"enabled": false}), false),
+        (Some(fast()), json!({"grace": "1h"}), false),
+        (Some(slow()), json!({"after": "5s"}), true),
+        (Some(slow().dry_run()), json!({"after": "5s"}), false),
+        (Some(fast().dry_run()), json!({"dry_run": false}), true),
+        (Some(fast().except(["db"])), json!({"except": ["a"]}), false),
+        (Some(fast().only(["db"])), json!({"only": ["a"]}), false),
+    ] {
+        let (health, builder) = running();
+        health
+            .register(check_fn("db", |_| async { false }).critical())
+            .unwrap();
+        let mut builder =
+            builder.configure(&from_value(json!({"on_critical_failure": config})).unwrap());
+        if let Some(policy) = policy {
+            builder = builder.on_critical_failure(policy);
+        }
+        let shutdown = builder.install().unwrap();
+        let announced = timeout(secs(30), shutdown.announced()).await;
+        assert_eq!(announced.is_ok(), shuts_down, "{config}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_configuration_is_an_error() {
+    let install = |config| -> Result<_, Box<dyn Error>> {
+        let builder = running().1.configure(&from_value(config)?);
+        Ok(builder.deadline(secs(20)).drain_delay(secs(8)).install()?)
+    };
+    for (config, expected) in [
+        (json!({"delay": "5s"}), "unknown field `delay`"),
+        (
+            json!({"deadline": "7s"}),
+            "8s leaves nothing of the deadline of 7s",
+        ),
+        (
+            json!({"drain_delay": "21s"}),
+            "21s leaves nothing of the deadline of 20s",
+        ),
+        (
+            json!({"phase_deadlines": {"flush": "1m"}}),
+            "phase `flush` is 60s",
+        ),
+        (
+            json!({"phase_deadlines": {"sync": "1s"}}),
+            "unknown variant `sync`",
+        ),
+        (
+            json!({"on_critical_failure": {"dry_run": true}}),
+            "has no `after`",
+        ),
+    ] {
+        let error = install(config).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
