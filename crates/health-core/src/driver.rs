@@ -49,6 +49,8 @@ pub(crate) struct Shared {
     pub(crate) wake_sweeper: Notify,
     /// Whether long responses, such as streams of events, have to end.
     pub(crate) streams_closed: watch::Sender<bool>,
+    /// Each request that is in flight holds a receiver.
+    pub(crate) requests: watch::Sender<()>,
 }
 
 impl Shared {
@@ -70,6 +72,7 @@ impl Shared {
             events,
             wake_sweeper: Notify::new(),
             streams_closed: watch::Sender::new(false),
+            requests: watch::Sender::new(()),
         }
     }
 

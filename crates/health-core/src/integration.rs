@@ -5,6 +5,7 @@
 #[cfg(feature = "deserialize")]
 pub mod duration;
 mod exclusion;
+mod requests;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -18,6 +19,7 @@ pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
+pub use crate::integration::requests::{RequestGuard, requests_finished};
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};

@@ -92,11 +92,14 @@
 //! | feature | adds | dependencies |
 //! |---|---|---|
 //! | (none) | everything else | `health-core`, `hyper` 1 (http1, server), `hyper-util`, `percent-encoding`, `socket2`, `subtle`, `tower-service` |
+//! | `actix` | the module `actix`: a middleware for actix-web applications | `actix-web` without its default features |
 //! | `admin` | the module `admin`: commands for operators | `http-body-util`, `tokio-rustls` |
 //! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 
+#[cfg(feature = "actix")]
+pub mod actix;
 #[cfg(feature = "admin")]
 pub mod admin;
 #[cfg(feature = "axum")]

@@ -150,8 +150,19 @@ impl HealthService {
         }
     }
 
+    #[cfg(feature = "actix")]
+    pub(crate) fn health(&self) -> &Health {
+        &self.inner.health
+    }
+
+    /// Whether the service has a clone.
+    #[cfg(feature = "actix")]
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.inner) > 1
+    }
+
     /// Whether any client gets more than a 404 at `path`.
-    #[cfg(feature = "axum")]
+    #[cfg(any(feature = "actix", feature = "axum"))]
     pub(crate) fn serves(&self, path: &str) -> bool {
         let access = &self.inner.access;
         let is_enabled = |route| match route {

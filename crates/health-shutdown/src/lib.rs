@@ -60,9 +60,12 @@
 //!
 //! # Features
 //!
+//! - `actix`: `Shutdown::serve_actix`, for actix-web
 //! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
 //! - `systemd`: `ShutdownBuilder::systemd`
 
+#[cfg(feature = "actix")]
+mod actix;
 mod builder;
 mod clock;
 #[cfg(feature = "deserialize")]
@@ -87,6 +90,8 @@ mod triggers;
 mod watchdog;
 mod worker;
 
+#[cfg(feature = "actix")]
+pub use actix::ActixServer;
 pub use builder::ShutdownBuilder;
 #[cfg(feature = "deserialize")]
 pub use config::ShutdownConfig;

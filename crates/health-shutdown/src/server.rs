@@ -15,6 +15,8 @@ use crate::report::Reason;
 use crate::state::Inner;
 use crate::step::{Step, TaskOutput};
 
+const SIGNAL_IGNORED: &str = "a server ignores `stop`, so a shutdown will lose requests; \
+                              pass `stop` to its graceful shutdown, or use `serve_actix` for actix-web";
 const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taking requests; \
                                pass `stop` to its graceful shutdown";
 
@@ -22,13 +24,17 @@ const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taki
 /// [`Phase::StopIntake`] begins. Cancel safe.
 #[derive(Debug)]
 #[must_use = "pass it to the server's graceful shutdown"]
-pub struct StopSignal(Pin<Box<WaitForCancellationFutureOwned>>);
+pub struct StopSignal {
+    stopped: Pin<Box<WaitForCancellationFutureOwned>>,
+    /// Shows whether the server has kept the signal.
+    _kept: Arc<()>,
+}
 
 impl Future for StopSignal {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().poll(cx)
+        self.stopped.as_mut().poll(cx)
     }
 }
 
@@ -41,8 +47,15 @@ pub(crate) fn spawn<S>(
 ) where
     S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
 {
-    let signal = StopSignal(Box::pin(shutdown.intake_closed.clone().cancelled_owned()));
+    let kept = Arc::new(());
+    let signal = StopSignal {
+        stopped: Box::pin(shutdown.intake_closed.clone().cancelled_owned()),
+        _kept: Arc::clone(&kept),
+    };
     let server = server(signal).into_future();
+    if Arc::strong_count(&kept) == 1 {
+        shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
+    }
     let reason = Reason::Requested(format!("the server `{name}` ended"));
     let handle = Arc::downgrade(shutdown);
     let task = AbortOnDropHandle::new(runtime.spawn(async move {

@@ -1,5 +1,9 @@
 //! Compiles the code in `docs/`: each guide is a documentation test.
 
+#[doc = include_str!("../../../docs/actix.md")]
+#[cfg(doctest)]
+pub mod actix {}
+
 #[doc = include_str!("../../../docs/axum.md")]
 #[cfg(doctest)]
 pub mod axum {}

@@ -188,3 +188,13 @@ async fn a_setting_without_effect_gives_one_warning() {
         assert_eq!(log.matches(warning).count(), 1, "{log}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_ignores_the_stop_signal_gets_a_warning() {
+    let (_guard, lines) = subscribe();
+    let shutdown = running().1.install().unwrap();
+    let server = |_| std::future::pending::<()>();
+    shutdown.spawn_server("api", server).unwrap();
+    let mut lines = std::iter::from_fn(|| lines.recv_timeout(secs(60)).ok());
+    assert!(lines.any(|line| line.contains("ignores `stop`")));
+}

@@ -7,6 +7,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod actix;
 mod cluster;
 mod diesel;
 mod everything;

@@ -30,7 +30,15 @@ fn no_request_is_lost_by_clients_that_follow_readiness() {
 #[test]
 fn the_axum_service_loses_no_request() {
     let arguments = ["--listen", "127.0.0.1:0", "--drain-delay", "6s"];
-    let service = Node::start_example("axum_service", &arguments);
+    loses_no_request(Node::start_example("axum_service", &arguments));
+}
+
+#[test]
+fn the_actix_service_loses_no_request() {
+    loses_no_request(Node::start_example("actix_service", &[]));
+}
+
+fn loses_no_request(service: Node) {
     service.wait_for("/ready", 200);
     let address = service.address.strip_prefix("http://").unwrap();
     // An open page does not delay the end.

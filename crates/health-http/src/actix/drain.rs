@@ -1,0 +1,77 @@
+//! Counts the requests in flight, and ends keep-alive while the node is stopping.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use actix_web::Error;
+use actix_web::body::{BodySize, BoxBody, MessageBody};
+use actix_web::dev::ServiceResponse;
+use actix_web::http::{ConnectionType, Method, StatusCode};
+use bytes::Bytes;
+use health_core::Health;
+use health_core::integration::RequestGuard;
+use health_core::model::Lifecycle;
+
+/// Counts a request until the body of its response ends, or another protocol takes the connection.
+pub(super) async fn track<B: MessageBody + 'static>(
+    health: Health,
+    response: impl Future<Output = Result<ServiceResponse<B>, Error>>,
+) -> Result<ServiceResponse, Error> {
+    let guard = RequestGuard::new(&health);
+    let response = response.await;
+    let is_stopping = health.lifecycle() >= Lifecycle::Stopping;
+    match response {
+        Ok(response) if is_upgrade(&response) => Ok(response.map_into_boxed_body()),
+        Ok(response) => Ok(response.map_body(|head, body| {
+            if is_stopping {
+                head.set_connection_type(ConnectionType::Close);
+            }
+            BoxBody::new(TrackedBody {
+                body: body.boxed(),
+                _guard: guard,
+            })
+        })),
+        Err(mut error) => {
+            if is_stopping {
+                error.add_response_mapper(|mut response| {
+                    response
+                        .head_mut()
+                        .set_connection_type(ConnectionType::Close);
+                    response
+                });
+            }
+            Err(error)
+        }
+    }
+}
+
+fn is_upgrade<B>(response: &ServiceResponse<B>) -> bool {
+    response.status() == StatusCode::SWITCHING_PROTOCOLS
+        || (response.request().method() == Method::CONNECT && response.status().is_success())
+}
+
+struct TrackedBody {
+    body: BoxBody,
+    _guard: RequestGuard,
+}
+
+impl MessageBody for TrackedBody {
+    type Error = <BoxBody as MessageBody>::Error;
+
+    fn size(&self) -> BodySize {
+        self.body.size()
+    }
+
+    fn poll_next(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Bytes, Self::Error>>> {
+        Pin::new(&mut self.body).poll_next(cx)
+    }
+
+    fn try_into_bytes(self) -> Result<Bytes, Self> {
+        self.body
+            .try_into_bytes()
+            .map_err(|body| Self { body, ..self })
+    }
+}

@@ -1,0 +1,98 @@
+//! Runs an actix-web server until the shutdown has drained it.
+
+use std::{fmt, io};
+
+use actix_http::{Request, Response};
+use actix_server::Server;
+use actix_service::{IntoServiceFactory, Service, ServiceFactory};
+use actix_web::HttpServer;
+use actix_web::body::MessageBody;
+use actix_web::dev::AppConfig;
+use health_core::Health;
+use health_core::integration::requests_finished;
+
+use crate::error::Error;
+use crate::report::ShutdownReport;
+use crate::server::StopSignal;
+use crate::shutdown::Shutdown;
+
+impl Shutdown {
+    /// Like [`serve`](Self::serve), for actix-web. Pass the server instead of calling its `run`, and wrap the
+    /// application in the `HealthMiddleware` of `health-http`.
+    ///
+    /// The shutdown's signals and deadline replace actix's signal handling and its `shutdown_timeout`.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use actix_web::{App, HttpServer};
+    ///
+    /// # async fn example(shutdown: health_shutdown::Shutdown) -> std::io::Result<()> {
+    /// let server = HttpServer::new(App::new).bind("127.0.0.1:8080")?;
+    /// let report = shutdown.serve_actix(server).await;
+    /// # Ok(()) }
+    /// ```
+    pub async fn serve_actix(&self, server: impl ActixServer) -> ShutdownReport {
+        let health = self.inner.health.clone();
+        self.serve(|stop| run(server.into_server(), stop, health))
+            .await
+    }
+
+    /// Like [`spawn_server`](Self::spawn_server), for actix-web: see [`serve_actix`](Self::serve_actix).
+    ///
+    /// # Errors
+    ///
+    /// The name is taken, the phase has begun, or there is no tokio runtime.
+    pub fn spawn_actix(
+        &self,
+        name: impl Into<String>,
+        server: impl ActixServer,
+    ) -> Result<(), Error> {
+        let health = self.inner.health.clone();
+        self.spawn_server(name, |stop| run(server.into_server(), stop, health))
+    }
+}
+
+async fn run(mut server: Server, stop: StopSignal, health: Health) -> io::Result<()> {
+    // `HttpServer::shutdown_signal` would also stop the actix system, whose arbiters later steps may need.
+    let handle = server.handle();
+    let drain = async {
+        stop.await;
+        // actix ends a worker's runtime as soon as that worker is idle. This breaks the pooled connections that
+        // the worker opened, which requests on other workers may be using. So all requests finish first.
+        handle.pause().await;
+        requests_finished(&health).await;
+        handle.stop(true).await;
+    };
+    tokio::select! {
+        result = &mut server => result,
+        () = drain => server.await,
+    }
+}
+
+/// An [`HttpServer`] that does not run yet. A function can return it as `impl ActixServer`.
+#[diagnostic::on_unimplemented(
+    message = "expected an `actix_web::HttpServer`, found `{Self}`",
+    note = "pass the server without `.run()`, after which actix would handle SIGTERM itself"
+)]
+pub trait ActixServer {
+    #[doc(hidden)]
+    fn into_server(self) -> Server;
+}
+
+impl<F, I, S, B> ActixServer for HttpServer<F, I, S, B>
+where
+    F: Fn() -> I + Send + Clone + 'static,
+    I: IntoServiceFactory<S, Request>,
+    S: ServiceFactory<Request, Config = AppConfig> + 'static,
+    S::Error: Into<actix_web::Error>,
+    S::InitError: fmt::Debug,
+    S::Response: Into<Response<B>>,
+    <S::Service as Service<Request>>::Future: 'static,
+    B: MessageBody + 'static,
+{
+    fn into_server(self) -> Server {
+        // At its own timeout actix would drop the requests, and report success.
+        self.disable_signals().shutdown_timeout(u64::MAX).run()
+    }
+}

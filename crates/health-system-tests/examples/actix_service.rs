@@ -1,0 +1,26 @@
+//! An actix-web service on the single-threaded runtime of `#[actix_web::main]`.
+#![expect(clippy::print_stdout, reason = "the test reads the address")]
+
+use std::net::TcpListener;
+
+use actix_web::{App, HttpServer, rt::System, web};
+use health_core::Health;
+use health_http::{HealthService, actix::HealthMiddleware};
+use health_shutdown::{Shutdown, ShutdownReport};
+
+fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+    System::new().block_on(async {
+        let health = Health::new();
+        health.start()?;
+        let shutdown = Shutdown::new(&health)?;
+        let service = HealthService::new(&health);
+        let server = HttpServer::new(move || {
+            App::new()
+                .route("/", web::to(|| async { "hello\n" }))
+                .wrap(HealthMiddleware::with_service(&service))
+        });
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        println!("listening on http://{}", listener.local_addr()?);
+        Ok(shutdown.serve_actix(server.listen(listener)?).await)
+    })
+}

@@ -1,0 +1,180 @@
+//! The endpoints and the shutdown in a real actix-web server. `graceful::load` sends it a SIGTERM.
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::dev::Service as _;
+use actix_web::{App, HttpResponse, HttpServer, error, rt, web};
+use health_core::Health;
+use health_http::{HealthService, Token, actix::HealthMiddleware};
+use health_shutdown::{Shutdown, ShutdownBuilder};
+use health_testkit::harness::WAIT_LIMIT;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{sleep, timeout};
+
+const TOKEN: &str = "authorization: Bearer secret\r\n";
+
+fn node() -> (Health, ShutdownBuilder) {
+    let health = Health::new();
+    health.start().unwrap();
+    let builder = Shutdown::builder(&health).signals(None).watchdog(false);
+    (
+        health,
+        builder.print_report(false).drain_delay(Duration::ZERO),
+    )
+}
+
+/// Starts a server whose inner middleware rejects `/private`.
+fn serve(
+    shutdown: &Shutdown,
+    endpoints: HealthMiddleware,
+    routes: impl Fn(&mut web::ServiceConfig) + Clone + Send + 'static,
+) -> SocketAddr {
+    let server = HttpServer::new(move || {
+        let app = App::new().configure(&routes).wrap_fn(|request, app| {
+            let response = (request.path() != "/private").then(|| app.call(request));
+            async { response.ok_or(error::ErrorForbidden(""))?.await }
+        });
+        app.wrap(endpoints.clone())
+    });
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let server = server.workers(2).shutdown_timeout(0).listen(listener);
+    shutdown.spawn_actix("api", server.unwrap()).unwrap();
+    address
+}
+
+async fn send(address: SocketAddr, request: &str, headers: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let request = format!("{request} HTTP/1.1\r\nhost: a\r\n{headers}\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    stream
+}
+
+async fn expect(mut stream: TcpStream, expected: &str) {
+    let mut response = Vec::new();
+    while !String::from_utf8_lossy(&response).contains(expected) {
+        let read = timeout(WAIT_LIMIT, stream.read_buf(&mut response)).await;
+        let response = String::from_utf8_lossy(&response);
+        assert!(matches!(read, Ok(Ok(1..))), "no {expected:?}: {response}");
+    }
+}
+
+#[tokio::test]
+async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let service = HealthService::builder(&health).token(Token::new("secret").unwrap());
+    let endpoints = HealthMiddleware::with_service(&service.build()).prefix("api/");
+    let address = serve(&shutdown, endpoints, |app| {
+        let own = || web::to(|| async { "own route" });
+        app.service(
+            web::scope("")
+                .route("/api/live", own())
+                .route("/{any:.*}", own()),
+        );
+    });
+    for (request, headers, expected) in [
+        ("GET /api/readyz", "", r#""ready":true"#),
+        ("HEAD /api/readyz", "", "200 OK"),
+        ("POST /api/readyz", "", "405 Method"),
+        ("GET /api/health/checks", "", "401 Unauthorized"),
+        (
+            "GET /api/health/checks",
+            &TOKEN.repeat(2),
+            "401 Unauthorized",
+        ),
+        ("GET /api/health?format=actuator", TOKEN, r#""UP""#),
+        ("GET /api/health/ui", "", "</html>"),
+        ("GET /api/health/ui/state", TOKEN, "200 OK"),
+        ("GET /api/health/events", TOKEN, "data:"),
+        ("GET /api/metrics", TOKEN, "health_shutdown_phase"),
+        ("GET /api/live", "", "own route"),
+        ("GET /api/events", "", "own route"),
+        ("GET /api/", "", "own route"),
+        ("GET /api2/readyz", "", "own route"),
+        ("GET /readyz", "", "own route"),
+    ] {
+        expect(send(address, request, headers).await, expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_stopping_node_ends_keep_alive_except_for_upgrades() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), |app| {
+        let upgrade = || async {
+            HttpResponse::SwitchingProtocols()
+                .upgrade("websocket")
+                .finish()
+        };
+        app.route("/socket", web::to(upgrade));
+    });
+    shutdown.request("a test");
+    for (request, expected) in [
+        ("GET /", "connection: close"),
+        ("GET /private", "connection: close"),
+        ("GET /readyz", "connection: close"),
+        ("GET /socket", "connection: upgrade"),
+    ] {
+        expect(send(address, request, "").await, expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_request_may_depend_on_the_runtime_of_an_idle_worker() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    // Like a connection in a pool, the task lives on the worker that created it.
+    let state = Arc::new((Mutex::new(None::<rt::task::JoinHandle<()>>), Notify::new()));
+    let shared = state.clone();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let (shared, health) = (shared.clone(), health.clone());
+        let handler = move || {
+            let (shared, stopped) = (shared.clone(), health.streams_closed());
+            async move {
+                let mut pool = shared.0.lock().await;
+                if let Some(task) = pool.take() {
+                    shared.1.notify_one();
+                    return format!("{:?}", task.await);
+                }
+                *pool = Some(rt::spawn(async {
+                    stopped.await;
+                    sleep(Duration::from_millis(1500)).await;
+                }));
+                "pooled".into()
+            }
+        };
+        app.route("/", web::to(handler));
+    });
+    // actix assigns connections to its workers in turn.
+    expect(send(address, "GET /", "").await, "pooled").await;
+    let in_flight = send(address, "GET /", "").await;
+    state.1.notified().await;
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    expect(in_flight, "Ok(())").await;
+}
+
+#[tokio::test]
+async fn a_request_that_is_cut_off_gives_exit_code_124() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.deadline(Duration::from_secs(2)).install().unwrap();
+    let entered = web::Data::new(Notify::new());
+    let data = entered.clone();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let hang = |entered: web::Data<Notify>| {
+            entered.notify_one();
+            std::future::pending::<String>()
+        };
+        app.app_data(data.clone()).route("/", web::to(hang));
+    });
+    let _in_flight = send(address, "GET /", "").await;
+    entered.notified().await;
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 124);
+}
