@@ -1,5 +1,6 @@
 //! `cargo xtask ci`: runs the steps that a change must pass, and stops at the first failure.
 
+mod api_server;
 mod lint;
 mod readme;
 mod smoke;
@@ -150,6 +151,9 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     }
     let time = clock::display(watch.elapsed());
     println!("\n== {} steps ok after {time}", steps.len());
+    if steps.iter().any(|step| step.name == "test") && !api_server::is_available(sh) {
+        println!("{}", api_server::NOT_RUN);
+    }
     Ok(())
 }
 

@@ -17,7 +17,7 @@ use crate::client::without_retries;
 use crate::error::Access;
 use crate::object;
 
-/// The lease and the read interval are those of client-go. The leader's successor sends the most requests a second:
+/// The lease and the read interval are those of client-go. A single successor sends the most requests a second:
 /// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
 const TIMINGS: Timings = Timings {
     lease: Duration::from_secs(15),

@@ -6,6 +6,7 @@ use std::thread::available_parallelism;
 use anyhow::Result;
 use xshell::{Shell, cmd};
 
+use super::api_server;
 use crate::tools;
 
 const TEST: [&str; 4] = ["test", "--workspace", "--tests", "--all-features"];
@@ -14,6 +15,7 @@ pub(super) fn build(sh: &Shell) -> Result<()> {
     for tool in tools::FOR_TESTS {
         tool.ensure(sh)?;
     }
+    api_server::ensure(sh)?;
     // The tests of the examples run these programs. `--all-targets` would build only their test harnesses.
     cmd!(sh, "cargo build --workspace --examples --all-features").run()?;
     Ok(cmd!(sh, "cargo {TEST...} --no-run --quiet").run()?)
@@ -23,7 +25,8 @@ pub(super) fn test(sh: &Shell) -> Result<()> {
     build(sh)?;
     // Most tests wait for servers and timers.
     let threads = 2 * available_parallelism().map_or(1, NonZero::get);
-    let test = cmd!(sh, "cargo {TEST...} --no-fail-fast");
+    let skip = (!api_server::is_available(sh)).then_some(api_server::SKIP);
+    let test = cmd!(sh, "cargo {TEST...} --no-fail-fast -- {skip...}");
     Ok(test.env("RUST_TEST_THREADS", threads.to_string()).run()?)
 }
 

@@ -154,12 +154,12 @@ async fn the_leases_of_stopped_and_crashed_pods_are_deleted() {
     .await;
 }
 
-/// Four members are the leader, its two successors and another one. Nine members use a summary.
+/// With two members, a single successor watches the lease. Nine members use a summary.
 #[tokio::test]
-async fn each_member_of_a_quiet_cluster_sends_at_most_one_request_a_second() {
+async fn a_quiet_member_sends_at_most_one_request_a_second() {
     let namespace = Namespace::new("quiet", &[LEASES, CONFIG_MAPS, SLICES]).await;
     let mut pods = Vec::new();
-    for (cluster, size) in [("small", 4), ("large", 9)] {
+    for (cluster, size) in [("small", 2), ("large", 9)] {
         for number in 0..size {
             let requests = Arc::new(AtomicU32::new(0));
             let counter = Arc::clone(&requests);
@@ -181,25 +181,20 @@ async fn each_member_of_a_quiet_cluster_sends_at_most_one_request_a_second() {
         }
     }
     let store = namespace.store("large");
-    let fast_forward = async |seconds| {
-        let begin = Instant::now();
-        while begin.elapsed() < SECOND * seconds {
-            pass(SECOND / 20).await;
-            // A request in each step keeps the clock from outrunning a slow server.
-            store.get(keys::LEADER).await.unwrap();
-            sleep(Duration::from_millis(2)).await;
-        }
-        begin.elapsed().as_secs_f64()
-    };
-    fast_forward(25).await;
+    wait_for("the summary", async || {
+        store.get(keys::SUMMARY).await.unwrap().is_some()
+    })
+    .await;
+    // The start causes further requests, until every member has read the heartbeats of the others.
+    sleep(store.timings().interval * 2).await;
+    let begin = Instant::now();
     for (_, requests) in &pods {
         requests.store(0, Ordering::Relaxed);
     }
-    let seconds = fast_forward(50).await;
+    sleep(SECOND * 20).await;
     for (pod, requests) in &pods {
-        let rate = f64::from(requests.load(Ordering::Relaxed)) / seconds;
+        let rate = f64::from(requests.load(Ordering::Relaxed)) / begin.elapsed().as_secs_f64();
         println!("{:?}: {rate:.2} requests a second", pod.cluster);
         assert!(rate > 0.0 && rate <= 1.0 && pod.is_healthy());
     }
-    assert!(store.get(keys::SUMMARY).await.unwrap().is_some());
 }

@@ -1,0 +1,33 @@
+//! Provides `kube-apiserver`, which Debian does not package, for the tests of `health-kubernetes`.
+
+use std::env::{join_paths, split_paths};
+
+use anyhow::Result;
+use xshell::{Shell, cmd};
+
+use crate::workspace;
+
+const PACKAGE: &str = "kubernetes-server=1.34";
+
+/// Makes the test harness leave out the tests that need the server.
+pub(super) const SKIP: &str = "--skip=kube_apiserver::";
+pub(super) const NOT_RUN: &str = "not run: the tests `kube_apiserver::*` of health-kubernetes; put kube-apiserver or micromamba on PATH";
+
+/// Puts the server on the `PATH` of `sh`. If it is missing and `micromamba` exists, installs it from conda-forge.
+pub(super) fn ensure(sh: &Shell) -> Result<()> {
+    let home = workspace::target(sh)?.join("tools/kube-apiserver");
+    let path = join_paths(split_paths(&sh.var("PATH")?).chain([home.join("bin")]))?;
+    sh.set_var("PATH", path);
+    if !is_available(sh) && cmd!(sh, "micromamba --version").output().is_ok() {
+        // An interrupted installation may have left files.
+        sh.remove_path(&home)?;
+        cmd!(sh, "micromamba create --quiet --yes --prefix {home}")
+            .args(["--override-channels", "--channel=conda-forge", PACKAGE])
+            .run()?;
+    }
+    Ok(())
+}
+
+pub(super) fn is_available(sh: &Shell) -> bool {
+    cmd!(sh, "kube-apiserver --version").output().is_ok()
+}
