@@ -9,7 +9,7 @@ use crate::forecast::Crossing;
 use crate::policy::LagPolicy;
 
 /// False alarms older than this do not count.
-const FORGET_AFTER: Duration = Duration::from_mins(10);
+const FORGET_AFTER: Duration = Duration::from_secs(10 * 60);
 /// The lag must exceed the peaks of the last two false alarms by this factor.
 const PEAK_MARGIN: f64 = 1.2;
 

@@ -89,7 +89,7 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     if status.lag.is_none() || status.level == Level::Critical || failing.into_iter().any(has) {
         return Status::Unhealthy;
     }
-    let unknown = status.evidence == Some(Evidence::Incomplete) || status.source_error.is_some();
+    let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_lost();
     if status.level == Level::Warning
         || status.breach_predicted
         || unknown

@@ -50,7 +50,7 @@ fn ahead(crossing: Crossing) -> Option<String> {
         DisplayDuration(if is_short { time } else { whole(time) })
     };
     let range = match latest {
-        Some(latest) if latest < Duration::from_mins(10) => {
+        Some(latest) if latest < Duration::from_secs(10 * 60) => {
             match (whole(earliest).as_secs(), whole(latest).as_secs()) {
                 (from, to) if from == to => String::new(),
                 (from, to) => format!(" ({from}–{to} s)"),
@@ -110,7 +110,7 @@ impl FollowerStatus {
         if let Some((backlog, limit)) = self.backlog.zip(self.backlog_limit) {
             words.push(format!("backlog {backlog}, limit {limit}"));
         }
-        if has(Condition::NoData) || self.source_error.is_some() {
+        if self.is_lost() {
             let age = self.last_sample_age.unwrap_or(self.silence);
             let last = words.join(", ");
             return format!(

@@ -3,7 +3,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::extension::{Extension, ExtensionState, Metric, Section};
+use health_core::extension::{
+    Command, CommandError, Extension, ExtensionState, Metric, Role, Section,
+};
+use serde::Deserialize;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::check::worst_first;
@@ -47,7 +50,27 @@ impl LagExtension {
     }
 }
 
+/// The arguments of the command `retire-follower`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Retirement {
+    follower: String,
+}
+
 impl Extension for LagExtension {
+    fn commands(&self) -> Vec<Command> {
+        let monitor = self.monitor.clone();
+        let retire = move |_, Retirement { follower }| {
+            let follower = monitor.get(&follower);
+            async move {
+                let lost = follower.filter(|it| it.status().is_some_and(|it| it.is_lost()));
+                let error = || CommandError::new("no lost follower has this name");
+                lost.map(|it| it.unregister()).ok_or_else(error)
+            }
+        };
+        vec![Command::new("retire-follower", Role::Operator, retire)]
+    }
+
     fn state(&self, state: &mut ExtensionState) {
         state.lag = state.lag.max(self.monitor.statistics().max);
     }

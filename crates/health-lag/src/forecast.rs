@@ -336,7 +336,7 @@ mod tests {
 
     use super::*;
 
-    const MINUTE: Duration = Duration::from_mins(1);
+    const MINUTE: Duration = Duration::from_secs(60);
 
     /// A lag that changes its pace, sampled every `interval` seconds.
     struct Replay {

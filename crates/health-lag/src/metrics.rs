@@ -14,7 +14,7 @@ use crate::monitor::LagMonitor;
 use crate::status::FollowerStatus;
 
 /// How far ahead the exported forecast is.
-const HORIZON: Duration = Duration::from_mins(1);
+const HORIZON: Duration = Duration::from_secs(60);
 
 pub(crate) fn metrics(monitor: &LagMonitor, max_followers: usize) -> Vec<Metric> {
     let statuses = worst_first(monitor.statuses());

@@ -110,7 +110,11 @@ fn readings<NID: NodeId, N: Node>(
                     "the follower has not answered this leader yet; check whether it runs",
                 ))
             },
-            |(leader, matched)| Ok(Sample::new(leader, matched.index).epoch(epoch)),
+            |(leader, matched)| {
+                Ok(Sample::new(leader, matched.index)
+                    .epoch(epoch)
+                    .waitable(false))
+            },
         );
         let reading = FollowerReading::new(id.to_string(), sample);
         readings.follower(reading.detail("leader", metrics.id.to_string()))
@@ -184,7 +188,10 @@ mod tests {
             panic!("{readings:?}")
         };
         assert_eq!((two.follower.as_str(), four.follower.as_str()), ("2", "4"));
-        assert_eq!(*two.sample.as_ref().unwrap(), Sample::new(100, 90).epoch(3));
+        assert_eq!(
+            *two.sample.as_ref().unwrap(),
+            Sample::new(100, 90).epoch(3).waitable(false)
+        );
         let error = four.sample.as_ref().unwrap_err();
         assert!(error.message().contains("has not answered"), "{error}");
     }

@@ -11,7 +11,7 @@ use crate::convert::{optional_seconds, seconds};
 use crate::limits::Limits;
 
 /// The longest time that a policy accepts: 10 years.
-const MAX_DURATION: Duration = Duration::from_hours(24 * 3_653);
+const MAX_DURATION: Duration = Duration::from_secs(24 * 3_653 * 3_600);
 
 /// The limits of a monitor. [`LagMonitorBuilder`](crate::LagMonitorBuilder) sets and validates them.
 ///
@@ -124,8 +124,8 @@ impl Default for LagPolicy {
             silence: Duration::from_secs(10),
             pending: Duration::from_secs(2),
             resolve_after: Duration::from_secs(5),
-            cooldown: Duration::from_mins(1),
-            prediction: Some(Duration::from_mins(1)),
+            cooldown: Duration::from_secs(60),
+            prediction: Some(Duration::from_secs(60)),
         }
     }
 }
@@ -277,7 +277,7 @@ mod tests {
             (refused(|it| it.critical_backlog = Some(0)), "backlog"),
             (
                 refused(|it| {
-                    it.followers = [("b".to_owned(), Limits::new().warning(it.critical))].into()
+                    it.followers = [("b".to_owned(), Limits::new().warning(it.critical))].into();
                 }),
                 "`b`: the warning limit",
             ),

@@ -23,7 +23,7 @@ use crate::source::{LagSource, PollState, Readings, SourceError};
 use crate::tracker::PollTiming;
 
 /// The longest interval and timeout.
-const MAX_DURATION: Duration = Duration::from_hours(24);
+const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
 const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 impl LagMonitor {

@@ -13,7 +13,7 @@ use crate::monitor::LagMonitor;
 use crate::status::FollowerStatus;
 
 /// How far ahead the chart shows the forecast, and in how many steps.
-const HORIZON: Duration = Duration::from_mins(1);
+const HORIZON: Duration = Duration::from_secs(60);
 const STEPS: u32 = 20;
 
 /// A row for each failing source, and then for each follower, the worst first.

@@ -251,7 +251,8 @@ pub(crate) fn short_message(redaction: &Redaction, text: &str) -> Arc<str> {
 /// Removes credentials from `text`, and shortens it to `length` bytes.
 fn redact(redaction: &Redaction, text: &str, length: usize) -> String {
     let mut text = redaction.line(text);
-    text.truncate(text.floor_char_boundary(length));
+    let end = (0..=length.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+    text.truncate(end.unwrap_or(0));
     text
 }
 

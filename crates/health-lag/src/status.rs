@@ -132,10 +132,12 @@ impl FollowerStatus {
     /// Whether the lag is proven: a recent sample gives the exact lag, the source has reported no error since,
     /// and the follower is not stopped.
     pub fn is_proven(&self) -> bool {
-        matches!(self.lag, Some(Lag::Exact(_)))
-            && !self.conditions.has(Condition::NoData)
-            && self.source_error.is_none()
-            && !self.stopped
+        matches!(self.lag, Some(Lag::Exact(_))) && !self.is_lost() && !self.stopped
+    }
+
+    /// Whether the last sample is out of date.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.conditions.has(Condition::NoData) || self.source_error.is_some()
     }
 
     /// The lag, or its lower bound.

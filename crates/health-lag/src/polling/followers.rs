@@ -294,7 +294,7 @@ mod tests {
             (60, readings(&["a"]), &["a", "must"]),
             (61, readings(&["c"]).complete(), &["c", "must"]),
         ] {
-            followers.update(readings, origin + Duration::from_mins(minute));
+            followers.update(readings, origin + Duration::from_secs(minute * 60));
             assert_eq!(names(), expected, "minute {minute}");
         }
         let status = |name: &str| monitor.get(name).unwrap().status().unwrap();

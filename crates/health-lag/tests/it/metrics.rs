@@ -115,7 +115,7 @@ async fn the_forecast_is_exported() {
     let text = grow(40).await;
     assert!(text.contains("health_lag_breach_in_seconds{follower=\"a\"} 0"));
 
-    tokio::time::advance(Duration::from_mins(1)).await;
+    tokio::time::advance(Duration::from_secs(60)).await;
     let text = scrape(&health);
     assert!(text.contains("condition=\"no_data\",follower=\"a\"} 1"));
     for family in ["breach_in_seconds", "forecast_seconds", "seconds"] {

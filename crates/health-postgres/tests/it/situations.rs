@@ -152,12 +152,12 @@ async fn a_cascade_is_compared_with_its_primary() {
     let middle = start_streaming_standby(&primary).await;
     let on_middle = admin(middle.port).await;
     let leaf = start_standby(&middle);
-    let [of_middle, of_leaf] = [&middle, &leaf].map(|it| Node::start(pair(it, &primary)));
-    of_leaf.reports(Healthy, "caught up").await;
+    let [middle_node, leaf_node] = [&middle, &leaf].map(|it| Node::start(pair(it, &primary)));
+    leaf_node.reports(Healthy, "caught up").await;
     set(&on_middle, "primary_conninfo", "").await;
-    of_middle.reports(Unhealthy, "is not connected").await;
+    middle_node.reports(Unhealthy, "is not connected").await;
     write(&admin(primary.port).await, 1).await;
-    of_leaf
+    leaf_node
         .until("the lag", |it| {
             it.level == Level::Critical && it.is_proven()
         })
@@ -306,6 +306,14 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     let limits = lenient().critical_backlog(100_000);
     Node::with(slots(), |it| it.limits("feed", limits), |it| it)
         .reports(Unhealthy, "limit 100000 (the slot has no consumer")
+        .await;
+    run(
+        &on_primary,
+        "SELECT pg_create_logical_replication_slot('subscription', 'pgoutput')",
+    )
+    .await;
+    Node::with(slots(), |it| it.limits("feed", lenient()), |it| it)
+        .reports(Unhealthy, "subscription: stopped")
         .await;
     end(standby);
     end(primary);
