@@ -26,7 +26,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use ::axum::Router;
-use ::axum::extract::MatchedPath;
 use ::axum::routing::get_service;
 use health_core::{Health, model::Lifecycle};
 use hyper::header::{CONNECTION, HeaderValue};
@@ -113,13 +112,6 @@ where
                 router.route(path, get_service(service.clone()))
             })
     }
-}
-
-/// Whether a router has the service at exactly the path of this request.
-pub(crate) fn is_routed_exactly<B>(request: &Request<B>) -> bool {
-    // In a nested router the matched path includes the prefix.
-    let matched = request.extensions().get::<MatchedPath>();
-    matched.is_some_and(|matched| matched.as_str().ends_with(request.uri().path()))
 }
 
 /// Adds `Connection: close` to each HTTP/1 response while the node is stopping.

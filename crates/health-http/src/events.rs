@@ -3,58 +3,21 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use health_core::model::Cause;
 use health_core::{CheckState, CheckStatus, Event, EventKind, Health, Impact, Probe, Subscription};
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS};
-use hyper::{Method, Response, StatusCode};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::body::Body;
 use crate::clock;
 use crate::formats::time::Timestamp;
 
 /// The longest time without an event; then a `beat` is sent.
 const BEAT_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Tells nginx not to buffer the stream.
-const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
-
-/// Responds with the event stream. With `has_own_server` the stream ends when the
-/// [`HealthServer`](crate::HealthServer) closes, otherwise at [`Health::close_streams`].
-pub(crate) fn response(health: &Health, method: &Method, has_own_server: bool) -> Response<Body> {
-    let mut stream = EventStream::new(health.clone());
-    if !has_own_server {
-        let mut closed = Box::pin(health.streams_closed());
-        let mut context = Context::from_waker(Waker::noop());
-        if closed.as_mut().poll(&mut context).is_ready() {
-            // This code tells an `EventSource` not to connect again.
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = StatusCode::NO_CONTENT;
-            let no_store = HeaderValue::from_static("no-store");
-            response.headers_mut().insert(CACHE_CONTROL, no_store);
-            return response;
-        }
-        stream.end_when(closed);
-    }
-    let body = if method == Method::HEAD {
-        Body::empty()
-    } else {
-        Body::events(stream)
-    };
-    let mut response = Response::new(body);
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    response
-}
 
 /// The body of the response. A client that reads too slowly loses events, and receives a `missed`
 /// event with their number.
@@ -65,7 +28,7 @@ pub(crate) struct EventStream {
 }
 
 impl EventStream {
-    fn new(health: Health) -> Self {
+    pub(crate) fn new(health: Health) -> Self {
         // A browser reconnects after two seconds.
         let first = [b"retry: 2000\n", &*beat(&health)].concat();
         let encoder = EventEncoder {

@@ -1,20 +1,25 @@
 //! Responses: status code, headers and body. They are the same for GET and HEAD.
 
 use std::sync::LazyLock;
+use std::task::{Context, Waker};
 
 use bytes::Bytes;
-use health_core::NodeStatus;
+use health_core::{Health, NodeStatus};
 use hyper::header::{
     ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, VARY, WWW_AUTHENTICATE,
     X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::{Response, StatusCode};
+use hyper::{Method, Response, StatusCode};
 
 use crate::body::Body;
+use crate::events::EventStream;
 use crate::formats::Format;
 
 /// Envoy prefers other hosts to one whose health check has this header.
 const ENVOY_DEGRADED: HeaderName = HeaderName::from_static("x-envoy-degraded");
+
+/// Tells nginx not to buffer the stream.
+const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// The headers of most responses. Copying them takes a third of the time of inserting them.
 static JSON_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
@@ -65,6 +70,37 @@ pub(crate) fn from_status(
 
 pub(crate) fn json(body: impl Into<Body>) -> Response<Body> {
     new(StatusCode::OK, Format::Native, body)
+}
+
+/// Responds with the event stream. With `has_own_server` the stream ends when the
+/// [`HealthServer`](crate::HealthServer) closes, otherwise at [`Health::close_streams`].
+pub(crate) fn events(health: &Health, method: &Method, has_own_server: bool) -> Response<Body> {
+    let mut stream = EventStream::new(health.clone());
+    if !has_own_server {
+        let mut closed = Box::pin(health.streams_closed());
+        let mut context = Context::from_waker(Waker::noop());
+        if closed.as_mut().poll(&mut context).is_ready() {
+            // This code tells an `EventSource` not to connect again.
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::NO_CONTENT;
+            let no_store = HeaderValue::from_static("no-store");
+            response.headers_mut().insert(CACHE_CONTROL, no_store);
+            return response;
+        }
+        stream.end_when(closed);
+    }
+    let body = if method == Method::HEAD {
+        Body::empty()
+    } else {
+        Body::events(stream)
+    };
+    let mut response = Response::new(body);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
+    response
 }
 
 pub(crate) fn not_found(format: Format, message: &str) -> Response<Body> {

@@ -2,7 +2,9 @@
 
 mod accept_loop;
 mod address;
+mod bind_error;
 mod connection;
+mod counts;
 mod handle;
 pub(crate) mod health_server;
 mod limits;
@@ -31,9 +33,11 @@ use connection::Shared;
 use transport::Transport;
 
 pub use address::{Address, LocalAddr};
-pub use handle::{CountsReader, ServerCounts, ServerHandle};
+pub use bind_error::BindError;
+pub use counts::ServerCounts;
+pub use handle::{CountsReader, ServerHandle};
 pub use limits::Limits;
-pub use listener::{BindError, Listener};
+pub use listener::Listener;
 pub use stall::StallLimits;
 
 /// Why a bound server could not be started.

@@ -16,7 +16,6 @@ use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use hyper::{Method, Request, Response, StatusCode};
 
 use crate::body::Body;
-use crate::events;
 use crate::formats::{Format, Scope, Subject, native};
 #[cfg(feature = "prometheus")]
 use crate::metrics::Metrics;
@@ -190,13 +189,21 @@ impl HealthService {
 fn path<B>(request: &Request<B>) -> &str {
     let path = request.uri().path();
     #[cfg(feature = "axum")]
-    if route(path).is_none() && crate::axum::is_routed_exactly(request) {
+    if route(path).is_none() && is_routed_exactly(request) {
         let mut suffixes = path.match_indices('/').filter_map(|(at, _)| path.get(at..));
         return suffixes
             .find(|suffix| route(suffix).is_some())
             .unwrap_or("/");
     }
     path
+}
+
+/// Whether a router has the service at exactly the path of this request.
+#[cfg(feature = "axum")]
+fn is_routed_exactly<B>(request: &Request<B>) -> bool {
+    // In a nested router the matched path includes the prefix.
+    let matched = request.extensions().get::<axum::extract::MatchedPath>();
+    matched.is_some_and(|matched| matched.as_str().ends_with(request.uri().path()))
 }
 
 impl Inner {
@@ -264,7 +271,7 @@ impl Inner {
             }
             Route::History(name) => self.history(name),
             Route::Extension(name) => self.extension(name),
-            Route::Events => Some(events::response(
+            Route::Events => Some(response::events(
                 &self.health,
                 request.method(),
                 self.has_own_server,

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use super::listener::BindError;
+use super::bind_error::BindError;
 
 /// An address to bind: `HOST:PORT`, `[IPV6]:PORT`, or `unix:PATH`.
 ///

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::handle::ServerCounts;
+use super::counts::ServerCounts;
 use super::limits::Limits;
 use crate::body::Body;
 use crate::clock;

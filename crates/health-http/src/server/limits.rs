@@ -1,6 +1,9 @@
 //! The limits of a server.
 
+use std::io;
 use std::time::Duration;
+
+use socket2::SockRef;
 
 /// The smallest header size that hyper can enforce.
 const MIN_HEADER_SIZE: usize = 8 * 1024;
@@ -140,5 +143,13 @@ impl Limits {
         self.sweep_interval()
             .min(self.close_timeout / 5)
             .max(Duration::from_millis(10))
+    }
+
+    /// Sets the options that accepted sockets inherit from `listener`, which saves a system call for each.
+    pub(super) fn apply_to(&self, listener: &SockRef<'_>) -> io::Result<()> {
+        if self.send_buffer > 0 {
+            listener.set_send_buffer_size(self.send_buffer)?;
+        }
+        Ok(())
     }
 }

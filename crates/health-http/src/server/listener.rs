@@ -1,6 +1,5 @@
 //! Binds the socket of a server, and accepts connections from it.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -9,91 +8,12 @@ use std::task::Poll;
 use socket2::SockRef;
 
 use super::address::{Address, AddressKind, LocalAddr, resolve};
+use super::bind_error::BindError;
 use super::connection::Socket;
 use super::limits::Limits;
 use super::tcp_socket;
 #[cfg(unix)]
 use super::unix_socket::SocketFile;
-
-/// Why a server could not be bound.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum BindError {
-    /// The address is malformed.
-    #[error("`{address}` is not an address; write HOST:PORT, [IPV6]:PORT or unix:PATH")]
-    Invalid {
-        /// The address as given.
-        address: String,
-    },
-    /// The host name has no address.
-    #[error("the host of {address} is unknown; check its name, or write an IP address")]
-    Unresolved {
-        /// The address as given.
-        address: String,
-        /// The error of the lookup.
-        source: io::Error,
-    },
-    /// Another socket listens there.
-    #[error(
-        "{address} is in use; stop the process that listens there, or choose another address (port 0 finds a free port)"
-    )]
-    InUse {
-        /// The address.
-        address: String,
-    },
-    /// The process may not listen there.
-    #[error(
-        "no permission to listen on {address}; choose a port from 1024 up, or a writable directory"
-    )]
-    Denied {
-        /// The address.
-        address: String,
-    },
-    /// The machine does not have the address.
-    #[error("{address} is not an address of this machine; 0.0.0.0 or [::] listens on all it has")]
-    NotLocal {
-        /// The address.
-        address: String,
-    },
-    /// There is a file at the path, and it is not a socket.
-    #[error("{address} exists and is not a socket; remove it, or choose another path")]
-    NotASocket {
-        /// The address.
-        address: String,
-    },
-    /// This system has no Unix sockets.
-    #[error("{address} is a Unix socket, which this system does not support; choose a TCP address")]
-    Unsupported {
-        /// The address.
-        address: String,
-    },
-    /// Anything else.
-    #[error("cannot listen on {address}: {source}")]
-    Io {
-        /// The address.
-        address: String,
-        /// The error of the system.
-        source: io::Error,
-    },
-}
-
-impl From<Infallible> for BindError {
-    fn from(never: Infallible) -> Self {
-        match never {}
-    }
-}
-
-impl BindError {
-    pub(crate) fn from_io(address: &impl ToString, source: io::Error) -> Self {
-        let address = address.to_string();
-        match source.kind() {
-            io::ErrorKind::AddrInUse => Self::InUse { address },
-            io::ErrorKind::PermissionDenied => Self::Denied { address },
-            io::ErrorKind::AddrNotAvailable => Self::NotLocal { address },
-            _ => Self::Io { address, source },
-        }
-    }
-}
 
 /// A bound socket that does not accept connections yet.
 ///
@@ -165,7 +85,7 @@ impl Listener {
     pub fn adopt_tcp(socket: std::net::TcpListener, limits: &Limits) -> Result<Self, BindError> {
         let adopt = |socket: std::net::TcpListener| {
             let reference = SockRef::from(&socket);
-            prepare(&reference, limits)?;
+            limits.apply_to(&reference)?;
             reference.set_tcp_nodelay(true)?;
             Self::from_tcp(vec![socket])
         };
@@ -179,7 +99,7 @@ impl Listener {
         limits: &Limits,
     ) -> Result<Self, BindError> {
         let adopt = |socket: std::os::unix::net::UnixListener| {
-            prepare(&SockRef::from(&socket), limits)?;
+            limits.apply_to(&SockRef::from(&socket))?;
             socket.set_nonblocking(true)?;
             let path = socket.local_addr()?.as_pathname().map(Into::into);
             Ok(Self {
@@ -222,15 +142,6 @@ impl Listener {
             }
         })
     }
-}
-
-/// Sets the options that accepted sockets inherit from the listener, which saves a system call for
-/// each.
-pub(crate) fn prepare(socket: &SockRef<'_>, limits: &Limits) -> io::Result<()> {
-    if limits.send_buffer > 0 {
-        socket.set_send_buffer_size(limits.send_buffer)?;
-    }
-    Ok(())
 }
 
 /// A listener in a runtime.

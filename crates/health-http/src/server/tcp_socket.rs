@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, SockAddr, SockRef, Type};
 
+use super::bind_error::BindError;
 use super::limits::Limits;
-use super::listener::{BindError, prepare};
 
 /// How many ports are tried to find one that is free at all addresses of a host name.
 const PORT_ATTEMPTS: u32 = 16;
@@ -75,7 +75,7 @@ fn listen_on(address: SocketAddr, limits: &Limits) -> io::Result<TcpListener> {
     // On other systems this would let two processes share the port.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
-    prepare(&SockRef::from(&socket), limits)?;
+    limits.apply_to(&SockRef::from(&socket))?;
     socket.set_tcp_nodelay(true)?;
     socket.bind(&SockAddr::from(address))?;
     socket.listen(i32::from(limits.backlog))?;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use socket2::{Domain, SockAddr, SockRef, Type};
 
 use super::address::Address;
+use super::bind_error::BindError;
 use super::limits::Limits;
-use super::listener::{BindError, prepare};
 
 /// A socket file. Dropping it removes the file, unless another socket has replaced it.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(crate) fn bind(path: &Path, limits: &Limits) -> Result<(UnixListener, Socket
     remove_stale(path, &address)?;
     let listen = || {
         let socket = socket2::Socket::new(Domain::UNIX, Type::STREAM, None)?;
-        prepare(&SockRef::from(&socket), limits)?;
+        limits.apply_to(&SockRef::from(&socket))?;
         socket.bind(&SockAddr::unix(path)?)?;
         let file = SocketFile {
             path: std::path::absolute(path)?,
