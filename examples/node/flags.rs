@@ -52,7 +52,7 @@ pub(crate) struct Flags {
     pub(crate) interval: Duration,
     /// A second address that serves everything; the first one then serves only the probes
     #[arg(long, value_name = "ADDR")]
-    pub(crate) admin: Option<String>,
+    pub(crate) internal: Option<String>,
     /// Where to serve the gRPC health service
     #[cfg(feature = "grpc")]
     #[arg(long, value_name = "IP:PORT")]
@@ -103,7 +103,7 @@ Examples:
   node --checks 1000 --interval 200ms --log json
   node --listen unix:/tmp/node.sock
       curl -i --unix-socket /tmp/node.sock http://localhost/health
-  node --admin 127.0.0.1:9090 --status-only     # /health is on 9090 alone
+  node --internal 127.0.0.1:9090 --status-only  # /health is on 9090 alone
   node --token-file /tmp/token
       curl -i -H \"Authorization: Bearer $(cat /tmp/token)\" localhost:8080/health
   node --file-check db=/tmp/db:critical --critical-mode enforce \\

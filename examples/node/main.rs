@@ -111,7 +111,7 @@ fn monitor_lag(flags: &Flags, health: &Health) -> Result<(), Box<dyn Error>> {
 
 /// The lines with the address of the probes and the URL of the page.
 fn addresses(server: &ServerHandle) -> String {
-    let page = match server.admin().unwrap_or(server).local_addr() {
+    let page = match server.internal().unwrap_or(server).local_addr() {
         LocalAddr::Tcp(address) => format!("http://{address}/health/ui"),
         other => format!("/health/ui on {other}"),
     };
@@ -134,8 +134,8 @@ fn bind(flags: &Flags, health: &Health) -> Result<HealthServer, BindError> {
         server = server.own_thread(StallLimits::default());
     }
     let listen = flags.listen.as_str();
-    match flags.admin.as_deref() {
+    match flags.internal.as_deref() {
         None => server.bind(listen),
-        Some(admin) => server.bind_with_admin(listen, admin),
+        Some(internal) => server.bind_with_internal(listen, internal),
     }
 }

@@ -52,6 +52,7 @@ impl Body {
     }
 
     /// Ends a stream of events when the future completes. Has no effect on other bodies.
+    #[cfg(feature = "server")]
     pub(crate) fn end_when<F>(&mut self, end: impl FnOnce() -> F)
     where
         F: Future<Output = ()> + Send + Sync + 'static,

@@ -1,7 +1,7 @@
 //! Serves health over HTTP to orchestrators, load balancers, Prometheus and people.
 //!
 //! In an axum application, `.merge(health_http::axum::router(&health))` adds it to the application's
-//! own port: see [`axum`](mod@axum). On a port of its own:
+//! own port: see [`axum`](mod@axum). On a dedicated port, with the feature `server`:
 //!
 //! ```
 //! use health_core::{Health, check_fn};
@@ -69,7 +69,7 @@
 //! By default every client sees everything, except the errors behind failures, which are never served.
 //! [`status_only`](HealthServiceBuilder::status_only) shows the status only,
 //! [`token`](HealthServiceBuilder::token) requires a bearer token for the rest, and
-//! [`bind_with_admin`](HealthServerBuilder::bind_with_admin) serves the probes on one address and
+//! [`bind_with_internal`](HealthServerBuilder::bind_with_internal) serves the probes on one address and
 //! everything on another. [`Limits`](server::Limits) protect a [`HealthServer`] from hostile clients;
 //! `docs/limits.md` names the test of each.
 //!
@@ -91,10 +91,11 @@
 //!
 //! | feature | adds | dependencies |
 //! |---|---|---|
-//! | (none) | everything else | `health-core`, `hyper` 1 (http1, server), `hyper-util`, `percent-encoding`, `socket2`, `subtle`, `tower-service` |
+//! | (none) | everything else | `health-core`, `hyper` 1, `percent-encoding`, `subtle`, `tower-service` |
 //! | `actix` | the module `actix`: a middleware for actix-web applications | `actix-web` without its default features |
-//! | `admin` | the module `admin`: commands for operators | `http-body-util`, `tokio-rustls` |
+//! | `admin` | the module `admin`: commands for operators; enables `server` | `http-body-util`, `tokio-rustls` |
 //! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |
+//! | `server` | [`HealthServer`]: a dedicated port or Unix socket, without a web framework | `hyper` (http1, server), `hyper-util`, `socket2` |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 
@@ -114,6 +115,7 @@ mod metrics;
 mod page;
 mod request;
 mod response;
+#[cfg(feature = "server")]
 pub mod server;
 mod service;
 
@@ -121,5 +123,6 @@ pub use body::Body;
 pub use formats::Format;
 #[cfg(feature = "prometheus")]
 pub use metrics::HealthCollector;
+#[cfg(feature = "server")]
 pub use server::health_server::{HealthServer, HealthServerBuilder};
 pub use service::{HealthService, HealthServiceBuilder, MAX_TOKEN, Token, TokenError};

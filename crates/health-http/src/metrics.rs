@@ -3,7 +3,9 @@
 mod validation;
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
+#[cfg(feature = "server")]
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use health_core::extension::{Metric, MetricKind, MetricSample};
@@ -16,6 +18,7 @@ use prometheus::proto::{self, Counter, Gauge, LabelPair, MetricFamily, MetricTyp
 use prometheus::{Error, IntCounterVec, Opts, Registry, TEXT_FORMAT, TextEncoder};
 
 use crate::body::Body;
+#[cfg(feature = "server")]
 use crate::server::CountsReader;
 use validation::validate;
 
@@ -261,6 +264,7 @@ pub(crate) fn request_counter() -> Result<IntCounterVec, Error> {
 #[derive(Debug)]
 pub(crate) struct Metrics {
     /// Set once a server of this crate serves the requests.
+    #[cfg(feature = "server")]
     server: OnceLock<CountsReader>,
     /// The registry of this crate, then those that the application added.
     registries: Vec<Registry>,
@@ -276,12 +280,14 @@ impl Metrics {
         own.register(Box::new(HealthCollector::new(health)?))?;
         own.register(Box::new(requests.clone()))?;
         Ok(Self {
+            #[cfg(feature = "server")]
             server: OnceLock::new(),
             registries: [own].into_iter().chain(added).collect(),
         })
     }
 
     /// Adds the metrics of the server through which the requests come.
+    #[cfg(feature = "server")]
     pub(crate) fn add_server(&self, counts: CountsReader) {
         self.server.get_or_init(|| counts);
     }
@@ -297,10 +303,12 @@ impl Metrics {
     }
 
     fn text(&self) -> String {
-        let server = self.server.get().into_iter().flat_map(server_metrics);
-        let registries = self.registries.iter().flat_map(Registry::gather);
         let mut families: Vec<MetricFamily> = Vec::new();
-        for family in server.map(family).chain(registries) {
+        #[cfg(feature = "server")]
+        if let Some(server) = self.server.get() {
+            families.extend(server_metrics(server).into_iter().map(family));
+        }
+        for family in self.registries.iter().flat_map(Registry::gather) {
             // Prometheus rejects a scrape that has a family twice. The first one is kept.
             if families.iter().all(|kept| kept.name() != family.name()) {
                 families.push(family);
@@ -321,6 +329,7 @@ impl Metrics {
 }
 
 /// The metrics of the connections of a server.
+#[cfg(feature = "server")]
 fn server_metrics(server: &CountsReader) -> Vec<Metric> {
     let counts = server.counts();
     let open = u32::try_from(server.connections()).unwrap_or(u32::MAX);

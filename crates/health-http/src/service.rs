@@ -25,7 +25,7 @@ use crate::request::{
     ActuatorPath, HostError, QueryError, Representation, Route, check_host, route,
 };
 use crate::response;
-#[cfg(feature = "prometheus")]
+#[cfg(all(feature = "prometheus", feature = "server"))]
 use crate::server::CountsReader;
 use access::{Access, AccessPolicy};
 use render_cache::{CacheKey, RenderCache};
@@ -127,7 +127,7 @@ impl HealthService {
     }
 
     /// Adds the metrics of the server through which the requests come.
-    #[cfg(feature = "prometheus")]
+    #[cfg(all(feature = "prometheus", feature = "server"))]
     pub(crate) fn add_server(&self, counts: CountsReader) {
         if let Some(metrics) = &self.inner.metrics {
             metrics.add_server(counts);
@@ -135,6 +135,7 @@ impl HealthService {
     }
 
     /// Records the timeline of the page from now on, if there is a page.
+    #[cfg(any(feature = "server", feature = "ui"))]
     #[cfg_attr(not(feature = "ui"), expect(clippy::unused_self, reason = "no page"))]
     pub(crate) fn record_timeline(&self) -> impl Future<Output = ()> + Send + use<> {
         #[cfg(feature = "ui")]

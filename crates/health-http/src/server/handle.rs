@@ -18,7 +18,7 @@ pub struct ServerHandle {
     ended: oneshot::Receiver<()>,
     counts: CountsReader,
     local: LocalAddr,
-    admin: Option<Box<Self>>,
+    internal: Option<Box<Self>>,
 }
 
 impl ServerHandle {
@@ -33,19 +33,19 @@ impl ServerHandle {
             ended,
             counts: CountsReader { shared },
             local,
-            admin: None,
+            internal: None,
         }
     }
 
-    /// Adds the server of the admin address, which closes with this one.
-    pub(crate) fn with_admin(mut self, admin: Self) -> Self {
-        self.admin = Some(Box::new(admin));
+    /// Adds the server of the internal address, which closes with this one.
+    pub(crate) fn with_internal(mut self, internal: Self) -> Self {
+        self.internal = Some(Box::new(internal));
         self
     }
 
-    /// The server of the admin address, if there is one.
-    pub fn admin(&self) -> Option<&Self> {
-        self.admin.as_deref()
+    /// The server of the internal address, if there is one.
+    pub fn internal(&self) -> Option<&Self> {
+        self.internal.as_deref()
     }
 
     /// The address that clients connect to.
@@ -53,7 +53,7 @@ impl ServerHandle {
         &self.local
     }
 
-    /// What the server has counted so far. The admin address has its own counts.
+    /// What the server has counted so far. The internal address has its own counts.
     pub fn counts(&self) -> ServerCounts {
         self.counts.counts()
     }
@@ -75,10 +75,10 @@ impl ServerHandle {
     /// dropped, the server still closes.
     pub async fn close(self) {
         drop(self.keep_open);
-        if let Some(admin) = self.admin {
+        if let Some(internal) = self.internal {
             // Both close at the same time.
-            drop(admin.keep_open);
-            let _ = admin.ended.await;
+            drop(internal.keep_open);
+            let _ = internal.ended.await;
         }
         // An error also means that the server has ended.
         let _ = self.ended.await;
@@ -88,8 +88,8 @@ impl ServerHandle {
     pub fn detach(self) {
         // Fails only if the server has already ended.
         let _ = self.keep_open.send(());
-        if let Some(admin) = self.admin {
-            admin.detach();
+        if let Some(internal) = self.internal {
+            internal.detach();
         }
     }
 }

@@ -40,10 +40,10 @@ pub struct HealthServerBuilder {
 #[must_use = "a server does nothing until `serve` is called"]
 pub struct HealthServer {
     server: Server<HealthService>,
-    admin: Option<Server<HealthService>>,
+    internal: Option<Server<HealthService>>,
     health: Health,
     stall: Option<StallLimits>,
-    /// The service that shows the details: that of the admin address, if there is one.
+    /// The service that shows the details: that of the internal address, if there is one.
     details: HealthService,
 }
 
@@ -63,14 +63,14 @@ impl HealthServer {
         self.server.local_addr()
     }
 
-    /// The admin address, if there is one.
-    pub fn admin_addr(&self) -> Option<&LocalAddr> {
-        self.admin.as_ref().map(Server::local_addr)
+    /// The internal address, if there is one.
+    pub fn internal_addr(&self) -> Option<&LocalAddr> {
+        self.internal.as_ref().map(Server::local_addr)
     }
 
     /// Starts serving; must be called within the application's tokio runtime.
     ///
-    /// The server of the admin address is [`ServerHandle::admin`], and closes with the other.
+    /// The server of the internal address is [`ServerHandle::internal`], and closes with the other.
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
         let has_own_thread = self.stall.is_some();
         let handle = match self.stall {
@@ -88,10 +88,12 @@ impl HealthServer {
         };
         #[cfg(feature = "prometheus")]
         self.details.add_server(handle.counts_reader());
-        Ok(match self.admin {
+        Ok(match self.internal {
             None => handle,
-            Some(admin) if has_own_thread => handle.with_admin(admin.serve_on_own_thread()?),
-            Some(admin) => handle.with_admin(admin.serve()?),
+            Some(internal) if has_own_thread => {
+                handle.with_internal(internal.serve_on_own_thread()?)
+            }
+            Some(internal) => handle.with_internal(internal.serve()?),
         })
     }
 }
@@ -160,22 +162,22 @@ impl HealthServerBuilder {
     /// # use health_http::HealthServer;
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let server = HealthServer::builder(&Health::new())
-    ///     .bind_with_admin("127.0.0.1:0", "127.0.0.1:0")?
+    ///     .bind_with_internal("127.0.0.1:0", "127.0.0.1:0")?
     ///     .serve()?;
-    /// let admin = server.admin().map(|admin| admin.local_addr());
-    /// println!("probes on {}, details on {admin:?}", server.local_addr());
+    /// let internal = server.internal().map(|internal| internal.local_addr());
+    /// println!("probes on {}, details on {internal:?}", server.local_addr());
     /// server.close().await;
     /// # Ok(()) }
     /// ```
-    pub fn bind_with_admin<A, B>(self, probes: A, admin: B) -> Result<HealthServer, BindError>
+    pub fn bind_with_internal<A, B>(self, probes: A, internal: B) -> Result<HealthServer, BindError>
     where
         A: TryInto<Address>,
         B: TryInto<Address>,
         BindError: From<A::Error> + From<B::Error>,
     {
         let probes = Listener::bind(probes, &self.limits)?;
-        let admin = Listener::bind(admin, &self.limits)?;
-        Ok(self.on_with_admin(probes, admin))
+        let internal = Listener::bind(internal, &self.limits)?;
+        Ok(self.on_with_internal(probes, internal))
     }
 
     /// Serves on a socket that is bound already.
@@ -184,7 +186,7 @@ impl HealthServerBuilder {
         HealthServer {
             details: service.clone(),
             server: Server::new(listener, service, self.limits),
-            admin: None,
+            internal: None,
             health: self.health,
             stall: self.stall,
         }
@@ -192,20 +194,20 @@ impl HealthServerBuilder {
 
     /// Serves on two sockets that are bound already: one for the probes only, and one for
     /// everything.
-    pub fn on_with_admin(mut self, probes: Listener, admin: Listener) -> HealthServer {
+    pub fn on_with_internal(mut self, probes: Listener, internal: Listener) -> HealthServer {
         #[cfg(feature = "prometheus")]
         {
             self.service.requests = crate::metrics::request_counter().ok();
         }
-        let mut admin_service = self.service.clone();
-        admin_service.access.status_only = false;
-        admin_service.access.probes_only = false;
-        let details = self.build_service(admin_service);
+        let mut internal_service = self.service.clone();
+        internal_service.access.status_only = false;
+        internal_service.access.probes_only = false;
+        let details = self.build_service(internal_service);
         #[cfg(feature = "prometheus")]
         self.service.registries.clear();
         self.service.access.probes_only = true;
         HealthServer {
-            admin: Some(Server::new(admin, details.clone(), self.limits.clone())),
+            internal: Some(Server::new(internal, details.clone(), self.limits.clone())),
             details,
             ..self.on(probes)
         }

@@ -33,7 +33,7 @@ pub struct HealthServiceBuilder {
     pub(crate) registries: Vec<Registry>,
     #[cfg(feature = "prometheus")]
     has_metrics: bool,
-    /// The request counter, which the probe address and the admin address share.
+    /// The request counter, which the probe address and the internal address share.
     #[cfg(feature = "prometheus")]
     pub(crate) requests: Option<IntCounterVec>,
 }
@@ -130,7 +130,7 @@ impl HealthServiceBuilder {
 
     /// Serves the probes only, and 404 elsewhere. Use it for a public address if an internal
     /// address serves the details (see
-    /// [`bind_with_admin`](crate::HealthServerBuilder::bind_with_admin)).
+    /// [`bind_with_internal`](crate::HealthServerBuilder::bind_with_internal)).
     pub fn probes_only(mut self) -> Self {
         self.access.probes_only = true;
         self

@@ -22,7 +22,7 @@ fn statuses(handle: &ServerHandle, paths: &[&str]) -> Vec<u16> {
 }
 
 #[test]
-fn only_the_admin_address_has_details() {
+fn only_the_internal_address_has_details() {
     let paths = [
         "/ready",
         "/livez",
@@ -44,19 +44,19 @@ fn only_the_admin_address_has_details() {
             builder = builder.own_thread(StallLimits::default());
         }
         let server = builder
-            .bind_with_admin("127.0.0.1:0", "127.0.0.1:0")
+            .bind_with_internal("127.0.0.1:0", "127.0.0.1:0")
             .unwrap();
-        assert_ne!(server.admin_addr(), Some(server.local_addr()));
+        assert_ne!(server.internal_addr(), Some(server.local_addr()));
         let handle = server.serve().unwrap();
-        let admin = handle.admin().unwrap();
+        let internal = handle.internal().unwrap();
 
         let public = statuses(&handle, &paths);
         assert_eq!(public, [200, 200, 200, 404, 404, 404, 404, 404, 404]);
         let address = handle.local_addr().tcp().unwrap();
         assert!(!get(address, "/readyz?verbose").body.contains("db"));
-        let details = statuses(admin, &paths);
+        let details = statuses(internal, &paths);
         assert_eq!(details, [200, 200, 200, 200, 200, 200, 200, 200, 200]);
-        let address = admin.local_addr().tcp().unwrap();
+        let address = internal.local_addr().tcp().unwrap();
         assert!(get(address, "/readyz?verbose").body.contains("[+]db ok"));
 
         // Both addresses are free when the server has closed.
@@ -75,23 +75,23 @@ fn tokens_apply_to_both_addresses() {
     let token = Token::new("secret").unwrap();
     let handle = HealthServer::builder(&health())
         .service(|service| service.token(token))
-        .bind_with_admin("127.0.0.1:0", "127.0.0.1:0")
+        .bind_with_internal("127.0.0.1:0", "127.0.0.1:0")
         .unwrap()
         .serve()
         .unwrap();
     assert_eq!(statuses(&handle, &["/live", "/health"]), [200, 404]);
-    let admin = handle.admin().unwrap();
-    assert_eq!(statuses(admin, &["/live", "/health"]), [200, 401]);
+    let internal = handle.internal().unwrap();
+    assert_eq!(statuses(internal, &["/live", "/health"]), [200, 401]);
     runtime.block_on(handle.close());
 }
 
 #[test]
-fn an_admin_address_that_is_taken_is_an_error_at_bind() {
+fn an_internal_address_that_is_taken_is_an_error_at_bind() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let health = health();
     let error = HealthServer::builder(&health)
-        .bind_with_admin("127.0.0.1:0", address.as_str())
+        .bind_with_internal("127.0.0.1:0", address.as_str())
         .unwrap_err();
     assert!(matches!(error, BindError::InUse { .. }), "{error:?}");
     assert!(error.to_string().contains(&address), "{error}");
