@@ -37,26 +37,13 @@ use crate::invalid::InvalidCheck;
 ///
 /// ```
 /// use health_checks::wrap::Wrap;
-/// use health_core::check_fn;
+/// use health_core::{Status, check_fn};
 ///
-/// let no_maintenance = check_fn("maintenance-file", |_| async {
-///     Ok(std::fs::exists("/run/maintenance")?)
-/// })
-/// .invert();
+/// // A missing index makes the service slower, but it still works.
+/// let index = check_fn("index", |_| async { Ok(std::fs::exists("/var/cache/index")?) })
+///     .map_status(|status| status.min(Status::Degraded));
 /// ```
 pub trait Wrap: Into<Registration> {
-    /// Healthy becomes unhealthy, and unhealthy becomes healthy. Degraded stays.
-    fn invert(self) -> Registration {
-        map(self, |outcome, _| {
-            let (status, prefix) = match outcome.status() {
-                Status::Healthy => (Status::Unhealthy, "passes, but must fail"),
-                Status::Degraded => return outcome,
-                Status::Unhealthy => (Status::Healthy, "fails, as it must"),
-            };
-            prefixed(outcome.with_status(status), prefix)
-        })
-    }
-
     /// Replaces each status by what `map` returns for it.
     fn map_status(self, map: impl Fn(Status) -> Status + Send + Sync + 'static) -> Registration {
         self::map(self, move |outcome, _| {

@@ -8,8 +8,7 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 use tokio::time::sleep;
 
 use super::AdapterError;
-use super::round_trip::{Deadline, RoundTripError, RoundTripStep};
-use super::statistics::RunStatistics;
+use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
 use super::token::{Comparison, TokenGenerator, compare};
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
@@ -187,7 +186,6 @@ impl From<KeyValueCheck> for Registration {
         let runner = KeyValueRunner {
             check,
             tokens: TokenGenerator::default(),
-            statistics: RunStatistics::default(),
             leftover: Mutex::default(),
         };
         Registration::new(NAME, runner)
@@ -202,7 +200,6 @@ health_core::registration_options!(KeyValueCheck);
 struct KeyValueRunner {
     check: KeyValueCheck,
     tokens: TokenGenerator,
-    statistics: RunStatistics,
     /// A key that may exist. It must be deleted before another is put.
     leftover: Mutex<Option<String>>,
 }
@@ -210,8 +207,7 @@ struct KeyValueRunner {
 #[async_trait]
 impl Check for KeyValueRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let run = self.statistics.begin();
-        let started = run.started();
+        let started = clock::instant();
         let before = |divisor| Deadline {
             started,
             at: clock::before(started, cx.deadline(), divisor),
@@ -235,9 +231,8 @@ impl Check for KeyValueRunner {
         let outcome = self.check.outcome(&result, delete_error.is_none());
         let latency = result.as_ref().ok().copied();
         // The error of the round trip matters more than that of the deletion.
-        let mut failures = result.err().into_iter().chain(delete_error);
-        let error = failures.find_map(RoundTripError::into_error);
-        run.finish(outcome.detail("looks", reads), latency, error)
+        let failures = result.err().into_iter().chain(delete_error);
+        finish(outcome.detail("looks", reads), latency, failures)
     }
 }
 

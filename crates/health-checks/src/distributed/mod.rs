@@ -8,9 +8,8 @@
 //! | [`PubSubCheck`] | Does a message come back through [`PubSub`]? | 60 s / 15 s |
 //! | [`KeyValueCheck`] | Does a value come back from [`KeyValue`]? | 90 s / 20 s |
 //!
-//! Both have the details `success_rate` (of the last 100 runs, 0 to 1), `consecutive_failures`,
-//! `last_success_unix_seconds` and `latency_ms`. A run fails if it is unhealthy or dropped. Errors
-//! of a trait are only in the log.
+//! Both have the detail `latency_ms` if the round trip was completed. Errors of a trait are only in
+//! the log. The [history](health_core::Health::history) of a check has its success rate.
 //!
 //! For numbers that the service already has, such as connections, replication lag or the length of
 //! a queue, see [`gauge`](crate::gauge()).
@@ -18,7 +17,6 @@
 mod key_value;
 mod pub_sub;
 mod round_trip;
-mod statistics;
 mod token;
 
 pub use key_value::{KeyValue, KeyValueCheck};

@@ -11,8 +11,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
 use super::AdapterError;
-use super::round_trip::{Deadline, RoundTripError, RoundTripStep};
-use super::statistics::RunStatistics;
+use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
 use super::token::{Comparison, TokenGenerator, compare};
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
@@ -196,7 +195,6 @@ impl From<PubSubCheck> for Registration {
         let runner = PubSubRunner {
             check,
             tokens: TokenGenerator::default(),
-            statistics: RunStatistics::default(),
         };
         Registration::new(NAME, runner)
             .description("publishes a message and waits for it")
@@ -216,14 +214,12 @@ struct Arrival {
 struct PubSubRunner {
     check: PubSubCheck,
     tokens: TokenGenerator,
-    statistics: RunStatistics,
 }
 
 #[async_trait]
 impl Check for PubSubRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let run = self.statistics.begin();
-        let started = run.started();
+        let started = clock::instant();
         let last = clock::before(started, cx.deadline(), CLOSE_TIME_DIVISOR);
         let wait = started.checked_add(self.check.wait);
         let deadline = Deadline {
@@ -249,9 +245,12 @@ impl Check for PubSubRunner {
             };
         let outcome = self.check.outcome(&result, close_error.is_none());
         let latency = result.as_ref().ok().map(|arrival| arrival.latency);
-        let mut failures = result.err().into_iter().chain(close_error);
-        let error = failures.find_map(RoundTripError::into_error);
-        run.finish(outcome.detail("foreign_messages", others), latency, error)
+        let failures = result.err().into_iter().chain(close_error);
+        finish(
+            outcome.detail("foreign_messages", others),
+            latency,
+            failures,
+        )
     }
 }
 

@@ -4,9 +4,11 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use health_core::Outcome;
 use tokio::time::timeout_at;
 
 use super::AdapterError;
+use crate::duration::millis;
 
 /// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]
@@ -55,14 +57,21 @@ impl RoundTripError {
             Self::Failed(..) | Self::Ended => "failed",
         }
     }
+}
 
-    /// The error for the log.
-    pub(super) fn into_error(self) -> Option<AdapterError> {
-        match self {
-            Self::Failed(_, error) => Some(error),
-            _ => None,
+/// Adds the latency of a completed round trip, and for the log the first error among `failures`.
+pub(super) fn finish(
+    outcome: Outcome,
+    latency: Option<Duration>,
+    failures: impl Iterator<Item = RoundTripError>,
+) -> Outcome {
+    let outcome = outcome.detail_if_known("latency_ms", latency.map(millis));
+    for failure in failures {
+        if let RoundTripError::Failed(_, error) = failure {
+            return outcome.with_error(error);
         }
     }
+    outcome
 }
 
 /// A step of a round trip.

@@ -7,6 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use super::mountinfo::MountInfo;
+
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupMemory {
@@ -241,42 +243,19 @@ fn group(membership: &str, version: Version) -> Option<PathBuf> {
     })
 }
 
-/// One line of `/proc/self/mountinfo`, if it mounts a hierarchy that may limit memory:
-/// `31 23 0:28 ROOT POINT OPTIONS … - KIND SOURCE SUPER-OPTIONS`.
+/// One line of `/proc/self/mountinfo`, if it mounts a hierarchy that may limit memory.
 fn parse_mount(line: &str) -> Option<CgroupMount> {
-    let (mount, file_system) = line.split_once(" - ")?;
-    let mut fields = mount.split(' ').skip(3);
-    let path = |field: &str| PathBuf::from(&*String::from_utf8_lossy(&unescape(field.as_bytes())));
-    let (root, point) = (path(fields.next()?), path(fields.next()?));
-    let mut fields = file_system.split(' ');
-    let kind = fields.next()?;
-    let version = match kind {
+    let mount = MountInfo::parse(line)?;
+    let version = match mount.kind {
         "cgroup2" => Version::Two,
-        "cgroup" if fields.nth(1)?.split(',').any(|name| name == "memory") => Version::One,
+        "cgroup" if mount.has_option("memory") => Version::One,
         _ => return None,
     };
     Some(CgroupMount {
         version,
-        root,
-        point,
+        root: mount.root,
+        point: mount.point,
     })
-}
-
-/// Replaces octal escapes of the kernel, such as `\040` for a space.
-fn unescape(mut field: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(field.len());
-    while let Some((&first, rest)) = field.split_first() {
-        let octal = rest.get(..3).filter(|_| first == b'\\').and_then(|digits| {
-            let digits = std::str::from_utf8(digits).ok()?;
-            u8::from_str_radix(digits, 8).ok()
-        });
-        out.push(octal.unwrap_or(first));
-        field = match octal {
-            Some(_) => rest.get(3..).unwrap_or_default(),
-            None => rest,
-        };
-    }
-    out
 }
 
 #[cfg(test)]
@@ -521,6 +500,5 @@ mod tests {
         let files = r"a b\c/g/memory.max = 1000
                       a b\c/g/memory.current = 7";
         assert_eq!(fullest("0::/g", &[mount], files), Some((7, 1000)));
-        assert_eq!(unescape(br"odd\04"), br"odd\04");
     }
 }

@@ -8,6 +8,7 @@ mod file_age;
 mod machine_memory;
 mod memory;
 mod mount;
+mod mountinfo;
 mod own_memory;
 mod pressure;
 mod space;

@@ -3,6 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+#[cfg(target_os = "linux")]
+use super::mountinfo::{self, MountInfo};
+
 /// The mount that holds a path.
 #[derive(Clone, Debug)]
 pub(crate) struct Mount {
@@ -32,18 +35,14 @@ impl Mount {
     }
 }
 
-/// Reads `ID … - TYPE SOURCE OPTIONS` in the table of mounts.
 #[cfg(target_os = "linux")]
 fn file_system(path: &Path) -> Option<String> {
     use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
     let stat = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
-    let id = format!("{} ", stat.stx_mnt_id);
-    let mounts = std::fs::read("/proc/self/mountinfo").ok()?;
-    let mounts = String::from_utf8_lossy(&mounts);
-    let mount = mounts.lines().find(|mount| mount.starts_with(&id))?;
-    let (_, file_system) = mount.split_once(" - ")?;
-    let (source, _options) = file_system.rsplit_once(' ')?;
-    Some(source.to_owned())
+    let table = mountinfo::read()?;
+    let mut mounts = table.lines().filter_map(MountInfo::parse);
+    let mount = mounts.find(|mount| mount.id == stat.stx_mnt_id)?;
+    Some(format!("{} {}", mount.kind, mount.source))
 }
 
 #[cfg(not(target_os = "linux"))]

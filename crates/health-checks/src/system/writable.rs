@@ -9,6 +9,9 @@ use rustix::{
     io::Errno,
 };
 
+#[cfg(target_os = "linux")]
+use super::mountinfo::{self, MountInfo};
+
 /// Why the file system that holds `path` refuses writes; `None` if it accepts them, or if that is
 /// not known. May block for as long as the file system takes to answer.
 ///
@@ -94,20 +97,14 @@ fn has_stopped_writes(path: &Path) -> bool {
         return false;
     };
     let device = format!("{}:{}", major(device), minor(device));
-    std::fs::read_to_string("/proc/self/mountinfo").is_ok_and(|mounts| {
-        mounts
-            .lines()
-            .any(|mount| shows_stopped_writes(mount, &device))
-    })
+    mountinfo::read().is_some_and(|table| shows_stopped_writes(&table, &device))
 }
 
-/// Reads one line of `ID PARENT DEVICE … OPTIONS`.
 #[cfg(target_os = "linux")]
-fn shows_stopped_writes(mount: &str, device: &str) -> bool {
-    let options = mount.rsplit(' ').next().unwrap_or_default();
-    let mut options = options.split(',');
-    mount.split(' ').nth(2) == Some(device)
-        && options.any(|option| ["emergency_ro", "shutdown"].contains(&option))
+fn shows_stopped_writes(table: &str, device: &str) -> bool {
+    table.lines().filter_map(MountInfo::parse).any(|mount| {
+        mount.device == device && (mount.has_option("emergency_ro") || mount.has_option("shutdown"))
+    })
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -191,8 +191,8 @@ async fn it_recovers_and_keeps_a_history() {
         let state = check.run_now().await;
         assert_eq!(state.healthy(), healthy, "{state:?}");
         assert_eq!(detail(&state, "success_rate"), rate);
-        assert_eq!(detail(&state, "consecutive_failures"), failures);
-        assert!(detail(&state, "last_success_unix_seconds").is_u64());
+        assert_eq!(state.consecutive_failures, failures);
+        assert!(state.last_success.is_some());
         assert_eq!(detail(&state, "latency_ms").is_null(), !healthy);
     }
     check.stop().await;

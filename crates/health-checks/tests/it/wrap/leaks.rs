@@ -31,7 +31,6 @@ fn hanging(name: &str) -> Registration {
 
 fn wrapped() -> Vec<Registration> {
     vec![
-        part("invert", unhealthy()).invert(),
         part("map_status", unhealthy()).map_status(|_| Status::Healthy),
         part("slow", healthy()).slow_is_degraded(secs(60)),
         any_of(

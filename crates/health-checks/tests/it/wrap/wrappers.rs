@@ -9,22 +9,16 @@ use crate::support::{ms, secs};
 
 #[tokio::test(start_paused = true)]
 async fn statuses_are_changed_but_a_panic_or_timeout_stays_unhealthy() {
-    use Status::{Degraded, Healthy, Unhealthy};
-    for (behavior, inverted, mapped) in [
-        (healthy(), Unhealthy, Healthy),
-        (degraded(), Degraded, Healthy),
-        (unhealthy(), Healthy, Healthy),
-        (Behavior::Panic, Unhealthy, Unhealthy),
-        (Behavior::Hang, Unhealthy, Unhealthy),
-        (Behavior::PanicOnDrop, Unhealthy, Unhealthy),
-        (
-            Behavior::Return(Outcome::timeout("late")),
-            Unhealthy,
-            Unhealthy,
-        ),
+    use Status::{Healthy, Unhealthy};
+    for (behavior, mapped) in [
+        (healthy(), Healthy),
+        (degraded(), Healthy),
+        (unhealthy(), Healthy),
+        (Behavior::Panic, Unhealthy),
+        (Behavior::Hang, Unhealthy),
+        (Behavior::PanicOnDrop, Unhealthy),
+        (Behavior::Return(Outcome::timeout("late")), Unhealthy),
     ] {
-        let state = result(part("c", behavior.clone()).invert()).await;
-        assert_eq!(state.raw, Some(inverted), "{behavior:?}: {state:?}");
         let state = result(part("c", behavior.clone()).map_status(|_| Healthy)).await;
         assert_eq!(state.raw, Some(mapped), "{behavior:?}: {state:?}");
     }
@@ -59,7 +53,6 @@ fn the_registration_stays_as_it_is() {
         .interval(secs(7))
         .timeout(secs(3))
         .critical()
-        .invert()
         .map_status(|status| status)
         .slow_is_degraded(secs(1));
     let spec = check.spec();

@@ -1,0 +1,88 @@
+//! Parses `/proc/self/mountinfo`; see `man 5 proc_pid_mountinfo`.
+
+use std::path::PathBuf;
+
+/// One line: `ID PARENT DEVICE ROOT POINT OPTIONS [TAG…] - KIND SOURCE SUPER-OPTIONS`.
+#[cfg_attr(
+    not(target_os = "linux"),
+    allow(dead_code, reason = "some fields are only read on Linux")
+)]
+pub(super) struct MountInfo<'a> {
+    pub(super) id: u64,
+    /// `MAJOR:MINOR`.
+    pub(super) device: &'a str,
+    /// The directory of the file system that is mounted at `point`.
+    pub(super) root: PathBuf,
+    pub(super) point: PathBuf,
+    /// The type of the file system, such as `ext4`.
+    pub(super) kind: &'a str,
+    pub(super) source: &'a str,
+    super_options: &'a str,
+}
+
+impl<'a> MountInfo<'a> {
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
+        let path =
+            |field: &str| PathBuf::from(&*String::from_utf8_lossy(&unescape(field.as_bytes())));
+        let (mount, file_system) = line.split_once(" - ")?;
+        let (mut mount, mut file_system) = (mount.split(' '), file_system.splitn(3, ' '));
+        Some(Self {
+            id: mount.next()?.parse().ok()?,
+            device: mount.nth(1)?,
+            root: path(mount.next()?),
+            point: path(mount.next()?),
+            kind: file_system.next()?,
+            source: file_system.next()?,
+            super_options: file_system.next()?,
+        })
+    }
+
+    /// Whether the file system has this option.
+    pub(super) fn has_option(&self, name: &str) -> bool {
+        self.super_options.split(',').any(|option| option == name)
+    }
+}
+
+/// Reads the mounts of this process. Their paths need not be UTF-8.
+#[cfg(target_os = "linux")]
+pub(super) fn read() -> Option<String> {
+    let bytes = std::fs::read("/proc/self/mountinfo").ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Replaces octal escapes of the kernel, such as `\040` for a space.
+fn unescape(mut field: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(field.len());
+    while let Some((&first, rest)) = field.split_first() {
+        let octal = rest.get(..3).filter(|_| first == b'\\').and_then(|digits| {
+            let digits = std::str::from_utf8(digits).ok()?;
+            u8::from_str_radix(digits, 8).ok()
+        });
+        out.push(octal.unwrap_or(first));
+        field = match octal {
+            Some(_) => rest.get(3..).unwrap_or_default(),
+            None => rest,
+        };
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_escapes_and_an_empty_source_are_parsed() {
+        let line = r"67 47 7:0 /odd\04 /a\040-\040b ro shared:1 master:2 - tmpfs  rw,size=1k";
+        let mount = MountInfo::parse(line).unwrap();
+        assert_eq!(
+            (mount.id, mount.device, mount.kind, mount.source),
+            (67, "7:0", "tmpfs", "")
+        );
+        assert!(mount.has_option("rw") && !mount.has_option("ro"));
+        assert_eq!(
+            (mount.root, mount.point),
+            (r"/odd\04".into(), "/a - b".into())
+        );
+    }
+}
