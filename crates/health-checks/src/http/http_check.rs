@@ -154,9 +154,17 @@ impl HttpCheck {
     }
 
     /// Trusts the certificates that `tls` trusts, instead of those of the system.
-    pub fn tls(mut self, tls: Tls) -> Self {
+    ///
+    /// # Errors
+    ///
+    /// The URL is not `https`, so the request would be sent unencrypted.
+    pub fn tls(mut self, tls: Tls) -> Result<Self, InvalidCheck> {
+        if !self.url.is_secure() {
+            let problem = "TLS is configured, but its URL is `http`; give an `https` URL";
+            return Err(InvalidCheck::new(NAME, problem));
+        }
         self.client.tls = tls;
-        self
+        Ok(self)
     }
 
     fn subject(&self) -> String {
@@ -218,6 +226,7 @@ mod tests {
             check().header_contains("a b", "hunter2"),
             check().max_body_bytes(usize::MAX),
             check().redirects(21),
+            check().tls(Tls::not_verified()),
         ] {
             let error = refused.unwrap_err().to_string();
             assert!(

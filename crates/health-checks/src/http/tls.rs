@@ -35,8 +35,8 @@ const NAME: &str = "tls";
 /// use health_checks::http::{HttpCheck, Tls};
 ///
 /// let tls = Tls::default();
-/// let api = HttpCheck::new("https://api.example.com/health")?.tls(tls.clone());
-/// let shop = HttpCheck::new("https://shop.example.com/health")?.tls(tls);
+/// let api = HttpCheck::new("https://api.example.com/health")?.tls(tls.clone())?;
+/// let shop = HttpCheck::new("https://shop.example.com/health")?.tls(tls)?;
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[derive(Clone)]
