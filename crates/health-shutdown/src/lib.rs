@@ -75,6 +75,7 @@ mod extension;
 mod log;
 mod output;
 mod plan;
+#[cfg(feature = "process")]
 mod process;
 mod progress;
 mod report;
@@ -97,6 +98,8 @@ pub use builder::ShutdownBuilder;
 pub use config::ShutdownConfig;
 pub use error::Error;
 pub use health_core::model::Phase;
+#[cfg(feature = "process")]
+pub use process::ChildProcess;
 pub use report::{
     EXIT_CRITICAL, EXIT_DEADLINE, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
 };

@@ -1,158 +1,128 @@
-//! A child process as a step: SIGTERM asks it to end, SIGKILL follows at the deadline.
+//! A child process as a step: SIGTERM asks it to exit, SIGKILL follows at the deadline.
 
 use std::io;
 use std::process::ExitStatus;
 
-#[cfg(unix)]
-use nix::errno::Errno;
-#[cfg(unix)]
-use nix::sys::signal::{Signal, kill, killpg};
-#[cfg(unix)]
-use nix::unistd::{Pid, getpgid};
-use tokio::process::Child;
+use process_wrap::tokio::{ChildWrapper, CommandWrap};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
 
 use crate::step::{Step, StepContext, StepError};
 
-/// How often to check whether a process group has ended. The system sends no notification.
-#[cfg(unix)]
-const GROUP_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
-
 impl Step {
-    /// Sends SIGTERM to a child process and waits for its end; SIGKILL follows at the deadline. On Windows
-    /// the child is killed at once.
+    /// Sends SIGTERM to a child's process group, and waits for all its processes; SIGKILL follows at the
+    /// deadline. On Windows they are killed at once.
     ///
-    /// The step succeeds if the child exits with 0 or because of the SIGTERM. If the child leads a process
-    /// group, both signals go to the whole group, and the step waits for all its processes.
+    /// The step succeeds if the child exits with 0 or because of the SIGTERM. If the step is skipped,
+    /// aborted or dropped, the group is killed.
     ///
-    /// The child does not outlive its step: if the step is skipped or aborted, or it is dropped, the
-    /// child is killed.
+    /// # Examples
     ///
     /// ```no_run
-    /// use health_shutdown::Step;
+    /// use health_shutdown::{ChildProcess, Step};
+    ///
     /// let mut command = tokio::process::Command::new("sh");
-    /// let child = command.args(["-c", "producer | consumer"]).process_group(0).spawn()?;
-    /// let step = Step::process("pipeline", child);
+    /// command.args(["-c", "producer | consumer"]);
+    /// let step = Step::process("pipeline", ChildProcess::spawn(command)?);
     /// # Ok::<(), std::io::Error>(())
     /// ```
-    pub fn process(name: impl Into<String>, child: Child) -> Self {
-        let process = Process::new(child);
-        Self::new(name, |cx| process.stop(cx))
+    pub fn process(name: impl Into<String>, child: ChildProcess) -> Self {
+        Self::new(name, |cx| child.stop(cx))
     }
 }
 
-/// A child process that is killed when it is dropped.
-struct Process {
-    child: Child,
-    /// The process group that the child leads.
-    #[cfg(unix)]
-    group: Option<Pid>,
+/// A child in its own process group (on Windows, a job object), for [`Step::process`].
+///
+/// Dropping it kills the group. The group does not receive the terminal's Ctrl-C, and cannot read from
+/// the terminal. In a container, run the service under an init process, such as `tini` or
+/// `docker run --init`, which reaps orphaned processes.
+#[derive(Debug)]
+#[must_use = "dropping it kills the process"]
+pub struct ChildProcess {
+    /// The child's stdin, if it is piped.
+    pub stdin: Option<ChildStdin>,
+    /// The child's stdout, if it is piped.
+    pub stdout: Option<ChildStdout>,
+    /// The child's stderr, if it is piped.
+    pub stderr: Option<ChildStderr>,
+    group: Box<dyn ChildWrapper>,
+    /// The system may reuse the id of a group that has exited.
+    has_exited: bool,
 }
 
-impl Process {
+impl ChildProcess {
+    /// Starts `command`. Must be called within a tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// The program cannot be started.
+    pub fn spawn(command: Command) -> io::Result<Self> {
+        let mut command = CommandWrap::from(command);
+        #[cfg(unix)]
+        command.wrap(process_wrap::tokio::ProcessGroup::leader());
+        #[cfg(windows)]
+        command.wrap(process_wrap::tokio::JobObject);
+        let mut group = command.spawn()?;
+        Ok(Self {
+            stdin: group.stdin().take(),
+            stdout: group.stdout().take(),
+            stderr: group.stderr().take(),
+            group,
+            has_exited: false,
+        })
+    }
+
     async fn stop(mut self, cx: StepContext) -> Result<(), StepError> {
-        self.terminate()?;
-        let ended = cx.token().run_until_cancelled(self.wait()).await;
-        match ended.transpose()? {
-            Some(status) if status.success() || ended_by_sigterm(status) => Ok(()),
-            Some(status) => Err(format!("the process ended with {status}").into()),
-            None => {
-                self.kill()?;
-                let status = self.child.wait().await?;
-                Err(format!("the process was killed at the deadline ({status})").into())
-            }
-        }
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // This fails if the process has ended.
-        let _ = self.kill();
-    }
-}
-
-#[cfg(unix)]
-impl Process {
-    fn new(child: Child) -> Self {
-        let pid = pid(&child);
-        let group = pid.filter(|pid| getpgid(Some(*pid)) == Ok(*pid));
-        Self { child, group }
-    }
-
-    fn terminate(&self) -> io::Result<()> {
-        let sent = match (self.group, pid(&self.child)) {
-            (Some(group), _) => killpg(group, Signal::SIGTERM),
-            (None, Some(pid)) => kill(pid, Signal::SIGTERM),
-            (None, None) => Ok(()),
+        // The child may be waiting for the end of its input.
+        self.stdin = None;
+        let Some(failure) = cx
+            .token()
+            .run_until_cancelled(self.terminate())
+            .await
+            .transpose()?
+        else {
+            self.group.start_kill()?;
+            let status = self.group.wait().await?;
+            return Err(format!("the process was killed at the deadline ({status})").into());
         };
-        ignore_missing(sent)
-    }
-
-    fn kill(&mut self) -> io::Result<()> {
-        match self.group {
-            Some(group) => ignore_missing(killpg(group, Signal::SIGKILL)),
-            None => self.child.start_kill(),
+        self.has_exited = true;
+        match failure {
+            Some(status) => Err(format!("the process ended with {status}").into()),
+            None => Ok(()),
         }
     }
 
-    /// Waits for the child and its group.
-    async fn wait(&mut self) -> io::Result<ExitStatus> {
-        let status = self.child.wait().await?;
-        while let Some(group) = self.group {
-            if killpg(group, None) == Err(Errno::ESRCH) {
-                // The system may give the number to another group from now on.
-                self.group = None;
-            } else {
-                tokio::time::sleep(GROUP_INTERVAL).await;
-            }
+    /// Stops the group, and waits for it. Returns the child's status if that is a failure.
+    #[cfg(unix)]
+    async fn terminate(&mut self) -> io::Result<Option<ExitStatus>> {
+        use std::os::unix::process::ExitStatusExt;
+
+        use nix::{libc::SIGTERM, sys::signal::killpg, unistd::Pid};
+
+        let id = self.group.id().map(|id| Pid::from_raw(id.cast_signed()));
+        // On macOS this fails if the child has exited. Other failures are reported at the deadline.
+        let _ = self.group.signal(SIGTERM);
+        let status = self.group.wait().await?;
+        // The system reports only the exits of direct children.
+        while id.is_some_and(|id| killpg(id, None).is_ok()) {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
-        Ok(status)
+        // A shell reports the signal of its child as 128 + its number.
+        let by_sigterm = status.signal() == Some(SIGTERM) || status.code() == Some(128 + SIGTERM);
+        Ok((!status.success() && !by_sigterm).then_some(status))
+    }
+
+    #[cfg(not(unix))]
+    async fn terminate(&mut self) -> io::Result<Option<ExitStatus>> {
+        self.group.start_kill()?;
+        self.group.wait().await.map(|_| None)
     }
 }
 
-/// The process id, unless the child has ended and its id may belong to another process.
-#[cfg(unix)]
-fn pid(child: &Child) -> Option<Pid> {
-    child.id().map(|id| Pid::from_raw(id.cast_signed()))
-}
-
-#[cfg(unix)]
-fn ignore_missing(result: nix::Result<()>) -> io::Result<()> {
-    match result {
-        Err(Errno::ESRCH) => Ok(()),
-        result => Ok(result?),
+impl Drop for ChildProcess {
+    fn drop(&mut self) {
+        if !self.has_exited {
+            // This fails if all processes have exited.
+            let _ = self.group.start_kill();
+        }
     }
-}
-
-#[cfg(unix)]
-fn ended_by_sigterm(status: ExitStatus) -> bool {
-    use std::os::unix::process::ExitStatusExt;
-
-    let signal = Signal::SIGTERM as i32;
-    // A shell reports the signal of its child as 128 + its number.
-    status.signal() == Some(signal) || status.code() == Some(128 + signal)
-}
-
-#[cfg(not(unix))]
-impl Process {
-    fn new(child: Child) -> Self {
-        Self { child }
-    }
-
-    fn terminate(&mut self) -> io::Result<()> {
-        self.kill()
-    }
-
-    fn kill(&mut self) -> io::Result<()> {
-        self.child.start_kill()
-    }
-
-    async fn wait(&mut self) -> io::Result<ExitStatus> {
-        self.child.wait().await
-    }
-}
-
-#[cfg(not(unix))]
-fn ended_by_sigterm(_status: ExitStatus) -> bool {
-    true
 }

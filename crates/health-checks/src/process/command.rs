@@ -37,18 +37,17 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 /// log if the command is not healthy. A command that writes more than 1 MiB is killed, and
 /// unhealthy.
 ///
-/// **Processes.** When the command ends, or shortly before the deadline, all processes that it
-/// started are killed: on Linux also those in their own group or session, as `timeout` and daemons
-/// create them, on other systems those in its process group. If the service is the first process of
-/// a container, it also reaps them. Other children of the service are not affected. A process that
-/// waits for a disk in the kernel cannot be killed; until it ends, the check times out and starts no
-/// other command. A process of another user, such as one that `sudo` leaves behind, can only be killed
-/// if the service is root. In a container without `/bin/sh`, a process that leaves its group and ends at
-/// once may remain as a zombie.
+/// **Processes.** The command runs in its own process group. The group is killed when the command
+/// exits, shortly before the deadline, and when the run is cancelled. A process that leaves the group,
+/// as daemons, `setsid` and `timeout` without `--foreground` do, keeps running; the check does not wait
+/// for it. A command that waits for a disk in the kernel, or runs as another user, cannot be killed.
+/// Until it exits, the check times out and starts no other command.
 ///
-/// **Environment.** It contains only `PATH` (of the service, or `/usr/local/bin:/usr/bin:/bin`),
-/// `LC_ALL=C`, `HEALTH_CHECKS_COMMAND`, which marks the processes of the command, and what `/bin/sh`
-/// adds, such as `PWD`. Stdin is empty.
+/// **Containers.** Run the service under an init process, such as `tini` or `docker run --init`. It
+/// reaps the processes that left the group, which would otherwise remain as zombies.
+///
+/// **Environment.** It contains only `PATH` (of the service, or `/usr/local/bin:/usr/bin:/bin`) and
+/// `LC_ALL=C`. Stdin is empty.
 ///
 /// Arguments and the values of variables are in no message, as they may be passwords. Other users of
 /// the machine can read the arguments of a running command, but not its environment.

@@ -1,19 +1,14 @@
-//! Runs a command in its own process group, and kills all processes that it started.
+//! Runs a command in its own process group, on a dedicated thread: starting and reaping it may block.
 
 use std::io;
-use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::Builder;
 
-use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, WaitStatus, kill_process_group, waitid,
-    waitpgid,
-};
+use process_wrap::std::{ChildWrapper, CommandWrap, ProcessGroup};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use super::descendants::Descendants;
 use super::program::StartError;
 use super::streams::{self, CapturedOutput};
 
@@ -26,18 +21,24 @@ pub(super) enum Exit {
     Lost,
 }
 
-/// A command that has ended. The processes that it started are killed, and reaped if they became
-/// children of this process.
+impl From<ExitStatus> for Exit {
+    fn from(status: ExitStatus) -> Self {
+        let signal = status.signal().map_or(Self::Lost, Self::Signal);
+        status.code().map_or(signal, Self::Code)
+    }
+}
+
+/// A command that has exited, and whose process group was killed.
 #[derive(Debug)]
 pub(super) struct FinishedCommand {
     pub(super) exit: Exit,
     pub(super) output: io::Result<CapturedOutput>,
 }
 
-/// A running command. Dropping this kills it and the processes that it started.
+/// A running command. Dropping this kills its process group.
 #[derive(Debug)]
 pub(super) struct RunningCommand {
-    group: Arc<ProcessGroup>,
+    group: Arc<Mutex<Group>>,
     ended: oneshot::Receiver<Result<FinishedCommand, StartError>>,
 }
 
@@ -49,7 +50,7 @@ impl RunningCommand {
         build: impl FnOnce() -> Result<Command, StartError> + Send + 'static,
         permit: OwnedSemaphorePermit,
     ) -> Result<Self, StartError> {
-        let group = Arc::new(ProcessGroup::default());
+        let group = Arc::default();
         let (sender, ended) = oneshot::channel();
         let owned = Arc::clone(&group);
         Builder::new()
@@ -69,138 +70,63 @@ impl RunningCommand {
         (&mut self.ended).await.ok()
     }
 
-    /// Kills the command and the processes that it started, also if it is still starting.
+    /// Kills the process group, also if the command is still starting.
     pub(super) fn kill(&self) {
-        self.group.kill();
+        lock(&self.group).kill();
     }
 }
 
 impl Drop for RunningCommand {
     fn drop(&mut self) {
-        self.group.kill();
+        self.kill();
     }
 }
 
+/// The run kills the group directly, because the service may exit before the command's thread wakes.
 #[derive(Debug, Default)]
-enum State {
-    #[default]
-    Starting,
-    /// The command is killed as soon as it has started.
-    Cancelled,
-    Running(Pid, Arc<Descendants>),
-    Ended,
+struct Group {
+    /// `None` before the start, and once the group's id may be reused.
+    child: Option<Box<dyn ChildWrapper>>,
+    is_killed: bool,
 }
 
-#[derive(Debug, Default)]
-struct ProcessGroup(Mutex<State>);
-
-impl ProcessGroup {
-    fn kill(&self) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*state {
-            State::Starting => *state = State::Cancelled,
-            State::Running(leader, descendants) => {
-                kill_group(*leader);
-                // Killed here and not by the thread of the command, because this process may end
-                // before that thread runs.
-                descendants.kill();
-            }
-            State::Cancelled | State::Ended => {}
+impl Group {
+    fn kill(&mut self) {
+        self.is_killed = true;
+        if let Some(child) = &mut self.child {
+            // This fails if all processes have exited.
+            let _ = child.start_kill();
         }
     }
 
-    fn started(&self, leader: Pid, descendants: Arc<Descendants>) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if matches!(*state, State::Cancelled) {
-            kill_group(leader);
-        }
-        *state = State::Running(leader, descendants);
-    }
-
-    /// Must be called before the command is reaped. After that its pid may be reused, and another process
-    /// would get the signal.
-    fn ended(&self, leader: Pid) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        kill_group(leader);
-        *state = State::Ended;
+    /// Whether the command itself is running, and may continue.
+    fn is_running(&mut self) -> bool {
+        let status = self.child.as_mut().map(|it| it.inner_mut().try_wait());
+        !self.is_killed && matches!(status, Some(Ok(None)))
     }
 }
 
-fn kill_group(leader: Pid) {
-    // The processes may have ended.
-    let _ = kill_process_group(leader, Signal::KILL);
+fn lock(group: &Mutex<Group>) -> MutexGuard<'_, Group> {
+    group.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Blocks until the command has ended.
-fn run(command: Command, group: &Arc<ProcessGroup>) -> Result<FinishedCommand, StartError> {
-    let program = Path::new(command.get_program()).to_owned();
-    let (end_reader, end_writer) = io::pipe().map_err(StartError::Pipe)?;
-    let (mut child, descendants) = Descendants::spawn(command, |command| {
-        command
-            .process_group(0)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-    })
-    .map_err(|source| StartError::Spawn { program, source })?;
-    let leader = Pid::from_child(&child);
-    let descendants = Arc::new(descendants);
-    group.started(leader, Arc::clone(&descendants));
-    let observed = Arc::clone(group);
-    let watcher = Builder::new()
-        .name("health-command-end".to_owned())
-        .spawn(move || {
-            wait_for_end(leader);
-            observed.ended(leader);
-            drop(end_writer);
-        });
-    let watcher = match watcher {
-        Ok(watcher) => watcher,
-        Err(error) => {
-            group.kill();
-            reap(leader, &descendants);
-            return Err(StartError::Thread(error));
-        }
-    };
-    let output = streams::read(child.stdout.take(), child.stderr.take(), &end_reader);
-    if !matches!(
-        &output,
-        Ok(CapturedOutput {
-            is_too_long: false,
-            ..
-        })
-    ) {
-        group.kill();
-    }
-    let _ = watcher.join();
-    let exit = reap(leader, &descendants);
+/// Blocks until the command has exited.
+fn run(mut command: Command, group: &Mutex<Group>) -> Result<FinishedCommand, StartError> {
+    let program = command.get_program().into();
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = CommandWrap::from(command)
+        .wrap(ProcessGroup::leader())
+        .spawn()
+        .map_err(|source| StartError::Spawn { program, source })?;
+    let (stdout, stderr) = (child.stdout().take(), child.stderr().take());
+    lock(group).child = Some(child);
+    let output = streams::read(stdout, stderr, || lock(group).is_running());
+    lock(group).kill();
+    let child = lock(group).child.take();
+    let status = child.and_then(|mut child| child.wait().ok());
+    let exit = status.map_or(Exit::Lost, Exit::from);
     Ok(FinishedCommand { exit, output })
-}
-
-/// Waits until the leader has ended, without reaping it.
-fn wait_for_end(leader: Pid) {
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-    while let Err(rustix::io::Errno::INTR) = waitid(WaitId::Pid(leader), options) {}
-}
-
-/// Kills the processes that the command started, reaps those that became children of this process,
-/// and then the command itself.
-fn reap(leader: Pid, descendants: &Descendants) -> Exit {
-    descendants.kill();
-    descendants.reap();
-    let mut exit = Exit::Lost;
-    loop {
-        match waitpgid(leader, WaitOptions::empty()) {
-            Ok(Some((pid, status))) if pid == leader => exit = decode_status(status),
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(_) => return exit,
-        }
-    }
-}
-
-fn decode_status(status: WaitStatus) -> Exit {
-    match (status.exit_status(), status.terminating_signal()) {
-        (Some(code), _) => Exit::Code(code),
-        (None, Some(signal)) => Exit::Signal(signal),
-        (None, None) => Exit::Lost,
-    }
 }

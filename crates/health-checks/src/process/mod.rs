@@ -2,8 +2,6 @@
 #![cfg(unix)]
 
 mod command;
-#[cfg_attr(not(target_os = "linux"), path = "no_descendants.rs")]
-mod descendants;
 mod group;
 mod perfdata;
 mod plugin;

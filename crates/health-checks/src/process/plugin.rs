@@ -74,9 +74,7 @@ pub(super) fn not_started(program: &str, error: StartError) -> Outcome {
             }
             _ => "cannot be started; the log says why",
         },
-        StartError::Thread(_) | StartError::Pipe(_) => {
-            "cannot be started; the service has used up its threads or descriptors"
-        }
+        StartError::Thread(_) => "cannot be started; the service has used up its threads",
     };
     Outcome::unhealthy(format!("{program}: {advice}")).with_error(error)
 }
@@ -303,7 +301,6 @@ mod tests {
             (spawn(io::ErrorKind::PermissionDenied), "permissions"),
             (spawn(io::ErrorKind::Other), "the log says why"),
             (StartError::Thread(io::Error::other("x")), "threads"),
-            (StartError::Pipe(io::Error::other("x")), "descriptors"),
         ] {
             let outcome = not_started("p", error);
             assert_eq!(outcome.status(), Status::Unhealthy);

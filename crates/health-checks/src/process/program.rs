@@ -20,8 +20,6 @@ pub(super) enum StartError {
     Spawn { program: PathBuf, source: io::Error },
     #[error("no thread for the command: {0}")]
     Thread(io::Error),
-    #[error("no pipe for the command: {0}")]
-    Pipe(io::Error),
 }
 
 /// The file of `program`, which is an absolute path or a name to be found in `path`. May block for as

@@ -133,28 +133,29 @@ async fn a_thread_may_block() {
     assert_eq!(report.result, Some(StepResult::Aborted));
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "process"))]
 mod processes {
     use std::process::Stdio;
 
+    use health_shutdown::ChildProcess;
     use health_testkit::harness::eventually;
     use tokio::io::AsyncReadExt;
-    use tokio::process::{Child, Command};
+    use tokio::process::Command;
 
     use super::*;
 
-    /// Starts a shell script that prints its process id. In a group, another shell is its parent, which ends
+    /// Starts a shell script that prints its process id. If nested, another shell is its parent, which ends
     /// at once when it gets a SIGTERM.
-    async fn start(script: &str, in_group: bool) -> (Child, u32) {
+    async fn start(script: &str, is_nested: bool) -> (ChildProcess, u32) {
         let mut command = Command::new("sh");
-        if in_group {
+        if is_nested {
             let parent = "sh -c \"$0\" & wait";
-            command.args(["-c", parent, script]).process_group(0);
+            command.args(["-c", parent, script]);
         } else {
             command.args(["-c", script]);
         }
         command.stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        let mut child = ChildProcess::spawn(command).unwrap();
         let stdout = child.stdout.as_mut().unwrap();
         let mut line = String::new();
         while !line.ends_with('\n') {
@@ -175,7 +176,7 @@ mod processes {
 
     #[tokio::test]
     async fn a_process_is_asked_to_end_and_killed_at_the_deadline() {
-        for (on_sigterm, in_group, deadline, expected) in [
+        for (on_sigterm, is_nested, deadline, expected) in [
             ("trap - TERM", false, 24_000, StepResult::Done),
             ("trap 'exit 0' TERM", false, 24_000, StepResult::Done),
             ("trap 'exit 3' TERM", false, 24_000, StepResult::Failed),
@@ -184,7 +185,7 @@ mod processes {
             ("trap '' TERM", true, 200, StepResult::Failed),
         ] {
             let script = format!("{on_sigterm}; echo $$; while :; do sleep 0.01; done");
-            let (child, pid) = start(&script, in_group).await;
+            let (child, pid) = start(&script, is_nested).await;
             let report = run(Step::process("child", child).deadline(millis(deadline))).await;
             assert_eq!(report.result, Some(expected), "{script}: {report:?}");
             until_gone(pid).await;
@@ -193,12 +194,12 @@ mod processes {
 
     #[tokio::test]
     async fn a_process_does_not_outlive_its_step() {
-        let (child, pid) = start("echo $$; exec sleep 1000", false).await;
+        let (child, pid) = start("echo $$; exec sleep 1000", true).await;
         drop(Step::process("child", child));
         until_gone(pid).await;
 
-        let (mut child, _) = start("echo $$", false).await;
-        child.wait().await.unwrap();
+        let (child, pid) = start("echo $$", false).await;
+        until_gone(pid).await;
         let report = run(Step::process("child", child)).await;
         assert_eq!(report.result, Some(StepResult::Done));
     }

@@ -1,21 +1,19 @@
-//! Commands leave no processes behind, however they end.
+//! Commands leave no process of their group behind, however they end.
 //!
 //! Each test runs in a process of its own, whose children are counted.
 
 use std::fs;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use health_checks::process::CommandCheck;
 use health_core::{CheckStatus, Health, Registration, model::Cause};
 use tempfile::TempDir;
-use tokio::task::JoinSet;
 
 use crate::harness::{
-    Monitored, alone, alone_in_container, alone_without_kill, descriptors, eventually, leak_runs,
-    pass, resident_bytes, result, until,
+    Monitored, alone, alone_in_container, alone_without_kill, descriptors, leak_runs, pass,
+    resident_bytes, result, until,
 };
 use crate::support::block_on;
 
@@ -153,86 +151,16 @@ fn processes_that_a_command_leaves_are_killed_and_delay_nothing() {
     );
 }
 
-/// Commands whose processes leave their process group.
-const DETACHING_COMMANDS: [&str; 6] = [
-    "timeout 600 sleep 600 &",
-    "timeout 0.1 sh -c 'sleep 600 & sleep 600'",
-    "setsid true &",
-    "(setsid sh -c 'sleep 600 & sleep 600' &)",
-    "(setsid env -i sh -c 'sleep 600 & sleep 0.01 &') &",
-    "timeout 600 setsid timeout 600 sleep 600 &",
-];
-
-/// Runs commands whose processes leave the group, and asserts that all of them are ended. Two
-/// children of the service itself must not be killed or reaped: one that has ended, and one that
-/// runs.
-async fn assert_kills_detached_processes() {
-    let mut ended = Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap();
-    let mut alive = Command::new("sleep")
-        .arg("600")
-        .process_group(0)
-        .spawn()
-        .unwrap();
-    let own = [ended.id(), alive.id()].map(|id| id.to_string());
-    let foreign = || {
-        let own = |stat: &String| own.iter().any(|id| stat.starts_with(&format!("{id} ")));
-        children().into_iter().find(|stat| !own(stat))
-    };
-    // The command ends after its processes have left the group, before that, or not in time.
-    for (last, seconds, cause) in [
-        ("sleep 0.2; exit 1", 60, Cause::Reported),
-        ("exit 1", 60, Cause::Reported),
-        ("sleep 600", 1, Cause::Timeout),
-    ] {
-        let runs = DETACHING_COMMANDS
-            .map(|command| assert_kills_descendants(format!("{command}\n{last}"), seconds, cause));
-        JoinSet::from_iter(runs).join_all().await;
-        eventually("all orphans to be reaped", &foreign).await;
-    }
-    assert_eq!(ended.wait().unwrap().code(), Some(7));
-    assert!(alive.try_wait().unwrap().is_none());
-    alive.kill().unwrap();
-    alive.wait().unwrap();
-}
-
-/// Runs a script, and waits until all processes that it started have ended.
-async fn assert_kills_descendants(text: String, timeout_seconds: u64, cause: Cause) {
-    let directory = TempDir::new().unwrap();
-    // All processes of the command inherit the open file.
-    let file = directory.path().join("inherited");
-    let check = script(&format!("exec 3> {}\n{text}", file.display()));
-    let state = result(check.timeout(Duration::from_secs(timeout_seconds))).await;
-    assert_eq!(state.cause, cause, "{text}: {state:?}");
-    let remaining = || (!holders(&file).is_empty()).then_some(&text);
-    eventually("the end of all descendants", remaining).await;
-}
-
-/// The processes that have this file open.
-fn holders(file: &Path) -> Vec<PathBuf> {
-    let processes = fs::read_dir("/proc").unwrap().flatten();
-    let open = processes.flat_map(|process| fs::read_dir(process.path().join("fd")));
-    open.flatten()
-        .flatten()
-        .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
-        .filter(|open| open == file)
-        .collect()
-}
-
 #[test]
-fn processes_that_leave_the_group_are_ended() {
-    in_own_process(
-        "processes_that_leave_the_group_are_ended",
-        assert_kills_detached_processes,
-    );
-}
-
-#[test]
-fn the_first_process_of_a_container_reaps_the_processes_of_commands() {
+fn the_first_process_of_a_container_reaps_the_group_and_no_other_child() {
     const TEST: &str =
-        "process::cleanup::the_first_process_of_a_container_reaps_the_processes_of_commands";
+        "process::cleanup::the_first_process_of_a_container_reaps_the_group_and_no_other_child";
     alone_in_container(TEST, || {
         assert_eq!(std::process::id(), 1);
-        block_on(assert_kills_detached_processes());
+        let mut other = Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap();
+        let state = block_on(result(script("sleep 600 & (sleep 600 &); echo fine")));
+        assert_eq!(state.message, "fine");
+        assert_eq!(other.wait().unwrap().code(), Some(7));
         assert!(children().is_empty(), "{:?}", children());
     });
 }

@@ -90,7 +90,7 @@ async fn only_the_given_environment_is_passed() {
     // The shell sets some variables itself.
     let state = result(script(names)).await;
     let names = state.message.trim_end();
-    assert_eq!(names, "HEALTH_CHECKS_COMMAND LC_ALL PATH PWD");
+    assert_eq!(names, "LC_ALL PATH PWD");
     let given = script("echo $A $LC_ALL $PWD; cat")
         .env("A", "b")
         .and_then(|check| check.env("LC_ALL", "C.UTF-8"))
