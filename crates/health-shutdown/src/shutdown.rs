@@ -1,7 +1,6 @@
 //! The handle on the shutdown of a service.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use health_core::model::Phase;
@@ -156,21 +155,6 @@ impl Shutdown {
     /// The report so far; `None` before a shutdown begins.
     pub fn report(&self) -> Option<ShutdownReport> {
         self.inner.begun.get().map(|progress| progress.report())
-    }
-
-    /// How many failures of critical checks and workers were confirmed, in a dry run or not.
-    pub fn critical_failures(&self) -> u64 {
-        self.inner.critical.confirmed.load(Ordering::Relaxed)
-    }
-
-    /// How many critical failures were only logged, in a dry run.
-    pub fn dry_runs(&self) -> u64 {
-        self.inner.critical.dry_runs.load(Ordering::Relaxed)
-    }
-
-    /// How often a guard vetoed a shutdown.
-    pub fn vetoes(&self) -> u64 {
-        self.inner.critical.vetoes.load(Ordering::Relaxed)
     }
 }
 

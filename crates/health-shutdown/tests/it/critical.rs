@@ -13,7 +13,7 @@ use health_core::{
 };
 use health_shutdown::{CriticalPolicy, Reason, Shutdown};
 
-use crate::journal::in_process;
+use crate::journal::{counter, in_process};
 use crate::log::VetoingGuard;
 use crate::secs;
 
@@ -113,7 +113,7 @@ async fn other_failures_begin_no_shutdown() {
         let (health, shutdown) = failing(registration, policy);
         health.start().unwrap();
         assert_eq!(begins_within(&shutdown, secs(500)).await, None, "{what}");
-        assert_eq!(shutdown.critical_failures(), 0, "{what}");
+        assert_eq!(counter(&health, "critical_failures"), 0, "{what}");
         health.stop().await;
     }
 }
@@ -135,7 +135,7 @@ async fn a_check_that_recovers_in_time_begins_no_shutdown() {
         tokio::time::sleep(secs(2)).await;
     }
     assert!(!shutdown.is_announced());
-    assert_eq!(shutdown.critical_failures(), 0);
+    assert_eq!(counter(&health, "critical_failures"), 0);
 }
 
 /// The check has recovered since its last scheduled run.
@@ -161,7 +161,13 @@ async fn a_dry_run_counts_a_failure_once() {
     let (health, shutdown) = failing(Registration::critical, policy().dry_run());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(1_000)).await, None);
-    assert_eq!((shutdown.critical_failures(), shutdown.dry_runs()), (1, 1));
+    assert_eq!(
+        (
+            counter(&health, "critical_failures"),
+            counter(&health, "dry_runs")
+        ),
+        (1, 1)
+    );
 }
 
 /// A guard that calls a closure with the number of the call, from 0. It hangs if the closure
@@ -201,10 +207,10 @@ async fn a_veto_a_panic_and_silence_keep_the_node_running() {
         let begun = begins_within(&shutdown, secs(120)).await;
         assert_eq!(begun.is_some(), begins, "{what}");
         assert!(
-            (3..20).contains(&shutdown.vetoes()),
+            (3..20).contains(&counter(&health, "vetoes")),
             "{what}: retried with backoff"
         );
-        assert_eq!(shutdown.critical_failures(), 1, "{what}");
+        assert_eq!(counter(&health, "critical_failures"), 1, "{what}");
         assert!(!health.verdict(health_core::Probe::Ready).passing, "{what}");
         health.stop().await;
     }
@@ -225,9 +231,9 @@ async fn the_task_ends_with_the_last_handle_and_when_a_shutdown_begins() {
         assert!(weak.upgrade().is_some());
         if begins {
             shutdown.request("a test");
-            let vetoes = shutdown.vetoes();
+            let vetoes = counter(&health, "vetoes");
             tokio::time::sleep(secs(1_000)).await;
-            assert_eq!(shutdown.vetoes(), vetoes);
+            assert_eq!(counter(&health, "vetoes"), vetoes);
         }
         drop(shutdown);
         tokio::time::sleep(secs(2)).await;

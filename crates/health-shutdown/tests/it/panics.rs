@@ -14,7 +14,7 @@ use health_core::{
 use health_shutdown::{CriticalPolicy, Phase, Reason, Step};
 use health_testkit::harness::{alone, eventually};
 
-use crate::journal::in_process;
+use crate::journal::{counter, in_process};
 
 /// Panics, with the return type of a check or step.
 fn panics(message: &str) {
@@ -61,7 +61,7 @@ async fn process_with_a_panic_hook() {
         let happened = [
             panicked("async"),
             panicked("blocking"),
-            shutdown.vetoes() > 0,
+            counter(&health, "vetoes") > 0,
         ];
         happened.contains(&false).then_some(happened)
     })

@@ -7,7 +7,7 @@ use health_shutdown::Worker;
 use tokio::time::{sleep, timeout};
 
 use crate::critical::{VetoingExtension, policy};
-use crate::journal::{in_process, running};
+use crate::journal::{counter, in_process, running};
 use crate::secs;
 
 #[tokio::test(start_paused = true)]
@@ -29,7 +29,11 @@ async fn a_failed_worker_gives_exit_code_70() {
         };
         shutdown.spawn_worker("ingest", secs(20), work).unwrap();
         let report = shutdown.run().await;
-        assert_eq!((report.exit_code(), shutdown.vetoes()), (70, 0), "{report}");
+        assert_eq!(
+            (report.exit_code(), counter(&health, "vetoes")),
+            (70, 0),
+            "{report}"
+        );
         let expected = format!("worker `ingest` {how}");
         assert!(report.reason.detail().starts_with(&expected), "{report}");
         assert_eq!(report.steps[0].elapsed, Some(secs(0)), "no wait for it");
