@@ -3,7 +3,6 @@
 pub(crate) mod runner;
 pub(crate) mod tasks;
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -56,7 +55,7 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(identity: Identity, redaction: Redaction) -> Self {
         let mut engine = Engine::new(identity, clock::wall());
-        engine.seed = RandomState::new().hash_one(());
+        engine.seed = fastrand::u64(..);
         let (events, _) = broadcast::channel(EVENT_BACKLOG);
         Self {
             verdicts: ArcSwap::from_pointee(engine.verdicts()),

@@ -1,7 +1,5 @@
 //! etcd as a key-value store for `KeyValueCheck`.
 
-use std::hash::{BuildHasher, RandomState};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
@@ -26,9 +24,6 @@ pub struct EtcdKeyValue {
 /// Chooses the ids of leases.
 #[derive(Debug, Default)]
 struct Leases {
-    /// The keys of a hasher are the only source of randomness in `std`.
-    random: RandomState,
-    counter: AtomicU64,
     /// The key that was put last, and its lease.
     last: Mutex<Option<(String, i64)>>,
 }
@@ -37,11 +32,8 @@ impl Leases {
     /// The id of a new lease for `key`. It is chosen here, so that the lease can be revoked even if
     /// the answer to its grant is lost.
     fn next(&self, key: &str) -> i64 {
-        let counter = self.counter.fetch_add(1, Ordering::Relaxed);
         // etcd accepts ids from 1 up.
-        let lease = i64::try_from(self.random.hash_one(counter) >> 1)
-            .unwrap_or(0)
-            .max(1);
+        let lease = fastrand::i64(1..);
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((key.to_owned(), lease));
         lease
     }

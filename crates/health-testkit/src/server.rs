@@ -5,7 +5,6 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -216,18 +215,11 @@ fn wait_until_ready(child: &mut Child, port: u16, is_ready: IsReady) -> bool {
 /// It is below the ports that the kernel assigns (from 32768 up), so that no connection and no
 /// listener on port 0 takes it before the server does.
 pub fn free_port() -> u16 {
-    const FIRST: u32 = 10_000;
-    const COUNT: u32 = 20_000;
-    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     /// A UDP socket with this address reserves the port. It remains free at 127.0.0.1.
     const RESERVED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
     static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
     loop {
-        // Processes that run at the same time begin at different ports.
-        let next = std::process::id()
-            .wrapping_mul(97)
-            .wrapping_add(ATTEMPTS.fetch_add(1, Ordering::Relaxed));
-        let port = u16::try_from(FIRST + next % COUNT).unwrap();
+        let port = fastrand::u16(10_000..30_000);
         if let Ok(reservation) = UdpSocket::bind((RESERVED, port))
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
         {

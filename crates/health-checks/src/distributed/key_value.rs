@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::AdapterError;
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
-use super::token::{Comparison, TokenGenerator, compare};
+use super::token::{self, Comparison, compare};
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
@@ -185,7 +185,6 @@ impl From<KeyValueCheck> for Registration {
     fn from(check: KeyValueCheck) -> Self {
         let runner = KeyValueRunner {
             check,
-            tokens: TokenGenerator::default(),
             leftover: Mutex::default(),
         };
         Registration::new(NAME, runner)
@@ -199,7 +198,6 @@ health_core::registration_options!(KeyValueCheck);
 
 struct KeyValueRunner {
     check: KeyValueCheck,
-    tokens: TokenGenerator,
     /// A key that may exist. It must be deleted before another is put.
     leftover: Mutex<Option<String>>,
 }
@@ -267,7 +265,7 @@ impl KeyValueRunner {
         reads: &mut u32,
     ) -> Result<Duration, RoundTripError> {
         let store = &self.check.store;
-        let (key, token) = (self.key(), self.tokens.token());
+        let (key, token) = (self.key(), token::generate());
         // Set before the put, because this future may be dropped during it.
         *self.leftover() = Some(key.clone());
         let sent = clock::instant();

@@ -12,7 +12,7 @@ use tokio::time::timeout_at;
 
 use super::AdapterError;
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
-use super::token::{Comparison, TokenGenerator, compare};
+use super::token::{self, Comparison, compare};
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
@@ -192,11 +192,7 @@ impl PubSubCheck {
 
 impl From<PubSubCheck> for Registration {
     fn from(check: PubSubCheck) -> Self {
-        let runner = PubSubRunner {
-            check,
-            tokens: TokenGenerator::default(),
-        };
-        Registration::new(NAME, runner)
+        Registration::new(NAME, check)
             .description("publishes a message and waits for it")
             .interval(Duration::from_mins(1))
             .timeout(Duration::from_secs(15))
@@ -211,17 +207,12 @@ struct Arrival {
     is_duplicate: bool,
 }
 
-struct PubSubRunner {
-    check: PubSubCheck,
-    tokens: TokenGenerator,
-}
-
 #[async_trait]
-impl Check for PubSubRunner {
+impl Check for PubSubCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let started = clock::instant();
         let last = clock::before(started, cx.deadline(), CLOSE_TIME_DIVISOR);
-        let wait = started.checked_add(self.check.wait);
+        let wait = started.checked_add(self.wait);
         let deadline = Deadline {
             started,
             at: wait.map_or(last, |wait| last.min(wait)),
@@ -231,7 +222,7 @@ impl Check for PubSubRunner {
             at: clock::before(started, cx.deadline(), clock::ONE_TWENTIETH),
         };
         let mut others = 0;
-        let subscribing = self.check.pub_sub.subscribe(&self.check.topic);
+        let subscribing = self.pub_sub.subscribe(&self.topic);
         // The subscription ends with the run, also if the run is dropped.
         let (result, close_error) =
             match deadline.limit(RoundTripStep::Subscribe, subscribing).await {
@@ -243,7 +234,7 @@ impl Check for PubSubRunner {
                 }
                 Err(failure) => (Err(failure), None),
             };
-        let outcome = self.check.outcome(&result, close_error.is_none());
+        let outcome = self.outcome(&result, close_error.is_none());
         let latency = result.as_ref().ok().map(|arrival| arrival.latency);
         let failures = result.err().into_iter().chain(close_error);
         finish(
@@ -254,7 +245,7 @@ impl Check for PubSubRunner {
     }
 }
 
-impl PubSubRunner {
+impl PubSubCheck {
     /// Sends a message and receives it. Counts other messages in `others`.
     async fn send(
         &self,
@@ -262,10 +253,9 @@ impl PubSubRunner {
         deadline: Deadline,
         others: &mut u64,
     ) -> Result<Arrival, RoundTripError> {
-        let check = &self.check;
-        let token = self.tokens.token();
+        let token = token::generate();
         let sent = clock::instant();
-        let publishing = check.pub_sub.publish(&check.topic, token.as_bytes());
+        let publishing = self.pub_sub.publish(&self.topic, token.as_bytes());
         deadline.limit(RoundTripStep::Publish, publishing).await?;
         let listening = listen(messages, token.as_bytes(), others);
         timeout_at(deadline.at.into(), listening)
@@ -273,11 +263,11 @@ impl PubSubRunner {
             .unwrap_or_else(|_elapsed| Err(deadline.missed(RoundTripStep::Wait)))?;
         let now = clock::instant();
         let again = listen(messages, token.as_bytes(), others);
-        let again = if check.linger.is_zero() {
+        let again = if self.linger.is_zero() {
             // A timer with a duration of zero would still wait for its next tick.
             now_or_never(again).await
         } else {
-            let end = now.checked_add(check.linger);
+            let end = now.checked_add(self.linger);
             let end = end.map_or(deadline.at, |end| end.min(deadline.at));
             timeout_at(end.into(), again).await.ok()
         };

@@ -1,21 +1,9 @@
 //! The unique message or value of a run, with a checksum. It detects accidental changes, not attacks.
 
-use std::fmt::Write as _;
-use std::hash::{BuildHasher, DefaultHasher, Hasher, RandomState};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::hash::{DefaultHasher, Hasher};
 
 /// The prefix of every token.
 const MAGIC: &str = "health-probe ";
-/// Words of 16 hexadecimal digits before the checksum.
-const WORDS: u64 = 4;
-
-/// Generates tokens that are unique across processes.
-#[derive(Debug, Default)]
-pub(super) struct TokenGenerator {
-    /// Its keys come from the operating system's randomness.
-    random: RandomState,
-    generated: AtomicU64,
-}
 
 /// How received bytes compare with the token that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,24 +18,14 @@ pub(super) enum Comparison {
     NoToken,
 }
 
-impl TokenGenerator {
-    /// The next token: ASCII, always of the same length.
-    pub(super) fn token(&self) -> String {
-        let generated = self.generated.fetch_add(1, Ordering::Relaxed);
-        let mut token = String::from(MAGIC);
-        for word in 0..WORDS {
-            // Writing to a string cannot fail.
-            let _ = write!(token, "{:016x}", self.random.hash_one((generated, word)));
-        }
-        token += &checksum(token.as_bytes());
-        token
-    }
-
-    /// A short unique name.
-    pub(super) fn id(&self) -> String {
-        let generated = self.generated.fetch_add(1, Ordering::Relaxed);
-        format!("{:016x}", self.random.hash_one((generated, WORDS)))
-    }
+/// Generates a random token: ASCII, always of the same length.
+pub(super) fn generate() -> String {
+    let body = format!(
+        "{MAGIC}{:032x}{:032x}",
+        fastrand::u128(..),
+        fastrand::u128(..)
+    );
+    format!("{body}{}", checksum(body.as_bytes()))
 }
 
 /// Compares what was received with the token that was sent.
@@ -86,8 +64,7 @@ mod tests {
 
     #[test]
     fn received_bytes_are_compared() {
-        let tokens = TokenGenerator::default();
-        let sent = tokens.token().into_bytes();
+        let sent = generate().into_bytes();
         let flipped = |at: usize| {
             let mut bytes = sent.clone();
             bytes[at] ^= 1;
@@ -97,11 +74,7 @@ mod tests {
         doubled.extend_from_slice(&sent);
         for (received, expected) in [
             (sent.clone(), Comparison::Same),
-            (tokens.token().into_bytes(), Comparison::Other),
-            (
-                TokenGenerator::default().token().into_bytes(),
-                Comparison::Other,
-            ),
+            (generate().into_bytes(), Comparison::Other),
             (flipped(0), Comparison::Changed),
             (flipped(sent.len() / 2), Comparison::Changed),
             (flipped(sent.len() - 1), Comparison::Changed),
@@ -114,15 +87,5 @@ mod tests {
         ] {
             assert_eq!(compare(&sent, &received), expected);
         }
-    }
-
-    #[test]
-    fn tokens_are_unique() {
-        let tokens = [TokenGenerator::default(), TokenGenerator::default()];
-        let generated = (0..500)
-            .flat_map(|_| tokens.each_ref().map(|t| [t.token(), t.id()]))
-            .flatten()
-            .collect::<std::collections::HashSet<_>>();
-        assert_eq!(generated.len(), 2000);
     }
 }

@@ -3,7 +3,6 @@
 //! The packet is written and read here because the crates that do it, `rsntp` 4.1 and `sntpc` 0.11, accept the
 //! first datagram that arrives. So any host could answer instead of the server.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
@@ -99,7 +98,7 @@ pub(super) async fn query(
 async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSample, SntpError> {
     let socket = connect(address).await.map_err(SntpError::Unreachable)?;
     // Sent instead of the client's time, which another host could guess.
-    let cookie = RandomState::new().hash_one(address);
+    let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
     let (wall, begin) = (clock::wall(), clock::instant());
     let sent = socket.send(&request(cookie)).await;
     sent.map_err(SntpError::Unreachable)?;

@@ -34,16 +34,10 @@ pub(crate) fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
     Moment(periods.saturating_mul(interval).saturating_add(offset))
 }
 
-/// A pseudorandom delay in `0..max`, different for each run (splitmix64).
+/// A pseudorandom delay in `0..max`, different for each run.
 pub(crate) fn jitter(seed: u64, run: u64, max: Duration) -> Duration {
-    let bound = nanos(max);
-    if bound == 0 {
-        return Duration::ZERO;
-    }
-    let mut z = seed.rotate_left(32) ^ run.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    Duration::from_nanos((z ^ (z >> 31)) % bound)
+    let mut random = fastrand::Rng::with_seed(seed.rotate_left(32) ^ run);
+    Duration::from_nanos(random.u64(..nanos(max).max(1)))
 }
 
 #[cfg(test)]

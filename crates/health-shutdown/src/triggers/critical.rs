@@ -1,6 +1,5 @@
 //! Begins a shutdown when a critical check keeps failing.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -23,7 +22,7 @@ const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Observes the checks until a shutdown begins or its last handle is dropped.
 pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
     let interval = (policy.after / 10).clamp(MIN_INTERVAL, MAX_INTERVAL);
-    let mut failures = FailureTracker::new(policy.clone(), random_fraction(), clock::instant());
+    let mut failures = FailureTracker::new(policy.clone(), fastrand::f64(), clock::instant());
     loop {
         tokio::time::sleep(interval).await;
         let Some(shutdown) = handle.upgrade() else {
@@ -156,10 +155,4 @@ async fn consult_guards(guards: &[Arc<dyn Guard>], failure: &CriticalFailure) ->
         }
     }
     Ok(())
-}
-
-/// A random number from 0 to 1. The keys of a hasher are the only source of randomness in `std`.
-#[allow(clippy::cast_precision_loss, reason = "a jitter needs no precision")]
-fn random_fraction() -> f64 {
-    RandomState::new().hash_one(0) as f64 / u64::MAX as f64
 }

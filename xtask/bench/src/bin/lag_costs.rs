@@ -51,7 +51,7 @@ enum Lag {
 impl Lag {
     /// The lag of a follower in positions.
     fn positions(self, sample: u64, follower: u64) -> u64 {
-        let noise = (sample.wrapping_mul(7_919) ^ follower.wrapping_mul(104_729)) % (RATE / 2);
+        let noise = fastrand::Rng::with_seed(sample << 32 | follower).u64(..RATE / 2);
         match self {
             Self::Steady => RATE / 4 + noise,
             Self::Growing => (sample % 250) * RATE / 10 + noise / 100,

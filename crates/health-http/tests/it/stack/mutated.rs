@@ -13,7 +13,7 @@ use health_core::{Health, ReporterSpec, check_fn};
 use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 
-use super::mutation::{Random, mutated};
+use super::mutation::mutated;
 use super::node::{Placement, runtime, serve_started};
 use crate::client::{Client, get};
 
@@ -117,27 +117,27 @@ fn serve_mutated_requests() {
 
 /// Sends this many requests, on one connection after another.
 fn send_mutated(addresses: [SocketAddr; 2], seed: u64, requests: usize) -> Tally {
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let mut tally = Tally::default();
     let mut unfinished = VecDeque::new();
     while tally.requests < requests {
         let before = random.clone();
-        let mut connection = Client::connect(addresses[random.below(2)]);
+        let mut connection = Client::connect(addresses[random.usize(..2)]);
         tally.connections += 1;
         // Half of the connections have served a valid request before.
-        if random.below(2) == 0 {
+        if random.usize(..2) == 0 {
             assert_eq!(connection.get("/ready").status, 200, "{before:?}");
         }
         let mut sent = Vec::new();
         // Usually one request, because the server closes the connection at the first invalid one.
         // Some are pipelined.
-        let batch = if random.below(4) == 0 { 3 } else { 1 };
+        let batch = if random.usize(..4) == 0 { 3 } else { 1 };
         for _ in 0..batch {
             sent.extend(mutated(&mut random));
             tally.requests += 1;
         }
         connection.try_send(&sent);
-        if random.below(64) == 0 {
+        if random.usize(..64) == 0 {
             // Sends nothing more and keeps the connection open: the server has to close it.
             unfinished.push_back((connection, sent));
             if unfinished.len() > UNFINISHED

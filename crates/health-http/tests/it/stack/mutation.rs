@@ -1,30 +1,9 @@
 //! Generates requests: valid ones with a few seeded mutations.
 
-/// A small generator (`SplitMix64`), so that the seed alone reproduces a failure.
-#[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+use fastrand::Rng;
 
-impl Random {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self(seed)
-    }
-
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    /// A number below `bound`, which must not be 0.
-    pub(crate) fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound as u64).unwrap()
-    }
-
-    pub(crate) fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
-        choices[self.below(choices.len())]
-    }
+fn pick<'a>(random: &mut Rng, choices: &[&'a str]) -> &'a str {
+    random.choice(choices).unwrap()
 }
 
 const METHODS: [&str; 12] = [
@@ -159,96 +138,94 @@ const LINE_ENDS: [&str; 8] = [
 ];
 
 /// A request that begins as a valid one, and rarely stays one.
-pub(crate) fn mutated(random: &mut Random) -> Vec<u8> {
+pub(crate) fn mutated(random: &mut Rng) -> Vec<u8> {
     let mut bytes = composed(random).into_bytes();
     // Half of the requests have no further mutations.
-    for _ in 0..random.below(8).saturating_sub(4) {
+    for _ in 0..random.usize(..8).saturating_sub(4) {
         mutate(&mut bytes, random);
     }
     bytes
 }
 
 /// Composes a request from parts, some of which are odd.
-fn composed(random: &mut Random) -> String {
+fn composed(random: &mut Rng) -> String {
     // One part in six is odd. With more, hardly any request would have a valid first line.
-    let odd = |random: &mut Random| random.below(6) == 0;
-    let end = if random.below(6) == 0 {
-        random.pick(&LINE_ENDS)
+    let odd = |random: &mut Rng| random.usize(..6) == 0;
+    let end = if random.usize(..6) == 0 {
+        pick(random, &LINE_ENDS)
     } else {
         "\r\n"
     };
     let method = if odd(random) {
-        random.pick(&METHODS)
+        pick(random, &METHODS)
     } else {
         "GET"
     };
     let target = if odd(random) {
-        random.pick(&TARGETS)
+        pick(random, &TARGETS)
     } else {
-        random.pick(&TARGETS[..VALID_TARGETS])
+        pick(random, &TARGETS[..VALID_TARGETS])
     };
     let version = if odd(random) {
-        random.pick(&VERSIONS)
+        pick(random, &VERSIONS)
     } else {
         "HTTP/1.1"
     };
     let mut text = format!("{method} {target} {version}{end}");
-    if random.below(8) > 0 {
+    if random.usize(..8) > 0 {
         text += "Host: node";
         text += end;
     }
     if odd(random) {
-        for _ in 0..=random.below(3) {
-            text += random.pick(&HEADERS);
+        for _ in 0..=random.usize(..3) {
+            text += pick(random, &HEADERS);
             text += end;
         }
     }
-    if random.below(64) == 0 {
-        for number in 0..random.below(300) {
-            let value = "v".repeat(random.below(100));
+    if random.usize(..64) == 0 {
+        for number in 0..random.usize(..300) {
+            let value = "v".repeat(random.usize(..100));
             text.extend(["X-", &number.to_string(), ": ", &value, end]);
         }
     }
     text += end;
-    text + random.pick(&BODIES)
+    text + pick(random, &BODIES)
 }
 
-fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
-    let at = random.below(bytes.len() + 1);
-    match random.below(8) {
+fn mutate(bytes: &mut Vec<u8>, random: &mut Rng) {
+    let at = random.usize(..=bytes.len());
+    match random.usize(..8) {
         // Flips a bit.
         0 | 1 => {
             if let Some(byte) = bytes.get_mut(at) {
-                *byte ^= 1 << random.below(8);
+                *byte ^= 1 << random.usize(..8);
             }
         }
         // Replaces a byte by one that has a meaning in HTTP.
         2 => {
             if let Some(byte) = bytes.get_mut(at) {
-                *byte = b"\r\n \t:/%?#\0\x7f\xff,;=09"[random.below(17)];
+                *byte = b"\r\n \t:/%?#\0\x7f\xff,;=09"[random.usize(..17)];
             }
         }
         // Inserts some bytes.
         3 => {
-            let inserted: Vec<u8> = (0..=random.below(8))
-                .map(|_| random.next().to_le_bytes()[0])
-                .collect();
+            let inserted: Vec<u8> = (0..=random.usize(..8)).map(|_| random.u8(..)).collect();
             bytes.splice(at..at, inserted);
         }
         // Inserts a long run of one byte.
         4 => {
-            let length = if random.below(16) == 0 { 20_000 } else { 50 };
-            let byte = random.next().to_le_bytes()[0];
-            bytes.splice(at..at, std::iter::repeat_n(byte, random.below(length)));
+            let length = if random.usize(..16) == 0 { 20_000 } else { 50 };
+            let byte = random.u8(..);
+            bytes.splice(at..at, std::iter::repeat_n(byte, random.usize(..length)));
         }
         // Removes some bytes.
         5 => {
-            let end = (at + random.below(16)).min(bytes.len());
+            let end = (at + random.usize(..16)).min(bytes.len());
             bytes.drain(at..end);
         }
         // Repeats some bytes, possibly whole headers.
         6 => {
-            let end = (at + random.below(64)).min(bytes.len());
+            let end = (at + random.usize(..64)).min(bytes.len());
             let again = bytes[at..end].to_vec();
             bytes.splice(at..at, again);
         }

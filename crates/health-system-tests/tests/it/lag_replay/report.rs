@@ -117,19 +117,13 @@ fn conditions_and_alerts_are_joined() {
 /// contain the lag.
 #[test]
 fn nine_of_ten_intervals_contain_the_lag() {
-    let mut state = 3_u64;
-    let mut random = move || {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        state >> 33
-    };
+    let mut random = fastrand::Rng::with_seed(3);
     // The leader writes one position per millisecond.
     let rows = good(
         &[],
         &trace((0..2_000_u64).map(|second| {
             let part = second % 300;
-            let lag = 2_000 + 200 * part.min(300 - part) + random() % 400;
+            let lag = 2_000 + 200 * part.min(300 - part) + random.u64(..400);
             let leader = 1_000 * (second + 100);
             (leader, leader - lag)
         })),
