@@ -62,6 +62,7 @@
 //!
 //! - `actix`: `Shutdown::serve_actix`, for actix-web
 //! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
+//! - `process`: `Step::process`, which stops a child process
 //! - `systemd`: `ShutdownBuilder::systemd`
 
 #[cfg(feature = "actix")]

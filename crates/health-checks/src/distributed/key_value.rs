@@ -254,8 +254,8 @@ impl KeyValueRunner {
 
     fn key(&self) -> String {
         let since = clock::wall().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (prefix, id) = (&self.check.prefix, self.tokens.id());
-        format!("{prefix}/{}/{id}", since.as_secs())
+        let (prefix, id) = (&self.check.prefix, fastrand::u64(..));
+        format!("{prefix}/{}/{id:016x}", since.as_secs())
     }
 
     /// Returns the latency, and counts in `reads` how often the value was read.

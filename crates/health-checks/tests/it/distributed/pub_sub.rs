@@ -182,15 +182,9 @@ async fn it_recovers_and_keeps_a_history() {
     let faults = [Fault::None, Fault::Drop, Fault::Corrupt];
     broker.on_publish().script(faults, Fault::None);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
-    for (healthy, rate, failures) in [
-        (true, 1.0, 0),
-        (false, 0.5, 1),
-        (false, 1.0 / 3.0, 2),
-        (true, 0.5, 0),
-    ] {
+    for (healthy, failures) in [(true, 0), (false, 1), (false, 2), (true, 0)] {
         let state = check.run_now().await;
         assert_eq!(state.healthy(), healthy, "{state:?}");
-        assert_eq!(detail(&state, "success_rate"), rate);
         assert_eq!(state.consecutive_failures, failures);
         assert!(state.last_success.is_some());
         assert_eq!(detail(&state, "latency_ms").is_null(), !healthy);

@@ -37,7 +37,7 @@ fn strict(authority: &Authority, version: &'static str) -> Server {
 
 fn check(port: u16, tls: &Tls) -> HttpCheck {
     let check = HttpCheck::new(&format!("https://localhost:{port}/")).unwrap();
-    check.tls(tls.clone())
+    check.tls(tls.clone()).unwrap()
 }
 
 fn with(tls: &Tls, identity: &Identity) -> Tls {

@@ -44,7 +44,9 @@ fn https() {
         let authority = Authority::new();
         let server = nginx::secure(&authority.issue("localhost", 60), OK);
         let check = HttpCheck::new(&format!("https://localhost:{}/", server.port)).unwrap();
-        run(check.tls(Tls::with_roots_pem(&authority.root).unwrap()));
+        run(check
+            .tls(Tls::with_roots_pem(&authority.root).unwrap())
+            .unwrap());
     });
 }
 

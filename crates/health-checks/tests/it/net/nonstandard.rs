@@ -126,6 +126,8 @@ async fn a_connection_that_ends_without_close_notify_ends_the_response() {
         let _ = write!(stream, "{OK}\r\nok");
     });
     let check = HttpCheck::new(&format!("https://localhost:{port}/")).unwrap();
-    let check = check.tls(Tls::with_roots_pem(&authority.root).unwrap());
+    let check = check
+        .tls(Tls::with_roots_pem(&authority.root).unwrap())
+        .unwrap();
     assert_healthy(&run_once(check.body_contains("ok")).await);
 }

@@ -20,6 +20,7 @@ fn https(port: u16, tls: &Tls) -> HttpCheck {
     HttpCheck::new(&format!("https://localhost:{port}/"))
         .unwrap()
         .tls(tls.clone())
+        .unwrap()
 }
 
 fn certificate(port: u16, tls: &Tls) -> CertificateCheck {
