@@ -3,6 +3,7 @@
 mod admin;
 mod arguments;
 mod clock;
+mod columns;
 mod grpc;
 mod http_client;
 #[cfg(feature = "lint")]

@@ -20,35 +20,46 @@ mod server;
 mod statistics;
 mod table;
 
+use std::io::{Write, stdout};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use clap::{CommandFactory, Parser, error::ErrorKind};
 use measure::Measurement;
+use tabwriter::TabWriter;
 
-const HELP: &str = "\
-Runs measurements, and compares their results with the budgets.
+/// Runs measurements, and compares their results with the budgets.
+#[derive(Parser)]
+#[command(
+    bin_name = "cargo xtask bench",
+    after_help = "Exit code: 0 all budgets met, 1 a budget missed or not measured, 2 wrong usage."
+)]
+struct Arguments {
+    /// Measurements or groups of them (default: all)
+    names: Vec<String>,
+    /// Print the results as JSON
+    #[arg(long)]
+    json: bool,
+    /// List the measurements and their groups
+    #[arg(long)]
+    list: bool,
+}
 
-Usage: cargo xtask bench [NAME…] [--json] [--list]
-
-  NAME     a measurement or a group of them (default: all)
-  --json   print the results as JSON
-  --list   list the measurements and their groups
-
-Exit code: 0 all budgets met, 1 a budget missed or not measured, 2 wrong usage.
-";
-
-fn main() -> ExitCode {
-    let (selected, as_json) = match parse(lexopt::Parser::from_env()) {
-        Ok(Command::Measure { selected, as_json }) => (selected, as_json),
-        Ok(Command::Print(text)) => {
-            print!("{text}");
-            return ExitCode::SUCCESS;
+fn main() -> Result<ExitCode> {
+    let arguments = Arguments::parse();
+    let selected = select(&arguments.names).unwrap_or_else(|error| {
+        Arguments::command()
+            .error(ErrorKind::InvalidValue, error)
+            .exit()
+    });
+    if arguments.list {
+        let mut table = TabWriter::new(stdout());
+        for it in selected {
+            writeln!(table, "{}\t{}\t{}", it.group, it.name, it.about)?;
         }
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::from(2);
-        }
-    };
+        table.flush()?;
+        return Ok(ExitCode::SUCCESS);
+    }
     raise_descriptor_limit();
     let mut rows = Vec::new();
     let mut failed = false;
@@ -62,45 +73,15 @@ fn main() -> ExitCode {
             }
         }
     }
-    let text = if as_json {
-        table::json(&rows)
+    if arguments.json {
+        println!("{}", table::json(&rows));
     } else {
-        table::markdown(&rows)
-    };
-    println!("{text}");
+        table::write_markdown(stdout(), &rows)?;
+    }
     if failed || rows.iter().any(table::Row::misses_budget) {
-        return ExitCode::FAILURE;
+        return Ok(ExitCode::FAILURE);
     }
-    ExitCode::SUCCESS
-}
-
-enum Command {
-    Print(String),
-    Measure {
-        selected: Vec<&'static Measurement>,
-        as_json: bool,
-    },
-}
-
-fn parse(mut parser: lexopt::Parser) -> Result<Command> {
-    use lexopt::prelude::{Long, Short, Value, ValueExt};
-    let (mut names, mut as_json) = (Vec::new(), false);
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Long("json") => as_json = true,
-            Long("list") => return Ok(Command::Print(list())),
-            Long("help") | Short('h') => return Ok(Command::Print(HELP.to_owned())),
-            Value(name) => names.push(name.string()?),
-            other => return Err(other.unexpected().into()),
-        }
-    }
-    let selected = select(&names)?;
-    Ok(Command::Measure { selected, as_json })
-}
-
-fn list() -> String {
-    let line = |it: &Measurement| format!("{:<13}{:<13}{}\n", it.group, it.name, it.about);
-    measure::ALL.iter().map(line).collect()
+    Ok(ExitCode::SUCCESS)
 }
 
 /// The measurements with these names or groups, in the order of the list; all if there are no names.

@@ -1,6 +1,9 @@
 //! The table of results, as Markdown and as JSON.
 
+use std::io::{self, Write};
+
 use serde_json::{Value, json};
+use tabwriter::TabWriter;
 
 use crate::budgets::Figure;
 
@@ -59,21 +62,14 @@ impl Row {
     }
 }
 
-pub(crate) fn markdown(rows: &[Row]) -> String {
-    let head = ["figure", "measured", "budget", "", "details"].map(str::to_owned);
-    let mut lines = vec![head];
-    lines.extend(rows.iter().map(Row::cells));
-    let widths: [usize; 5] = std::array::from_fn(|column| {
-        let cells = lines.iter().filter_map(|line| line.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    });
-    lines.insert(1, widths.map(|width| "-".repeat(width)));
-    let line = |cells: &[String; 5]| {
-        let cells = cells.iter().zip(widths);
-        let padded = cells.map(|(cell, width)| format!("{cell:width$}"));
-        format!("| {} |", padded.collect::<Vec<_>>().join(" | "))
-    };
-    lines.iter().map(line).collect::<Vec<_>>().join("\n")
+pub(crate) fn write_markdown(out: impl Write, rows: &[Row]) -> io::Result<()> {
+    let mut table = TabWriter::new(out).padding(1);
+    writeln!(table, "| figure\t| measured\t| budget\t|\t| details\t|")?;
+    writeln!(table, "{}|", "| ---\t".repeat(5))?;
+    for row in rows {
+        writeln!(table, "| {}\t|", row.cells().join("\t| "))?;
+    }
+    table.flush()
 }
 
 pub(crate) fn json(rows: &[Row]) -> String {
@@ -118,7 +114,9 @@ mod tests {
 
     #[test]
     fn the_columns_are_aligned() {
-        let text = markdown(&[row(1.0, None), row(12.5, Some(2.0))]);
+        let mut text = Vec::new();
+        write_markdown(&mut text, &[row(1.0, None), row(12.5, Some(2.0))]).unwrap();
+        let text = String::from_utf8(text).unwrap();
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(
             lines[3],

@@ -1,16 +1,17 @@
 //! Renders a JSON object, or an array of objects, as a table.
 
-use std::{iter, slice};
+use std::slice;
 
 use serde_json::Value;
 
+use crate::columns::align;
 use crate::probe_result::one_line;
 
 /// These columns come first. The others follow alphabetically, and a document is last.
 const ORDER: [&str; 10] = [
     "entry", "when", "member", "name", "leader", "status", "ready", "version", "who", "what",
 ];
-/// A longer cell does not widen its column.
+/// A column with a longer cell moves to the end, so that the others stay readable.
 const MAX_WIDTH: usize = 72;
 
 pub(super) fn render(result: &Value) -> String {
@@ -21,33 +22,19 @@ pub(super) fn render(result: &Value) -> String {
         return cell(result) + "\n";
     };
     let mut columns: Vec<_> = first.keys().collect();
+    let text = |row: &Value, name: &str| row.get(name).map(cell).unwrap_or_default();
     columns.sort_by_key(|name| {
-        (
-            ORDER.iter().take_while(|it| *it != name).count(),
-            *name == "document",
-        )
+        let is_wide = rows.iter().any(|row| text(row, name).len() > MAX_WIDTH);
+        let position = ORDER.iter().take_while(|it| *it != name).count();
+        (*name == "document", is_wide, position)
     });
-    let mut lines = vec![Vec::new(); rows.len() + 1];
-    for name in columns {
-        let values = rows
-            .iter()
-            .map(|row| row.get(name).map(cell).unwrap_or_default());
-        let cells: Vec<_> = iter::once(one_line(&name.to_uppercase(), MAX_WIDTH))
-            .chain(values)
-            .collect();
-        let widths = cells.iter().map(|it| it.chars().count());
-        let width = widths
-            .filter(|it| *it <= MAX_WIDTH)
-            .max()
-            .unwrap_or_default();
-        for (line, cell) in lines.iter_mut().zip(cells) {
-            line.push(format!("{cell:width$}"));
-        }
-    }
-    lines
-        .iter()
-        .map(|line| line.join("  ").trim_end().to_owned() + "\n")
-        .collect()
+    let line = |cell: &dyn Fn(&str) -> String| {
+        let cells: Vec<_> = columns.iter().map(|name| cell(name)).collect();
+        cells.join("\t")
+    };
+    let mut lines = vec![line(&|name| one_line(&name.to_uppercase(), MAX_WIDTH))];
+    lines.extend(rows.iter().map(|row| line(&|name| text(row, name))));
+    align(&lines, 2).join("\n") + "\n"
 }
 
 fn cell(value: &Value) -> String {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anstyle::{AnsiColor, Style};
 
+use crate::columns::align;
 use crate::probe_result::one_line;
 use crate::report::{RemoteCheck, is_healthy};
 
@@ -155,10 +156,7 @@ impl Table {
         let statuses = widest(|row| row.status.chars().count()).clamp("STATUS".len(), 15);
         let messages = columns.saturating_sub(names + statuses + 4);
 
-        let mut lines = vec![format!(
-            "  {:names$} {:statuses$} MESSAGE",
-            "NODE", "STATUS"
-        )];
+        let mut lines = vec!["  NODE\tSTATUS\tMESSAGE".to_owned()];
         lines.extend(rows.iter().map(|row| {
             let is_highlighted = row.is_highlighted(now);
             let mark = if is_highlighted { '*' } else { ' ' };
@@ -170,8 +168,9 @@ impl Table {
             let label = fit(&row.label(), names);
             let status = fit(&row.status, statuses);
             let message = fit(&row.message, messages);
-            format!("{mark} {label:names$} {style}{status:statuses$}{style:#} {message}")
+            format!("{mark} {label}\t{style}{status}{style:#}\t{message}")
         }));
+        let mut lines = align(&lines, 1);
         if lines.len() > height {
             let hidden = lines.len() + 1 - height;
             lines.truncate(height.saturating_sub(1));

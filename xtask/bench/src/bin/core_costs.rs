@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use clap::Parser;
 use health_bench::{nanoseconds_per_unit, own_cpu_time};
 use health_core::{Health, Outcome, check_fn};
 use health_http::HealthService;
@@ -20,15 +21,19 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 /// The number of results that a check keeps. Memory is allocated until there are as many.
 const HISTORY: u32 = 100;
 
+#[derive(Parser)]
+enum Cost {
+    Render,
+    CheckRun { checks: u32 },
+    Metrics,
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-    let nanoseconds = match arguments.as_slice() {
-        ["render"] => render().await?,
-        ["check-run", checks] => check_run(checks.parse()?).await?,
-        ["metrics"] => metrics().await?,
-        _ => return Err("usage: core_costs render | check-run CHECKS | metrics".into()),
+    let nanoseconds = match Cost::parse() {
+        Cost::Render => render().await?,
+        Cost::CheckRun { checks } => check_run(checks).await?,
+        Cost::Metrics => metrics().await?,
     };
     println!("{nanoseconds}");
     Ok(())

@@ -8,6 +8,7 @@ use std::error::Error;
 use std::hint::black_box;
 use std::time::Duration;
 
+use clap::{Parser, ValueEnum};
 use health_bench::{nanoseconds_per_unit, own_cpu_time, resident_memory};
 use health_core::Health;
 use health_lag::{Follower, FollowerSpec, LagMonitor, Sample};
@@ -19,19 +20,31 @@ const WARM_UP: u32 = 200;
 /// The number of positions that the leader writes in a second.
 const RATE: u64 = 10_000;
 
+#[derive(Parser)]
+struct Arguments {
+    cost: Cost,
+    followers: u32,
+}
+
+#[derive(Clone, ValueEnum)]
+enum Cost {
+    Sample,
+    SampleGrowing,
+    SampleFlapping,
+    Status,
+    Statistics,
+    Memory,
+}
+
 fn main() -> Result<()> {
-    let (cost, followers) = (std::env::args().nth(1), std::env::args().nth(2));
-    let usage = "usage: lag_costs COST FOLLOWERS";
-    let (cost, followers) = cost.zip(followers).ok_or(usage)?;
-    let followers = followers.parse()?;
-    let result = match cost.as_str() {
-        "sample" => sample(followers, Lag::Steady)?,
-        "sample-growing" => sample(followers, Lag::Growing)?,
-        "sample-flapping" => sample(followers, Lag::Flapping)?,
-        "status" => status(followers)?,
-        "statistics" => statistics(followers)?,
-        "memory" => memory(followers)?,
-        _ => return Err(usage.into()),
+    let Arguments { cost, followers } = Arguments::parse();
+    let result = match cost {
+        Cost::Sample => sample(followers, Lag::Steady)?,
+        Cost::SampleGrowing => sample(followers, Lag::Growing)?,
+        Cost::SampleFlapping => sample(followers, Lag::Flapping)?,
+        Cost::Status => status(followers)?,
+        Cost::Statistics => statistics(followers)?,
+        Cost::Memory => memory(followers)?,
     };
     println!("{result}");
     Ok(())

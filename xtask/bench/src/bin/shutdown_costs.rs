@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use clap::{Parser, ValueEnum};
 use health_core::Health;
 use health_shutdown::{Phase, Shutdown, Step};
 use tokio::runtime::Builder;
@@ -30,22 +31,37 @@ const SHUTDOWNS: usize = 5;
 /// No shutdown takes so long.
 const DEADLINE: Duration = Duration::from_secs(25);
 
+#[derive(Parser)]
+struct Arguments {
+    steps: Steps,
+    runtime: Runtime,
+}
+
+#[derive(Clone, ValueEnum)]
+enum Steps {
+    Closures,
+    Tasks,
+    Peer,
+}
+
+#[derive(Clone, ValueEnum)]
+enum Runtime {
+    CurrentThread,
+    MultiThread,
+}
+
 fn main() -> Result<()> {
-    let (steps, runtime) = (std::env::args().nth(1), std::env::args().nth(2));
-    let usage = "usage: shutdown_costs closures|tasks|peer current-thread|multi-thread";
-    let (steps, runtime) = steps.zip(runtime).ok_or(usage)?;
-    let mut runtime = match runtime.as_str() {
-        "current-thread" => Builder::new_current_thread(),
-        "multi-thread" => Builder::new_multi_thread(),
-        _ => return Err(usage.into()),
+    let Arguments { steps, runtime } = Arguments::parse();
+    let mut runtime = match runtime {
+        Runtime::CurrentThread => Builder::new_current_thread(),
+        Runtime::MultiThread => Builder::new_multi_thread(),
     };
     let runtime = runtime.worker_threads(2).enable_all().build()?;
     for _ in 0..SHUTDOWNS {
-        let time = match steps.as_str() {
-            "closures" => runtime.block_on(closures())?,
-            "tasks" => runtime.block_on(tasks())?,
-            "peer" => runtime.block_on(peer())?,
-            _ => return Err(usage.into()),
+        let time = match steps {
+            Steps::Closures => runtime.block_on(closures())?,
+            Steps::Tasks => runtime.block_on(tasks())?,
+            Steps::Peer => runtime.block_on(peer())?,
         };
         println!("{}", time.as_nanos());
     }
