@@ -1,4 +1,4 @@
-//! Build time, stripped size and memory of the README's first program, compared with a hand-written axum endpoint.
+//! Build CPU, stripped size and memory of the README's first program, compared with a hand-written axum endpoint.
 
 use std::fs;
 use std::process::Command;
@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use health_bench::resident_memory;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 
 use crate::budgets::{BINARY, CLEAN_BUILD, MEMORY};
 use crate::build;
-use crate::clock::now;
 use crate::table::Row;
 
 const PACKAGE: &str = "[workspace]\n[package]\nname = \"service\"\nedition = \"2024\"\n";
@@ -34,13 +35,14 @@ pub(crate) fn run() -> Result<Vec<Row>> {
     let without_health = dependencies.replace("\nhealth-", "\n# health-");
     let (base_time, base_size, base_memory) = measure(&without_health, HAND_WRITTEN)?;
     Ok(vec![
-        Row::new(CLEAN_BUILD, "", time / base_time),
+        Row::new(CLEAN_BUILD, "", time / base_time)
+            .details(format!("{time:.0} s and {base_time:.0} s of CPU")),
         Row::new(BINARY, "", size - base_size),
         Row::new(MEMORY, "", memory - base_memory),
     ])
 }
 
-/// Builds a new project. Returns the time in seconds, and the size and the resident memory in MiB.
+/// Builds a new project. Returns the CPU time in seconds, and the size and the resident memory in MiB.
 fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     let directory = build::temporary_directory()?;
     let project = directory.path();
@@ -52,16 +54,17 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
         project.join("Cargo.lock"),
     )?;
     build::run(build::cargo().arg("fetch").current_dir(project))?;
-    let begin = now();
+    let begin = cpu_time_of_children()?;
     build::run(
         build::cargo()
-            // With one job, the elapsed time is close to the CPU time.
-            .args(["build", "--release", "--jobs", "1"])
+            .args(["build", "--release"])
+// A compiler cache would hide the cost.
+.env("RUSTC_WRAPPER", "")
             .env("CARGO_PROFILE_RELEASE_STRIP", "true")
             .env("CARGO_TARGET_DIR", "target")
             .current_dir(project),
     )?;
-    let time = begin.elapsed().as_secs_f64();
+    let time = cpu_time_of_children()? - begin;
     let program = project.join("target/release/service");
     let bytes = u32::try_from(program.metadata()?.len())?;
     let mut service = Command::new(program).spawn()?;
@@ -70,4 +73,11 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     service.kill()?;
     service.wait()?;
     Ok((time, f64::from(bytes) / 1024.0 / 1024.0, memory? / 1024.0))
+}
+
+/// The user and system time of all descendants that have exited, in seconds.
+fn cpu_time_of_children() -> Result<f64> {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
+    let millis = (usage.user_time() + usage.system_time()).num_milliseconds();
+    Ok(Duration::from_millis(millis.try_into()?).as_secs_f64())
 }
