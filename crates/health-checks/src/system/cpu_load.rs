@@ -1,10 +1,10 @@
 //! The load average of the machine.
 
 use std::future::ready;
+use std::io;
 use std::time::Duration;
 
 use health_core::{Outcome, Registration, check_fn};
-use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
@@ -56,8 +56,8 @@ impl CpuLoadCheck {
         Ok(self)
     }
 
-    fn outcome(&self, measured: Result<(LoadAvg, usize), sysinfo::Error>) -> Outcome {
-        let (load, cores) = match measured {
+    fn outcome(&self, measured: io::Result<([f64; 3], usize)>) -> Outcome {
+        let ([one, five, fifteen], cores) = match measured {
             Ok(measured) => measured,
             Err(error) => {
                 return Outcome::unhealthy("the load of the machine cannot be measured")
@@ -68,7 +68,7 @@ impl CpuLoadCheck {
             return Outcome::unhealthy("the system reports no processor cores; mount /proc");
         }
         #[expect(clippy::cast_precision_loss, reason = "no machine has 2^52 cores")]
-        let per_core = load.five / cores as f64;
+        let per_core = five / cores as f64;
         let (status, limit) = self.limits.judge(per_core);
         // Rounded down, so that a value below a limit does not read as the limit.
         let per_core = (per_core * 100.0 + 1e-9).floor() / 100.0;
@@ -76,9 +76,9 @@ impl CpuLoadCheck {
         Outcome::new(status, message)
             .detail("load_per_core", per_core)
             .detail("cores", cores)
-            .detail("load_1m", load.one)
-            .detail("load_5m", load.five)
-            .detail("load_15m", load.fifteen)
+            .detail("load_1m", one)
+            .detail("load_5m", five)
+            .detail("load_15m", fifteen)
     }
 }
 
@@ -93,11 +93,32 @@ impl From<CpuLoadCheck> for Registration {
 
 health_core::registration_options!(CpuLoadCheck);
 
-/// The load, and how many cores the machine has.
-fn measure() -> Result<(LoadAvg, usize), sysinfo::Error> {
-    let mut system = System::new()?;
-    system.refresh_cpu_list(CpuRefreshKind::nothing());
-    Ok((System::load_average()?, system.cpus().len()))
+/// The averages of 1, 5 and 15 minutes, and how many cores the machine has.
+#[cfg(target_os = "linux")]
+fn measure() -> io::Result<([f64; 3], usize)> {
+    let load = super::procfs::read("/proc/loadavg", |text| {
+        let mut fields = text.split(' ');
+        let mut next = || fields.next()?.parse().ok();
+        Some([next()?, next()?, next()?])
+    })?;
+    // A line for each core follows the line with their sum.
+    let cores = super::procfs::read("/proc/stat", |text| {
+        Some(
+            text.lines()
+                .skip(1)
+                .filter(|it| it.starts_with("cpu"))
+                .count(),
+        )
+    })?;
+    Ok((load, cores))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn measure() -> io::Result<([f64; 3], usize)> {
+    let mut system = sysinfo::System::new().map_err(io::Error::other)?;
+    system.refresh_cpu_list(sysinfo::CpuRefreshKind::nothing());
+    let load = sysinfo::System::load_average().map_err(io::Error::other)?;
+    Ok(([load.one, load.five, load.fifteen], system.cpus().len()))
 }
 
 #[cfg(test)]
@@ -120,11 +141,7 @@ mod tests {
                 "the system reports no processor cores; mount /proc",
             ),
         ] {
-            let load = LoadAvg {
-                one: 3.0,
-                five,
-                fifteen: 20.0,
-            };
+            let load = [3.0, five, 20.0];
             let outcome = CpuLoadCheck::new().outcome(Ok((load, cores)));
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }

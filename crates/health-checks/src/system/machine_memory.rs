@@ -5,7 +5,6 @@ use std::io;
 use std::time::Duration;
 
 use health_core::{Outcome, Registration, check_fn};
-use sysinfo::System;
 
 use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, percent, used_fraction};
@@ -104,14 +103,29 @@ pub(crate) struct Ram {
 }
 
 impl Ram {
+    #[cfg(target_os = "linux")]
+    pub(crate) fn read() -> io::Result<Self> {
+        super::procfs::read("/proc/meminfo", |text| {
+            let bytes = |key| super::procfs::bytes(text, key);
+            let swap_total = bytes("SwapTotal:").unwrap_or(0);
+            Some(Self {
+                total: bytes("MemTotal:").filter(|total| *total > 0)?,
+                // Linux before 3.14 and some sandboxes have no estimate.
+                available: bytes("MemAvailable:")
+                    .or_else(|| bytes("MemFree:")?.checked_add(bytes("Cached:")?))?,
+                swap_total,
+                swap_used: swap_total.saturating_sub(bytes("SwapFree:").unwrap_or(0)),
+            })
+        })
+    }
+
+    #[cfg(not(target_os = "linux"))]
     pub(crate) fn read() -> io::Result<Self> {
         // Created for each reading, because a `System` whose refresh fails keeps its old figures.
-        let mut system = System::new().map_err(io::Error::other)?;
+        let mut system = sysinfo::System::new().map_err(io::Error::other)?;
         system.refresh_memory();
         if system.total_memory() == 0 {
-            return Err(io::Error::other(
-                "the system reports no memory; mount /proc",
-            ));
+            return Err(io::Error::other("the system reports no memory"));
         }
         Ok(Self {
             total: system.total_memory(),

@@ -11,6 +11,8 @@ mod mount;
 mod mountinfo;
 mod own_memory;
 mod pressure;
+#[cfg(target_os = "linux")]
+mod procfs;
 mod space;
 mod writable;
 

@@ -7,18 +7,12 @@ use std::io;
 /// nor is memory shared with other processes.
 #[cfg(target_os = "linux")]
 pub(crate) fn read() -> io::Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")
-        .map_err(|error| io::Error::other(format!("{error}; mount /proc")))?;
-    anonymous(&status).ok_or_else(|| io::Error::other("/proc/self/status has no resident memory"))
+    super::procfs::read("/proc/self/status", anonymous)
 }
 
 #[cfg(target_os = "linux")]
 fn anonymous(status: &str) -> Option<u64> {
-    let bytes = |key: &str| {
-        let value = status.lines().find_map(|line| line.strip_prefix(key))?;
-        let kibibytes: u64 = value.trim().strip_suffix("kB")?.trim_end().parse().ok()?;
-        kibibytes.checked_mul(1024)
-    };
+    let bytes = |key| super::procfs::bytes(status, key);
     // Sandboxes such as gVisor report only the sum.
     let resident = bytes("RssAnon:").or_else(|| bytes("VmRSS:"))?;
     resident.checked_add(bytes("VmSwap:").unwrap_or(0))
