@@ -118,6 +118,8 @@ impl RuntimeStallCheck {
 }
 
 impl From<RuntimeStallCheck> for Registration {
+    // With `inline` here and below, the task is compiled only if a service uses this check.
+    #[inline]
     fn from(check: RuntimeStallCheck) -> Self {
         let run = StallRunner {
             check,
@@ -144,6 +146,7 @@ struct StallRunner {
 impl StallRunner {
     /// The longest delay since the last call; `None` if this call started the ticker, or if the runtime has
     /// ended.
+    #[inline]
     fn delay(&self) -> Option<Duration> {
         let mut ticker = self.ticker.lock().unwrap_or_else(PoisonError::into_inner);
         match ticker.as_ref() {
@@ -163,6 +166,7 @@ impl StallRunner {
 
 #[async_trait]
 impl Check for StallRunner {
+    #[inline]
     async fn check(&self, _cx: &CheckContext) -> Outcome {
         let mut delay = self.delay();
         if delay.is_none() {
@@ -189,6 +193,7 @@ struct Delays {
 }
 
 impl Ticker {
+    #[inline]
     fn start(runtime: &Handle, every: Duration) -> Self {
         let delays = Arc::new(Mutex::new(Delays {
             due: clock::instant() + every,

@@ -122,13 +122,13 @@ impl Shared {
         locked: &mut State,
         step: impl FnOnce(&mut Engine, Now) -> R,
     ) -> (R, PendingLogs) {
-        let State {
-            engine,
-            wall,
-            unwritten,
-            sweeps_at,
-        } = locked;
-        let mut lines = std::mem::take(unwritten);
+        let now = self.begin_step(locked);
+        let result = step(&mut locked.engine, now);
+        (result, self.finish_step(locked))
+    }
+
+    /// Brings the engine to the present time.
+    fn begin_step(&self, State { engine, wall, .. }: &mut State) -> Now {
         let uptime = self.clock.uptime();
         let (wall, set_back) = wall.at(uptime);
         let now = Now {
@@ -139,19 +139,25 @@ impl Shared {
             engine.clock_set_back(by, now);
         }
         engine.catch_up(now);
-        let result = step(engine, now);
+        now
+    }
+
+    /// Publishes the verdicts, and carries out the effects.
+    fn finish_step(&self, locked: &mut State) -> PendingLogs {
+        let engine = &mut locked.engine;
+        let mut lines = std::mem::take(&mut locked.unwritten);
         if let Some(verdicts) = engine.changed_verdicts() {
             self.verdicts.store(Arc::new(verdicts));
         }
         let next_due = engine.next_due();
-        if next_due < *sweeps_at {
-            *sweeps_at = next_due;
+        if next_due < locked.sweeps_at {
+            locked.sweeps_at = next_due;
             self.wake_sweeper.notify_one();
         }
         for effect in engine.take_effects() {
             lines.extend(self.carry_out(effect));
         }
-        (result, PendingLogs(lines))
+        PendingLogs(lines)
     }
 
     fn carry_out(&self, effect: Effect) -> Option<LogLine> {

@@ -92,7 +92,18 @@ impl Engine {
     ///
     /// The entry is taken out of all sums before it changes, and added again afterwards.
     fn change<R>(&mut self, key: Key, now: Now, change: impl FnOnce(&mut Entry) -> R) -> Option<R> {
-        let entry = self.entries.get_mut(&key)?;
+        let (mut change, mut result) = (Some(change), None);
+        self.change_entry(key, now, &mut |entry| {
+            result = change.take().map(|change| change(entry));
+        });
+        result
+    }
+
+    /// The body of [`change`](Self::change). Not generic, so that it is compiled once.
+    fn change_entry(&mut self, key: Key, now: Now, change: &mut dyn FnMut(&mut Entry)) {
+        let Some(entry) = self.entries.get_mut(&key) else {
+            return;
+        };
         for (scope, impact) in &entry.memberships {
             if let Some(scope) = self.scopes.get_mut(*scope) {
                 scope.remove(entry, *impact);
@@ -104,7 +115,7 @@ impl Engine {
         };
         let (before, from) = (counts(entry), entry.state.status);
 
-        let result = change(entry);
+        change(entry);
 
         entry.update_state(now);
         let line = entry.log_line(self.node.lifecycle, now.mono);
@@ -135,7 +146,6 @@ impl Engine {
             self.evaluate(index, now);
         }
         self.set_awaited(&state, awaited, now);
-        Some(result)
     }
 
     /// Carries out what is due. The driver calls this before each other step.

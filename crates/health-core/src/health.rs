@@ -5,6 +5,7 @@ mod extensions;
 pub(crate) mod maintenance;
 pub(crate) mod subscription;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -297,10 +298,9 @@ impl Health {
     /// The names of all groups, sorted.
     pub fn group_names(&self) -> Vec<Arc<str>> {
         let verdicts = self.shared().verdicts.load();
-        let names = verdicts.groups.iter().map(|(name, _)| Arc::clone(name));
-        let mut names: Vec<_> = names.collect();
-        names.sort();
-        names
+        let mut names = BTreeSet::new();
+        names.extend(verdicts.groups.iter().map(|(name, _)| Arc::clone(name)));
+        names.into_iter().collect()
     }
 
     /// The report on the node. It is the same `Arc` as long as nothing changes.

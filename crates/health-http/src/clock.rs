@@ -5,11 +5,10 @@
     reason = "other files take the time as an argument, or from here"
 )]
 
-use tokio::time::Instant;
-
 /// tokio's monotonic clock, which tests can pause.
-pub(crate) fn now() -> Instant {
-    Instant::now()
+#[cfg(feature = "server")]
+pub(crate) fn now() -> tokio::time::Instant {
+    tokio::time::Instant::now()
 }
 
 /// The wall clock, for display.

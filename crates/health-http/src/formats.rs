@@ -64,7 +64,7 @@ struct Definition {
     /// The body for the node, a group or a probe.
     render: fn(&Subject<'_>) -> Vec<u8>,
     /// The body for a single check.
-    render_check: fn(&CheckState) -> Vec<u8>,
+    render_check: fn(&Arc<CheckState>) -> Vec<u8>,
     /// The body of a 404; `None` for an error in JSON.
     not_found: Option<&'static str>,
 }
@@ -93,7 +93,7 @@ impl Format {
         (self.definition().render)(subject)
     }
 
-    pub(crate) fn render_check(self, check: &CheckState) -> Vec<u8> {
+    pub(crate) fn render_check(self, check: &Arc<CheckState>) -> Vec<u8> {
         (self.definition().render_check)(check)
     }
 }
@@ -120,7 +120,7 @@ pub(crate) struct Subject<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Scope<'a> {
     Node {
-        /// The names of all groups.
+        /// The names of all groups, sorted.
         groups: &'a [Arc<str>],
     },
     Group(&'a str),

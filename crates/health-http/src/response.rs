@@ -23,12 +23,16 @@ const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering
 
 /// The headers of most responses. Copying them takes a third of the time of inserting them.
 static JSON_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
-    HeaderMap::from_iter([
+    let mut headers = HeaderMap::with_capacity(4);
+    for (name, value) in [
         (CONTENT_TYPE, HeaderValue::from_static(JSON)),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),
         (VARY, HeaderValue::from_static("Accept")),
         (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-    ])
+    ] {
+        headers.insert(name, value);
+    }
+    headers
 });
 
 const JSON: &str = "application/json";

@@ -70,14 +70,12 @@ impl Engine {
         reason: Option<Arc<str>>,
         now: Now,
     ) {
-        if self.node.maintenance.get(&source) == reason.as_ref() {
-            return;
+        if let Some(current) = self.node.maintenance.get_mut(source as usize)
+            && *current != reason
+        {
+            *current = reason;
+            self.evaluate_all(now);
         }
-        match reason {
-            Some(reason) => self.node.maintenance.insert(source, reason),
-            None => self.node.maintenance.remove(&source),
-        };
-        self.evaluate_all(now);
     }
 
     pub(crate) fn set_stall(&mut self, stall: Option<Stall>, now: Now) {

@@ -1,6 +1,6 @@
 //! The state of the node itself: its lifecycle, maintenance and stalls.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::model::moment::Moment;
@@ -8,7 +8,7 @@ use crate::model::readiness::{ReadinessOverride, Stall};
 use crate::model::status::{Lifecycle, Probe};
 
 /// What began a maintenance. Each source ends only its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MaintenanceSource {
     Operator,
     Call,
@@ -28,8 +28,8 @@ pub(super) struct Node {
     pub(super) shutdown_deadline: Moment,
     /// Whether the shutdown is past its deadline.
     pub(super) shutdown_overrun: bool,
-    /// The reasons for maintenance.
-    pub(super) maintenance: BTreeMap<MaintenanceSource, Arc<str>>,
+    /// The reasons for maintenance, indexed by [`MaintenanceSource`].
+    pub(super) maintenance: [Option<Arc<str>>; 3],
     pub(super) stall: Option<Stall>,
 }
 
@@ -42,7 +42,7 @@ impl Default for Node {
             awaited: BTreeSet::new(),
             shutdown_deadline: Moment::NEVER,
             shutdown_overrun: false,
-            maintenance: BTreeMap::new(),
+            maintenance: Default::default(),
             stall: None,
         }
     }
@@ -53,7 +53,7 @@ impl Node {
     pub(super) fn overriding(&self, probe: Option<Probe>) -> Option<ReadinessOverride> {
         // The application may block while it starts or stops.
         let stall = self.stall.filter(|_| self.lifecycle == Lifecycle::Running);
-        match (probe, self.maintenance.values().next()) {
+        match (probe, self.maintenance.iter().flatten().next()) {
             (Some(Probe::Ready), Some(reason)) if self.lifecycle < Lifecycle::Stopping => {
                 Some(ReadinessOverride::Maintenance(Arc::clone(reason)))
             }

@@ -1,7 +1,6 @@
 //! The extension trait, and the extensions of one node.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -79,36 +78,45 @@ pub struct ExtensionState {
 
 /// The extensions of a node, by name. Their code never runs under the lock.
 #[derive(Default)]
-pub(crate) struct Extensions(Mutex<BTreeMap<String, Arc<dyn Extension>>>);
+pub(crate) struct Extensions(Mutex<Vec<(String, Arc<dyn Extension>)>>);
 
 impl Extensions {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<dyn Extension>>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<(String, Arc<dyn Extension>)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Calls `read` for each extension. An extension that panics is left out.
-    pub(crate) fn read<T>(
-        &self,
-        mut read: impl FnMut(&dyn Extension) -> Option<T>,
-    ) -> BTreeMap<String, T> {
-        let extensions = self.lock().clone().into_iter();
-        extensions
-            .filter_map(|(name, extension)| Some((name, catch(|| read(&*extension)).ok()??)))
-            .collect()
+    pub(crate) fn get(&self, name: &str) -> Option<Arc<dyn Extension>> {
+        let extensions = self.lock();
+        let (_, extension) = extensions.iter().find(|(other, _)| other == name)?;
+        Some(Arc::clone(extension))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Option<Arc<dyn Extension>> {
+        let mut extensions = self.lock();
+        let position = extensions.iter().position(|(other, _)| other == name)?;
+        Some(extensions.remove(position).1)
+    }
+
+    /// A copy of the list, so that no extension is called under the lock.
+    fn all(&self) -> Vec<(String, Arc<dyn Extension>)> {
+        self.lock().clone()
+    }
+
+    /// Calls `visit` with each extension, in the order of their names. Panics are caught.
+    pub(crate) fn for_each(&self, visit: &mut dyn FnMut(String, &dyn Extension)) {
+        for (name, extension) in self.all() {
+            let _ = catch(|| visit(name, &*extension));
+        }
     }
 
     pub(crate) fn state(&self) -> ExtensionState {
         let mut state = ExtensionState::default();
-        let extensions = self.lock().clone();
-        for extension in extensions.values() {
-            let _ = catch(|| extension.state(&mut state));
-        }
+        self.for_each(&mut |_, it| it.state(&mut state));
         state
     }
 
     pub(crate) async fn stop(&self) {
-        let extensions = self.lock().clone();
-        for extension in extensions.values() {
+        for (_, extension) in self.all() {
             let _ = catch_panic(|| extension.stop()).await;
         }
     }
@@ -116,6 +124,8 @@ impl Extensions {
 
 impl fmt::Debug for Extensions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.lock().keys()).finish()
+        f.debug_set()
+            .entries(self.lock().iter().map(|(name, _)| name))
+            .finish()
     }
 }

@@ -23,17 +23,18 @@ impl Health {
     pub fn attach(&self, name: &str, extension: impl Extension) -> Result<(), Error> {
         validate_name(name)?;
         let mut extensions = self.inner.extensions.lock();
-        if extensions.contains_key(name) {
+        let Err(position) = extensions.binary_search_by(|(other, _)| other.as_str().cmp(name))
+        else {
             return Err(Error::Taken(name.to_owned()));
-        }
-        extensions.insert(name.to_owned(), Arc::new(extension));
+        };
+        extensions.insert(position, (name.to_owned(), Arc::new(extension)));
         Ok(())
     }
 
     /// Removes the extension `name`, if there is one.
     pub fn detach(&self, name: &str) {
         // Dropped after the lock, because dropping it runs user code.
-        let _removed = self.inner.extensions.lock().remove(name);
+        let _removed = self.inner.extensions.remove(name);
     }
 
     /// The extension of type `E`; the first by name if there are several.
@@ -42,8 +43,8 @@ impl Health {
         self.inner
             .extensions
             .lock()
-            .values()
-            .find_map(|extension| downcast(extension.clone()))
+            .iter()
+            .find_map(|(_, extension)| downcast(extension.clone()))
     }
 
     /// The [state](Extension::state) that the extensions share.
@@ -53,15 +54,16 @@ impl Health {
 
     /// The [JSON](Extension::json) of the extension `name`.
     pub fn extension_json(&self, name: &str) -> Option<Value> {
-        let extension = self.inner.extensions.lock().get(name).cloned()?;
+        let extension = self.inner.extensions.get(name)?;
         let json = catch(|| extension.json()).ok()??;
         Some(sanitize_json(json, &self.shared().redaction))
     }
 
     /// The [metrics](Extension::metrics) of all extensions.
     pub fn extension_metrics(&self) -> Vec<Metric> {
-        let metrics = self.inner.extensions.read(|it| Some(it.metrics()));
-        let mut metrics: Vec<_> = metrics.into_values().flatten().collect();
+        let mut metrics = Vec::new();
+        let extensions = &self.inner.extensions;
+        extensions.for_each(&mut |_, it| metrics.append(&mut it.metrics()));
         let samples = metrics.iter_mut().flat_map(|metric| &mut metric.samples);
         for (_, label) in samples.flat_map(|sample| &mut sample.labels) {
             *label = self.redact(label);
@@ -72,32 +74,37 @@ impl Health {
     /// The [sections](Extension::section) by the names of their extensions.
     pub fn extension_sections(&self) -> BTreeMap<String, Section> {
         let redaction = &self.shared().redaction;
-        self.inner
-            .extensions
-            .read(|it| Some(it.section()?.sanitize(redaction)))
+        let mut sections = BTreeMap::new();
+        self.inner.extensions.for_each(&mut |name, it| {
+            if let Some(section) = it.section() {
+                sections.insert(name, section.sanitize(redaction));
+            }
+        });
+        sections
     }
 
     /// The [command](Extension::commands) `name`, from the first extension that has it.
     pub fn extension_command(&self, name: &str) -> Option<Command> {
-        let commands = self.inner.extensions.read(|it| Some(it.commands()));
-        commands.into_values().flatten().find(|it| it.name == name)
+        let mut commands = Vec::new();
+        let extensions = &self.inner.extensions;
+        extensions.for_each(&mut |_, it| commands.append(&mut it.commands()));
+        commands.into_iter().find(|it| it.name == name)
     }
 
     /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
     /// `tracing` events with the target `health::audit`.
     pub fn audit_log(&self) -> Arc<dyn AuditLog> {
-        let logs = self.inner.extensions.read(Extension::audit_log);
-        logs.into_values()
-            .next()
-            .unwrap_or_else(|| Arc::new(TracingLog))
+        let mut log = None;
+        let extensions = &self.inner.extensions;
+        extensions.for_each(&mut |_, it| log = log.take().or_else(|| it.audit_log()));
+        log.unwrap_or_else(|| Arc::new(TracingLog))
     }
 
     /// The [guards](Extension::guard) of all extensions.
     pub fn extension_guards(&self) -> Vec<Arc<dyn Guard>> {
-        self.inner
-            .extensions
-            .read(Extension::guard)
-            .into_values()
-            .collect()
+        let mut guards = Vec::new();
+        let extensions = &self.inner.extensions;
+        extensions.for_each(&mut |_, it| guards.extend(it.guard()));
+        guards
     }
 }

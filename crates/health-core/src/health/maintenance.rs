@@ -109,6 +109,8 @@ impl MaintenanceRequest {
     /// # Errors
     ///
     /// The maintenance should end, but the application or the maintenance file keeps the node in it.
+    // Compiled only if a service uses it.
+    #[inline]
     pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
         let (sender, cancelled) = oneshot::channel();
         let reason = self.reason.as_deref().unwrap_or("requested by an operator");

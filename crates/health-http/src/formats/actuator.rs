@@ -58,9 +58,11 @@ impl<'a> Indicator<'a> {
 /// The groups of the node and those that Spring Boot has for the probes, sorted.
 fn with_probes(named: &[Arc<str>]) -> Vec<&str> {
     let mut groups: Vec<&str> = named.iter().map(AsRef::as_ref).collect();
-    groups.extend(["liveness", "readiness"]);
-    groups.sort_unstable();
-    groups.dedup();
+    for probe in ["liveness", "readiness"] {
+        if let Err(position) = groups.binary_search(&probe) {
+            groups.insert(position, probe);
+        }
+    }
     groups
 }
 

@@ -6,7 +6,7 @@
 //! as the separator; `componentId` is the unchanged name.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::{CheckState, CheckStatus, NodeStatus};
@@ -136,7 +136,7 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
     })
 }
 
-fn render_check(check: &CheckState) -> Vec<u8> {
+fn render_check(check: &Arc<CheckState>) -> Vec<u8> {
     let reading = Reading::new(check);
     json(&Document {
         status: reading.status,
@@ -144,6 +144,6 @@ fn render_check(check: &CheckState) -> Vec<u8> {
         release_id: "",
         service_id: "",
         output: reading.output.as_deref(),
-        checks: Some(BTreeMap::from([entry(check)])),
+        checks: Some(check_map(std::slice::from_ref(check), entry)),
     })
 }

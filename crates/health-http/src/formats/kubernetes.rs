@@ -43,7 +43,7 @@ fn render(subject: &Subject<'_>) -> String {
 }
 
 fn push_lines(text: &mut String, subject: &Subject<'_>) {
-    let mut unknown = subject.excluded.clone();
+    let mut unknown: Vec<&String> = subject.excluded.iter().collect();
     for check in subject.checks() {
         let counts = match subject.scope {
             Scope::Probe(probe) => check.spec.impact_for(probe).is_some(),
@@ -53,7 +53,8 @@ fn push_lines(text: &mut String, subject: &Subject<'_>) {
             continue;
         }
         let name = check.name();
-        let is_excluded = unknown.remove(name) || !check.enabled;
+        unknown.retain(|excluded| *excluded != name);
+        let is_excluded = subject.excluded.contains(name) || !check.enabled;
         let _ = match is_ok(check) {
             _ if is_excluded => writeln!(text, "[+]{name} excluded: ok"),
             true => writeln!(text, "[+]{name} ok"),

@@ -18,7 +18,7 @@ pub(super) const FORMAT: Definition = Definition {
     name: "native",
     content_type: "application/json",
     render,
-    render_check,
+    render_check: |check| render_check(check),
     not_found: None,
 };
 

@@ -1,6 +1,5 @@
 //! Keeps rendered bodies until the report changes.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -10,7 +9,7 @@ use crate::formats::Format;
 /// The maximum number of cached bodies.
 const MAX_BODIES: usize = 64;
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CacheKey {
     Report {
         /// The name of a group; `None` for the node.
@@ -26,7 +25,7 @@ pub(crate) enum CacheKey {
 /// The bodies of the current revision.
 #[derive(Debug, Default)]
 pub(crate) struct RenderCache {
-    current: Mutex<(u64, HashMap<CacheKey, Bytes>)>,
+    current: Mutex<(u64, Vec<(CacheKey, Bytes)>)>,
 }
 
 impl RenderCache {
@@ -43,12 +42,12 @@ impl RenderCache {
             *cached = revision;
             bodies.clear();
         }
-        if let Some(body) = bodies.get(&key) {
+        if let Some((_, body)) = bodies.iter().find(|(cached, _)| *cached == key) {
             return body.clone();
         }
         let body = Bytes::from(render());
         if bodies.len() < MAX_BODIES {
-            bodies.insert(key, body.clone());
+            bodies.push((key, body.clone()));
         }
         body
     }
