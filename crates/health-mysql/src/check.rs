@@ -1,15 +1,17 @@
 //! The check of one server.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, Expectations, ServerError, ServerState, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
+use crate::availability::Variables;
 use crate::connection::{ConnectionSource, is_off, unexpected_answer};
 use crate::replication::Channel;
 
@@ -17,6 +19,10 @@ use crate::replication::Channel;
 /// accepts writes, its role, and how many of its connections are in use.
 ///
 /// It sends `SELECT 1` and not `COM_PING`, which a proxy may answer by itself.
+///
+/// A server that reports that it cannot serve is unhealthy: a Galera node that has no quorum or is not
+/// ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group is
+/// checked if the user has `SELECT` on `performance_schema.replication_group_members`.
 ///
 /// The check is unhealthy if there is no connection or no answer. The message says why, and what to do
 /// about it. It is registered as `mysql`: non-critical, every 10 s, with a timeout
@@ -40,6 +46,8 @@ use crate::replication::Channel;
 pub struct MysqlCheck {
     source: ConnectionSource,
     expectations: Expectations,
+/// The variables of the previous run.
+previous: Mutex<Variables>,
 }
 
 impl MysqlCheck {
@@ -49,7 +57,7 @@ impl MysqlCheck {
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
-            expectations: Expectations::default(),
+            expectations: Expectations::default(), previous: Mutex::default(),
         }
     }
 
@@ -70,7 +78,11 @@ impl MysqlCheck {
     }
 
     /// Unhealthy unless the server accepts writes of an ordinary user: `read_only` and
-    /// `innodb_read_only` are off.
+    /// `innodb_read_only` are off, and commits are not blocked.
+    ///
+    /// Commits are blocked if they wait for a semi-synchronous replica or for Galera's flow control
+    /// from one run to the next. A missing semi-synchronous replica counts at once if the server would
+    /// wait longer than its default of 10 s.
     pub fn expect_writable(mut self) -> Self {
         self.expectations.writable = true;
         self
@@ -108,19 +120,20 @@ impl MysqlCheck {
         if one.value::<u8>(0)? != 1 {
             return Err(unexpected_answer());
         }
-        if self.expectations != Expectations::default() {
-            let queried = self.query_state(&mut state, deadline).await;
-            queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
-        }
+let queried = self.query_state(&mut state, deadline).await;
+queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
         Ok(state)
     }
 
-    /// Queries what the expectations need.
+    /// Queries whether the server can serve, and what the expectations need.
     async fn query_state(
         &self,
         state: &mut ServerState,
         deadline: Instant,
     ) -> Result<(), ServerError> {
+let status = Variables::query(&self.source, deadline).await?;
+if let Some(outage) = status.outage() { return Err(ServerError::new(ErrorKind::Specific(outage))); }
+if self.expectations == Expectations::default() { return Ok(()); }
         let sql = "SELECT @@global.read_only, @@global.innodb_read_only, @@global.max_connections, @@version";
         let Expectations {
             writable: expects_writes,
@@ -134,21 +147,28 @@ impl MysqlCheck {
         };
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
-        state.writable = Some(writable(&read_only, &innodb_read_only));
+        state.writable = Some(writable(&read_only, &innodb_read_only).and(self.check_commits(&status)));
         if self.expectations.connections.is_some() {
-            let sql = "SHOW GLOBAL STATUS LIKE 'Threads_connected'";
-            let connected = self.source.query(sql, deadline).await?;
             state.connections = Some(ConnectionUsage {
-                used: connected.value(1)?,
+                used: status.number("threads_connected").ok_or_else(unexpected_answer)?,
                 limit: variables.value(2)?,
             });
         }
-        if self.expectations.role.is_some() {
+        if expected_role.is_some() && status.is_group_secondary() {
+(state.role, state.replicating) = (Some(DatabaseRole::Replica), Some(true));
+} else if expected_role.is_some() {
             let version: String = variables.value(3)?;
             let channels = Channel::query(&self.source, &version, deadline).await?;
             (state.role, state.replicating) = role(&channels);
         }
         Ok(())
+    }
+
+    fn check_commits(&self, status: &Variables) -> Result<(), &'static str> {
+        let mut previous = self.previous.lock().unwrap_or_else(PoisonError::into_inner);
+        let blocker = status.write_blocker(&previous);
+        previous.clone_from(status);
+        blocker.map_or(Ok(()), Err)
     }
 }
 

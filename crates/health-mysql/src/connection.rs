@@ -183,6 +183,9 @@ fn classify_code(code: u16) -> ErrorKind {
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,
         // Interrupted, or longer than MySQL's or MariaDB's limit.
         1317 | 3024 | 1969 => ErrorKind::Cancelled,
+        1047 => ErrorKind::Specific(
+            "refuses queries, as a Galera node without quorum does; see wsrep_cluster_status and wsrep_reject_queries",
+        ),
         1205 => ErrorKind::Locked,
         1129 => ErrorKind::Specific(
             "blocks this host after too many connection errors; find their cause, and run `mysqladmin flush-hosts`",

@@ -20,6 +20,7 @@
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`.
 
+mod availability;
 mod check;
 mod connection;
 #[cfg(feature = "lag")]

@@ -1,5 +1,7 @@
 //! The check of a NATS server: sends a message to itself.
 
+use std::time::Instant;
+
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{self, ServerError, within};
@@ -8,9 +10,11 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::error::{ANSWER, server_error};
+use crate::jetstream;
 
 /// Checks that a NATS server can be reached, delivers an empty message to a new inbox, and is not
-/// about to shut down (lame duck mode).
+/// about to shut down (lame duck mode). A service that uses streams adds
+/// [`expect_jetstream`](Self::expect_jetstream).
 ///
 /// Unhealthy if the message does not arrive, degraded in lame duck mode. A client of the check's
 /// own notices that mode at once, one of the service only if it connects while the mode is on. The
@@ -37,13 +41,14 @@ use crate::error::{ANSWER, server_error};
 #[must_use = "a check does nothing until it is registered"]
 pub struct NatsCheck {
     source: ConnectionSource,
+expects_jetstream: bool,
 }
 
 impl NatsCheck {
     /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
-            source: source.into(),
+            source: source.into(), expects_jetstream: false,
         }
     }
 
@@ -52,14 +57,28 @@ impl NatsCheck {
         ConnectionSource::connect(urls).map(Self::new)
     }
 
-    async fn measure(&self) -> Result<NatsState, ServerError> {
-        let connection = self.source.open().await?;
+    /// Unhealthy unless JetStream is enabled for the account and, in a cluster, has a leader. The
+    /// leaders of individual streams are not checked.
+    ///
+    /// The user must be allowed to publish to `$JS.API.INFO`.
+    pub fn expect_jetstream(mut self) -> Self {
+        self.expects_jetstream = true;
+        self
+    }
+
+    async fn measure(&self, deadline: Instant) -> Result<NatsState, ServerError> {
+        let connection = within(deadline, ANSWER, self.source.open()).await??;
+        let echo = within(deadline, ANSWER, connection.echo()).await?;
         let state = NatsState {
-            latency_ms: connection.echo().await.map_err(server_error)?,
+            latency_ms: echo.map_err(server_error)?,
             version: connection.client.server_info().version,
             lame_duck: connection.lame_duck(),
         };
-        self.source.keep(connection);
+if self.expects_jetstream {
+let available = jetstream::check(&connection.client, deadline).await;
+available.map_err(|error| error.with_latency(Some(state.latency_ms)))?;
+}
+self.source.keep(connection);
         Ok(state)
     }
 }
@@ -75,8 +94,7 @@ health_core::registration_options!(NatsCheck);
 #[async_trait]
 impl Check for NatsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let state = within(server::deadline(cx), ANSWER, self.measure()).await;
-        match state.flatten() {
+match self.measure(server::deadline(cx)).await {
             Ok(state) => state.outcome(),
             Err(error) => error.outcome(NAME),
         }

@@ -5,6 +5,7 @@
 mod check;
 mod connection;
 mod error;
+mod jetstream;
 mod pub_sub;
 
 pub use check::NatsCheck;

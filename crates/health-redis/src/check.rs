@@ -9,17 +9,28 @@ use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
 
 use crate::NAME;
+use crate::availability::{Availability, unless_refused};
 use crate::connection::ConnectionSource;
 use crate::info::{LinkStatus, Memory, Replication, info};
 
 /// Fractions of `maxmemory` that may be used.
 const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
-/// Checks that a Redis server answers `PING`, and optionally its role, and its memory against its
+/// Checks that a Redis server can serve, and optionally its role, and its memory against its
 /// `maxmemory`.
 ///
-/// Unhealthy if the server does not answer, answers with an error (`-LOADING`, `-NOAUTH`), or has
-/// another role than [expected](Self::expect_role). Registered as `redis`: non-critical, a shared
+/// | state | status |
+/// |---|---|
+/// | `PING` gets no response, or an error (`LOADING`, `MISCONF`, `MASTERDOWN`) | unhealthy |
+/// | the cluster is down | unhealthy |
+/// | a primary refuses writes (`min-replicas-to-write`, out of memory) | degraded; unhealthy if a primary is [expected](Self::expect_role) |
+/// | a replica has no link to its primary | degraded; unhealthy if a replica is expected |
+/// | the cluster serves only some slots | degraded |
+///
+/// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
+/// the server refuses is skipped, unless an option needs it.
+///
+/// Registered as `redis`: non-critical, a shared
 /// dependency, every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2
 /// successes. Its details are `latency_ms` (of the `PING`; absent if that was not answered), and, as
 /// far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
@@ -58,7 +69,8 @@ impl RedisCheck {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Unhealthy unless the server has this role. A replica must also have a link to its primary.
+    /// Unhealthy unless the server has this role. A primary must also accept writes, and a replica
+    /// must have a link to its primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.role = Some(role);
         self
@@ -83,19 +95,23 @@ impl RedisCheck {
     /// Fills in each answer as it arrives.
     async fn query(&self, state: &mut RedisState) -> Result<(), ServerError> {
         state.latency_ms = Some(self.source.ping().await?);
-        if self.role.is_some() {
-            let info = info(&self.source, "replication").await?;
-            state.replication = Some(Replication::read(&info)?);
-        }
-        if self.memory.is_some() {
-            let info = info(&self.source, "memory").await?;
-            state.memory = Some(Memory::read(&info)?);
-        }
+        let info = info(&self.source, "default").await;
+        let info = if self.role.is_some() || self.memory.is_some() {
+            let info = info?;
+            state.replication = self.role.map(|_| Replication::read(&info)).transpose()?;
+            state.memory = self.memory.map(|_| Memory::read(&info)).transpose()?;
+            Some(info)
+        } else {
+            unless_refused(info)?
+        };
+        let availability = Availability::query(&self.source, info).await?;
+        state.problem = availability.problem(self.role == Some(DatabaseRole::Primary));
         Ok(())
     }
 
     fn outcome(&self, state: &RedisState) -> Outcome {
         let mut assessments = vec![(Status::Healthy, "redis answers".to_owned())];
+assessments.extend(state.problem.clone());
         if let (Some(expected), Some(found)) = (self.role, &state.replication) {
             assessments.push(judge_role(expected, found));
         }
@@ -133,6 +149,7 @@ impl Check for RedisCheck {
 #[derive(Default)]
 struct RedisState {
     latency_ms: Option<f64>,
+problem: Option<Assessment>,
     replication: Option<Replication>,
     memory: Option<Memory>,
 }
@@ -294,7 +311,7 @@ mod tests {
             .limits(0.5, 0.9)
             .unwrap();
         let state = |replication, used| RedisState {
-            latency_ms: Some(0.5),
+            latency_ms: Some(0.5), problem: None,
             replication: Some(replication),
             memory: Some(memory(used, Some(100))),
         };

@@ -23,6 +23,7 @@
 //! hangs delays neither the runtime nor its end. With TLS, the subscriptions of `RedisPubSub` are
 //! resolved a second time by `redis` itself.
 
+mod availability;
 mod check;
 mod connection;
 mod info;

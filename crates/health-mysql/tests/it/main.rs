@@ -9,6 +9,7 @@
     reason = "tests read the real clock for their deadlines"
 )]
 
+mod availability;
 mod check;
 mod conformance;
 mod custom;

@@ -16,6 +16,7 @@ use health_testkit::server::Server;
 mod adapters;
 mod check;
 mod conformance;
+mod jetstream;
 
 fn start(arguments: &'static [&'static str]) -> Server {
     Server::start(move |_, port| {

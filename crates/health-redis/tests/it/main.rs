@@ -11,6 +11,7 @@
 
 mod adapters;
 mod addresses;
+mod availability;
 mod check;
 mod conformance;
 mod connection;

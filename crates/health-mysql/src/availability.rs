@@ -1,0 +1,193 @@
+//! Detects a server that responds to `SELECT 1`, but refuses queries or blocks writes.
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use health_checks::server::{ErrorKind, ServerError};
+
+use crate::connection::{ConnectionSource, TextRow, is_off};
+
+/// Unlike `SELECT @@name`, `SHOW` omits the variables that a server does not have.
+const QUERIES: [&str; 2] = [
+    "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_provider', \
+     'wsrep_reject_queries', 'offline_mode', 'read_only', 'tx_read_only', 'transaction_read_only', \
+     'group_replication_group_name') OR Variable_name LIKE 'rpl_semi_sync%'",
+    "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_ready', 'wsrep_cluster_status', \
+     'wsrep_flow_control_active', 'wsrep_last_committed', 'Threads_connected') \
+     OR Variable_name LIKE 'Rpl_semi_sync%'",
+];
+const GROUP: &str = "SELECT COUNT(*) AS group_size, \
+    SUM(MEMBER_STATE = 'UNREACHABLE') AS group_unreachable, \
+    MAX(IF(MEMBER_ID IN (@@server_uuid, ''), MEMBER_STATE, '')) AS group_state \
+    FROM performance_schema.replication_group_members";
+
+/// After this time, by default, semi-synchronous replication stops waiting for replicas.
+const DEFAULT_SEMI_SYNC_TIMEOUT_MS: u64 = 10_000;
+const SEMI_SYNC: &str = "commits wait for a semi-synchronous replica; restore the replica";
+const FLOW_CONTROL: &str = "Galera flow control pauses commits; find the node that is behind";
+
+/// System and status variables, by their names in lower case.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Variables(HashMap<String, String>);
+
+impl Variables {
+    pub(crate) async fn query(source: &ConnectionSource, deadline: Instant) -> Result<Self, ServerError> {
+        let mut variables = Self::default();
+        for sql in QUERIES {
+            for row in optional_rows(source, sql, deadline).await? {
+                // MySQL 8.0.26 renamed the variables of semi-synchronous replication.
+                let name: String = row.value(0).unwrap_or_default();
+                let name = name.to_ascii_lowercase().replace("_master_", "_source_").replace("_slave", "_replica");
+                variables.0.insert(name, row.value(1).unwrap_or_default());
+            }
+        }
+        if !variables.text("group_replication_group_name").is_empty() {
+            for row in optional_rows(source, GROUP, deadline).await? {
+                for name in ["group_size", "group_unreachable", "group_state"] {
+                    variables.0.insert(name.to_owned(), row.named(name).unwrap_or_default());
+                }
+            }
+        }
+        Ok(variables)
+    }
+
+    /// Why the server cannot serve, and the remedy.
+    pub(crate) fn outage(&self) -> Option<&'static str> {
+        if self.is_on("offline_mode") {
+            return Some("refuses ordinary users; turn offline_mode off");
+        }
+        self.galera_outage().or_else(|| self.group_outage())
+    }
+
+    fn galera_outage(&self) -> Option<&'static str> {
+        // MariaDB without Galera also reports `wsrep_ready = OFF`.
+        if matches!(self.text("wsrep_provider"), "" | "none") || is_off(self.text("wsrep_on")) {
+            None
+        } else if !matches!(self.text("wsrep_cluster_status"), "" | "Primary") {
+            Some("is a Galera node without quorum; restore the other nodes, or the network")
+        } else if is_off(self.text("wsrep_ready")) {
+            Some("is a Galera node that is not ready; wait until it has joined, or see its log")
+        } else if self.text("wsrep_reject_queries").starts_with("ALL") {
+            Some("rejects queries; set wsrep_reject_queries to NONE")
+        } else {
+            None
+        }
+    }
+
+    fn group_outage(&self) -> Option<&'static str> {
+        let has_quorum = self.number("group_unreachable")? < self.number("group_size")?.div_ceil(2);
+        match self.text("group_state") {
+            "ONLINE" if has_quorum => None,
+            "ONLINE" => Some("is in a replication group without quorum; restore the other members, or the network"),
+            "RECOVERING" => Some("is still joining its replication group; wait until it is ONLINE"),
+            // A writable server outside of its group runs standalone.
+            "OFFLINE" if !self.is_on("read_only") => None,
+            _ => Some("has left its replication group; see its log, and START GROUP_REPLICATION"),
+        }
+    }
+
+    /// Whether the server follows the primary of a replication group.
+    pub(crate) fn is_group_secondary(&self) -> bool {
+        self.text("group_state") == "ONLINE" && self.is_on("read_only")
+    }
+
+    /// Why writes fail or hang although `read_only` is off, and the remedy. `previous` is from the
+    /// previous run: short waits are normal, so a wait counts only if nothing was committed since.
+    pub(crate) fn write_blocker(&self, previous: &Self) -> Option<&'static str> {
+        let is_stuck = |waiting, commits| {
+            self.is_on(waiting) && previous.is_on(waiting) && self.text(commits) == previous.text(commits)
+        };
+        if self.is_on("transaction_read_only") || self.is_on("tx_read_only") {
+            Some("transactions are read-only by default; SET GLOBAL TRANSACTION READ WRITE")
+        } else if self.is_on("rpl_semi_sync_source_status")
+            && (self.lacks_semi_sync_replicas()
+                || is_stuck("rpl_semi_sync_source_wait_sessions", "rpl_semi_sync_source_yes_tx"))
+        {
+            Some(SEMI_SYNC)
+        } else {
+            is_stuck("wsrep_flow_control_active", "wsrep_last_committed").then_some(FLOW_CONTROL)
+        }
+    }
+
+    fn lacks_semi_sync_replicas(&self) -> bool {
+        let number = |name| self.number(&format!("rpl_semi_sync_source_{name}"));
+        let required = number("wait_for_replica_count").unwrap_or(1);
+        // With a short timeout the next write ends the wait. An unready service would never send it.
+        let blocks = number("timeout") > Some(DEFAULT_SEMI_SYNC_TIMEOUT_MS)
+            && self.is_on("rpl_semi_sync_source_wait_no_replica");
+        number("clients").is_some_and(|clients| clients < required) && (blocks || number("wait_sessions") > Some(0))
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.text(name).parse().ok()
+    }
+
+    fn is_on(&self, name: &str) -> bool {
+        !matches!(self.text(name), "" | "0" | "OFF" | "false")
+    }
+
+    fn text(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+}
+
+/// The rows of a query; none if the user may not send it, or a proxy does not support it.
+async fn optional_rows(source: &ConnectionSource, sql: &str, deadline: Instant) -> Result<Vec<TextRow>, ServerError> {
+    let response = source.query(sql, deadline).await;
+    match response.as_ref().map_err(ServerError::kind) {
+        Err(ErrorKind::Permission(_) | ErrorKind::Code(_)) => Ok(Vec::new()),
+        _ => Ok(response?.rows),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `name=value` pairs. `*` is the prefix of semi-synchronous replication.
+    fn variables(text: &str) -> Variables {
+        let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+        let pairs = pairs.map(|(name, value)| (name.replace('*', "rpl_semi_sync_source_"), value.to_owned()));
+        Variables(pairs.collect())
+    }
+
+    #[test]
+    fn outages() {
+        for (text, words) in [
+            ("", "serves"),
+            ("offline_mode=ON", "offline_mode"),
+            ("wsrep_provider=none wsrep_ready=OFF", "serves"),
+            ("wsrep_provider=g wsrep_on=OFF wsrep_ready=OFF", "serves"),
+            ("wsrep_provider=g wsrep_ready=OFF", "not ready"),
+            ("group_size=3 group_unreachable=1 group_state=ONLINE", "serves"),
+            ("group_size=2 group_unreachable=1 group_state=ONLINE", "without quorum"),
+            ("group_size=3 group_unreachable=0 group_state=RECOVERING", "joining"),
+            ("group_size=1 group_unreachable=0 group_state=ERROR", "has left"),
+            ("group_size=1 group_unreachable=0 group_state=OFFLINE", "serves"),
+        ] {
+            let outage = variables(text).outage().unwrap_or("serves");
+            assert!(outage.contains(words), "{text}: {outage}");
+        }
+    }
+
+    #[test]
+    fn blocked_writes() {
+        let paused = "wsrep_flow_control_active=true wsrep_last_committed=7";
+        let waiting = "*clients=1 *wait_sessions=2 *yes_tx=7";
+        for (previous, text, expected) in [
+            ("", "*clients=0 *timeout=10001", Some(SEMI_SYNC)),
+            ("", "*clients=0 *timeout=10001 *status=OFF", None),
+            ("", "*clients=0 *timeout=10000", None),
+            ("", "*clients=0 *wait_sessions=1", Some(SEMI_SYNC)),
+            ("", "*clients=1 *timeout=10001 *wait_for_replica_count=2", Some(SEMI_SYNC)),
+            ("*wait_sessions=0 *yes_tx=7", waiting, None),
+            ("*wait_sessions=2 *yes_tx=6", waiting, None),
+            (waiting, waiting, Some(SEMI_SYNC)),
+            ("", paused, None),
+            (paused, paused, Some(FLOW_CONTROL)),
+        ] {
+            let now = variables(&format!("*status=ON *wait_no_replica=ON {text}"));
+            assert_eq!(now.write_blocker(&variables(previous)), expected, "{text}");
+        }
+    }
+}

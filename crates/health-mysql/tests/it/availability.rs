@@ -1,0 +1,65 @@
+//! A server that responds, but refuses queries or blocks writes, is not healthy.
+
+use health_core::CheckState;
+use health_mysql::MysqlCheck;
+use health_testkit::assertions::{assert_failed_with, failed_with};
+use health_testkit::harness::Monitored;
+use health_testkit::mysql::{admin, start, start_replica, start_with};
+use health_testkit::server::free_port;
+use mysql_async::prelude::Queryable;
+
+use crate::check::connect;
+
+#[tokio::test]
+async fn a_galera_node_that_refuses_queries_is_unhealthy() {
+    let listen = format!("--wsrep-provider-options=gcache.size=1M;gmcast.listen_addr=tcp://127.0.0.1:{}", free_port());
+    let arguments = vec![
+        "--wsrep-on",
+        "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
+        "--wsrep-cluster-address=gcomm://",
+        "--wsrep-node-address=127.0.0.1",
+        "--binlog-format=ROW",
+        listen.leak(),
+    ];
+    let node = start_with(1, arguments.leak());
+    let mut admin = admin(node.port).await;
+    let check = MysqlCheck::connect(&format!("mysql://root@127.0.0.1:{}", node.port));
+    let monitored = Monitored::start(check.unwrap().thresholds(1, 1));
+    for (setting, words) in [
+        ("wsrep_reject_queries = ALL", "wsrep_reject_queries"),
+        ("wsrep_provider_options = 'gmcast.isolate=1'", "without quorum"),
+    ] {
+        admin.query_drop("SET GLOBAL wsrep_reject_queries = NONE").await.unwrap();
+        monitored.run_until("the node", CheckState::healthy).await;
+        admin.query_drop(format!("SET GLOBAL {setting}")).await.unwrap();
+        monitored.run_until(words, |it| failed_with(it, words)).await;
+        admin.query_drop("SELECT * FROM mysql.db").await.unwrap_err();
+    }
+    monitored.stop().await;
+}
+
+#[tokio::test]
+async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
+    let primary = start().await;
+    let replica = start_replica(&primary).await;
+    let mut on_primary = admin(primary.port).await;
+    let monitored = Monitored::start(connect(primary.port).expect_writable().thresholds(1, 1));
+    monitored.run_until("writes", CheckState::healthy).await;
+    let enable = "SET GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = ON";
+    on_primary.query_drop(enable).await.unwrap();
+    assert_failed_with(&*monitored.run_now().await, "semi-synchronous");
+
+    let enable = "STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE";
+    admin(replica.port).await.query_drop(enable).await.unwrap();
+    monitored.run_until("the replica", CheckState::healthy).await;
+
+    // A suspended replica stays connected.
+    replica.suspend();
+    let (written, ()) = tokio::join!(on_primary.query_drop("CREATE DATABASE blocked"), async {
+        monitored.run_until("the wait", |it| failed_with(it, "semi-synchronous")).await;
+        replica.resume();
+    });
+    written.unwrap();
+    monitored.run_until("writes", CheckState::healthy).await;
+    monitored.stop().await;
+}

@@ -1,0 +1,49 @@
+//! A server delivers messages even while JetStream is unavailable.
+
+use std::process::Command;
+use std::time::Duration;
+
+use health_core::CheckState;
+use health_nats::NatsCheck;
+use health_testkit::assertions::assert_unhealthy;
+use health_testkit::harness::{Monitored, result};
+use health_testkit::server::{Server, free_port};
+
+use crate::{start, url};
+
+fn check(server: &Server) -> NatsCheck {
+    NatsCheck::connect(&url(server)).unwrap().expect_jetstream()
+}
+
+fn member(own: u16, peer: u16) -> Server {
+    Server::start(move |directory, port| {
+        let mut command = Command::new("nats-server");
+        command
+            .args(["--addr", "127.0.0.1", "--port", &port.to_string()])
+            .args(["--name", &own.to_string(), "--cluster_name", "test"])
+            .args(["--cluster", &format!("nats://127.0.0.1:{own}")])
+            .args(["--routes", &format!("nats://127.0.0.1:{peer}")])
+            .args(["--jetstream", "--store_dir"])
+            .arg(directory);
+        command
+    })
+}
+
+#[tokio::test]
+async fn a_server_without_jetstream_is_unhealthy() {
+    let server = start(&[]);
+    let state = result(check(&server)).await;
+    assert_unhealthy(&state, "has no JetStream");
+}
+
+#[tokio::test]
+async fn jetstream_is_unhealthy_until_it_has_a_leader() {
+    let (one, two) = (free_port(), free_port());
+    let server = member(one, two);
+    let monitored = Monitored::start(check(&server).thresholds(1, 1).timeout(Duration::from_secs(1)));
+    let state = monitored.run_until("no leader", |it| it.message.contains("JetStream")).await;
+    assert_unhealthy(&state, "leader");
+    let _peer = member(two, one);
+    monitored.run_until("a leader", CheckState::healthy).await;
+    monitored.stop().await;
+}

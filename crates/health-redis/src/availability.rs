@@ -1,0 +1,153 @@
+//! Detects a server that responds to `PING`, but refuses other commands.
+
+use std::collections::HashMap;
+
+use health_checks::server::{Assessment, ErrorKind, ServerError};
+use health_core::Status;
+use redis::{InfoDict, cmd};
+
+use crate::connection::ConnectionSource;
+
+/// The number of hash slots of every cluster.
+const SLOTS: u64 = 16_384;
+
+/// The status responses of a server. A response that the server refused is empty.
+pub(crate) struct Availability {
+    info: InfoDict,
+    cluster: InfoDict,
+    /// The setting `min-replicas-to-write`.
+    min_replicas: Option<u64>,
+}
+
+impl Availability {
+    /// Queries what `info`, the response to `INFO`, leaves open.
+    pub(crate) async fn query(
+        source: &ConnectionSource,
+        info: Option<InfoDict>,
+    ) -> Result<Self, ServerError> {
+        let is_cluster = |info: &InfoDict| info.get("cluster_enabled") == Some(1);
+        let mut cluster = None;
+        // The common ACL rule `-@dangerous` denies `INFO`, but allows `CLUSTER INFO`.
+        if info.as_ref().is_none_or(is_cluster) {
+            cluster = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
+        }
+        let [info, cluster] = [info, cluster].map(|it| it.unwrap_or_else(|| InfoDict::new("")));
+        let mut settings: Option<HashMap<String, u64>> = None;
+        if info.contains_key(&"min_slaves_good_slaves") {
+            let get = ["GET", "min-replicas-to-write"];
+            settings = unless_refused(source.query(cmd("CONFIG").arg(&get)).await)?;
+        }
+        Ok(Self {
+            info,
+            cluster,
+            min_replicas: settings.and_then(|it| it.into_values().next()),
+        })
+    }
+
+    /// The most severe problem. A primary that serves only reads is degraded, unless `needs_writes`.
+    pub(crate) fn problem(&self, needs_writes: bool) -> Option<Assessment> {
+        let slots = |name| self.cluster.get::<u64>(name);
+        let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
+            (
+                Status::Unhealthy,
+                "cluster is down (CLUSTERDOWN); restore its failed nodes, or assign all slots",
+            )
+        } else if let Some(reason) = self.write_refusal() {
+            let status = if needs_writes { Status::Unhealthy } else { Status::Degraded };
+            return Some((status, format!("redis takes no writes: {reason}")));
+        } else if slots("cluster_slots_fail").is_some_and(|failed| failed > 0)
+            || slots("cluster_slots_assigned").is_some_and(|assigned| assigned < SLOTS)
+        {
+            (
+                Status::Degraded,
+                "cluster serves only some keys; restore its failed nodes, or assign all slots",
+            )
+        } else if has(&self.info, "master_link_status", "down") {
+            (
+                Status::Degraded,
+                "replica has no link to its primary, so its data is stale; check the primary and the network",
+            )
+        } else {
+            return None;
+        };
+        Some((status, format!("redis {text}")))
+    }
+
+    /// Why a primary refuses writes, and the remedy.
+    fn write_refusal(&self) -> Option<&'static str> {
+        // The field exists only if the minimum is at least 1.
+        let replicas = self.info.get::<u64>("min_slaves_good_slaves");
+        if !has(&self.info, "role", "master") {
+            None
+        } else if replicas.is_some_and(|replicas| replicas < self.min_replicas.unwrap_or(1)) {
+            Some("it has fewer working replicas than min-replicas-to-write; restore them")
+        } else if self.is_over_maxmemory() && !self.can_evict() {
+            Some("it is out of memory and cannot evict; raise maxmemory, or delete keys")
+        } else if has(&self.info, "master_failover_state", "waiting-for-sync") {
+            Some("a failover waits for a replica; check the replica, or run FAILOVER ABORT")
+        } else {
+            None
+        }
+    }
+
+    fn is_over_maxmemory(&self) -> bool {
+        let bytes = |name| self.info.get::<u64>(name).unwrap_or(0);
+        let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
+        bytes("maxmemory") > 0 && used > bytes("maxmemory")
+    }
+
+    fn can_evict(&self) -> bool {
+        let policy: String = self.info.get("maxmemory_policy").unwrap_or_default();
+        if !policy.starts_with("volatile") {
+            return policy != "noeviction";
+        }
+        // These policies evict only keys that expire: `db0:keys=7,expires=0,avg_ttl=0`.
+        let databases = self.info.keys().filter(|name| name.starts_with("db"));
+        databases
+            .filter_map(|name| self.info.get::<String>(name))
+            .any(|keys| !keys.contains(",expires=0"))
+    }
+}
+
+fn has(info: &InfoDict, field: &str, value: &str) -> bool {
+    info.get::<String>(field).is_some_and(|it| it == value)
+}
+
+/// `None` if the user may not send the command, or the server does not support it.
+pub(crate) fn unless_refused<T>(response: Result<T, ServerError>) -> Result<Option<T>, ServerError> {
+    match response.as_ref().map_err(ServerError::kind) {
+        Err(ErrorKind::Permission(_) | ErrorKind::Other) => Ok(None),
+        _ => response.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn problems_by_status_fields() {
+        const FULL: &str = "role:master maxmemory:10 used_memory:11 maxmemory_policy";
+        let degraded = Some(Status::Degraded);
+        for (fields, expected) in [
+            ("", None),
+            ("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_fail:0", None),
+            ("cluster_state:ok cluster_slots_fail:1", degraded),
+            ("cluster_state:fail", Some(Status::Unhealthy)),
+            ("role:master min_slaves_good_slaves:0", degraded),
+            ("role:master min_slaves_good_slaves:1", None),
+            ("role:slave min_slaves_good_slaves:0", None),
+            ("role:master master_failover_state:waiting-for-sync", degraded),
+            ("FULL:noeviction", degraded),
+            ("FULL:noeviction mem_not_counted_for_evict:1", None),
+            ("FULL:allkeys-lru", None),
+            ("FULL:volatile-lru db0:keys=7,expires=0", degraded),
+            ("FULL:volatile-lru db0:keys=7,expires=1,subexpiry=0", None),
+        ] {
+            let info = InfoDict::new(&fields.replace("FULL", FULL).replace(' ', "\r\n"));
+            let availability = Availability { cluster: info.clone(), info, min_replicas: None };
+            let status = availability.problem(false).map(|(status, _)| status);
+            assert_eq!(status, expected, "{fields}");
+        }
+    }
+}
