@@ -31,20 +31,28 @@ const FLOW_CONTROL: &str = "Galera flow control pauses commits; find the node th
 pub(crate) struct Variables(HashMap<String, String>);
 
 impl Variables {
-    pub(crate) async fn query(source: &ConnectionSource, deadline: Instant) -> Result<Self, ServerError> {
+    pub(crate) async fn query(
+        source: &ConnectionSource,
+        deadline: Instant,
+    ) -> Result<Self, ServerError> {
         let mut variables = Self::default();
         for sql in QUERIES {
             for row in optional_rows(source, sql, deadline).await? {
                 // MySQL 8.0.26 renamed the variables of semi-synchronous replication.
                 let name: String = row.value(0).unwrap_or_default();
-                let name = name.to_ascii_lowercase().replace("_master_", "_source_").replace("_slave", "_replica");
+                let name = name
+                    .to_ascii_lowercase()
+                    .replace("_master_", "_source_")
+                    .replace("_slave", "_replica");
                 variables.0.insert(name, row.value(1).unwrap_or_default());
             }
         }
         if !variables.text("group_replication_group_name").is_empty() {
             for row in optional_rows(source, GROUP, deadline).await? {
                 for name in ["group_size", "group_unreachable", "group_state"] {
-                    variables.0.insert(name.to_owned(), row.named(name).unwrap_or_default());
+                    variables
+                        .0
+                        .insert(name.to_owned(), row.named(name).unwrap_or_default());
                 }
             }
         }
@@ -78,7 +86,9 @@ impl Variables {
         let has_quorum = self.number("group_unreachable")? < self.number("group_size")?.div_ceil(2);
         match self.text("group_state") {
             "ONLINE" if has_quorum => None,
-            "ONLINE" => Some("is in a replication group without quorum; restore the other members, or the network"),
+            "ONLINE" => Some(
+                "is in a replication group without quorum; restore the other members, or the network",
+            ),
             "RECOVERING" => Some("is still joining its replication group; wait until it is ONLINE"),
             // A writable server outside of its group runs standalone.
             "OFFLINE" if !self.is_on("read_only") => None,
@@ -95,13 +105,18 @@ impl Variables {
     /// previous run: short waits are normal, so a wait counts only if nothing was committed since.
     pub(crate) fn write_blocker(&self, previous: &Self) -> Option<&'static str> {
         let is_stuck = |waiting, commits| {
-            self.is_on(waiting) && previous.is_on(waiting) && self.text(commits) == previous.text(commits)
+            self.is_on(waiting)
+                && previous.is_on(waiting)
+                && self.text(commits) == previous.text(commits)
         };
         if self.is_on("transaction_read_only") || self.is_on("tx_read_only") {
             Some("transactions are read-only by default; SET GLOBAL TRANSACTION READ WRITE")
         } else if self.is_on("rpl_semi_sync_source_status")
             && (self.lacks_semi_sync_replicas()
-                || is_stuck("rpl_semi_sync_source_wait_sessions", "rpl_semi_sync_source_yes_tx"))
+                || is_stuck(
+                    "rpl_semi_sync_source_wait_sessions",
+                    "rpl_semi_sync_source_yes_tx",
+                ))
         {
             Some(SEMI_SYNC)
         } else {
@@ -115,7 +130,8 @@ impl Variables {
         // With a short timeout the next write ends the wait. An unready service would never send it.
         let blocks = number("timeout") > Some(DEFAULT_SEMI_SYNC_TIMEOUT_MS)
             && self.is_on("rpl_semi_sync_source_wait_no_replica");
-        number("clients").is_some_and(|clients| clients < required) && (blocks || number("wait_sessions") > Some(0))
+        number("clients").is_some_and(|clients| clients < required)
+            && (blocks || number("wait_sessions") > Some(0))
     }
 
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
@@ -132,10 +148,14 @@ impl Variables {
 }
 
 /// The rows of a query; none if the user may not send it, or a proxy does not support it.
-async fn optional_rows(source: &ConnectionSource, sql: &str, deadline: Instant) -> Result<Vec<TextRow>, ServerError> {
+async fn optional_rows(
+    source: &ConnectionSource,
+    sql: &str,
+    deadline: Instant,
+) -> Result<Vec<TextRow>, ServerError> {
     let response = source.query(sql, deadline).await;
     match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission(_) | ErrorKind::Code(_)) => Ok(Vec::new()),
+        Err(ErrorKind::Permission(_) | ErrorKind::Code(_) | ErrorKind::Other) => Ok(Vec::new()),
         _ => Ok(response?.rows),
     }
 }
@@ -147,7 +167,8 @@ mod tests {
     /// Parses `name=value` pairs. `*` is the prefix of semi-synchronous replication.
     fn variables(text: &str) -> Variables {
         let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
-        let pairs = pairs.map(|(name, value)| (name.replace('*', "rpl_semi_sync_source_"), value.to_owned()));
+        let pairs = pairs
+            .map(|(name, value)| (name.replace('*', "rpl_semi_sync_source_"), value.to_owned()));
         Variables(pairs.collect())
     }
 
@@ -159,11 +180,26 @@ mod tests {
             ("wsrep_provider=none wsrep_ready=OFF", "serves"),
             ("wsrep_provider=g wsrep_on=OFF wsrep_ready=OFF", "serves"),
             ("wsrep_provider=g wsrep_ready=OFF", "not ready"),
-            ("group_size=3 group_unreachable=1 group_state=ONLINE", "serves"),
-            ("group_size=2 group_unreachable=1 group_state=ONLINE", "without quorum"),
-            ("group_size=3 group_unreachable=0 group_state=RECOVERING", "joining"),
-            ("group_size=1 group_unreachable=0 group_state=ERROR", "has left"),
-            ("group_size=1 group_unreachable=0 group_state=OFFLINE", "serves"),
+            (
+                "group_size=3 group_unreachable=1 group_state=ONLINE",
+                "serves",
+            ),
+            (
+                "group_size=2 group_unreachable=1 group_state=ONLINE",
+                "without quorum",
+            ),
+            (
+                "group_size=3 group_unreachable=0 group_state=RECOVERING",
+                "joining",
+            ),
+            (
+                "group_size=1 group_unreachable=0 group_state=ERROR",
+                "has left",
+            ),
+            (
+                "group_size=1 group_unreachable=0 group_state=OFFLINE",
+                "serves",
+            ),
         ] {
             let outage = variables(text).outage().unwrap_or("serves");
             assert!(outage.contains(words), "{text}: {outage}");
@@ -179,7 +215,11 @@ mod tests {
             ("", "*clients=0 *timeout=10001 *status=OFF", None),
             ("", "*clients=0 *timeout=10000", None),
             ("", "*clients=0 *wait_sessions=1", Some(SEMI_SYNC)),
-            ("", "*clients=1 *timeout=10001 *wait_for_replica_count=2", Some(SEMI_SYNC)),
+            (
+                "",
+                "*clients=1 *timeout=10001 *wait_for_replica_count=2",
+                Some(SEMI_SYNC),
+            ),
             ("*wait_sessions=0 *yes_tx=7", waiting, None),
             ("*wait_sessions=2 *yes_tx=6", waiting, None),
             (waiting, waiting, Some(SEMI_SYNC)),

@@ -46,8 +46,8 @@ use crate::replication::Channel;
 pub struct MysqlCheck {
     source: ConnectionSource,
     expectations: Expectations,
-/// The variables of the previous run.
-previous: Mutex<Variables>,
+    /// The variables of the previous run.
+    previous: Mutex<Variables>,
 }
 
 impl MysqlCheck {
@@ -57,7 +57,8 @@ impl MysqlCheck {
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
-            expectations: Expectations::default(), previous: Mutex::default(),
+            expectations: Expectations::default(),
+            previous: Mutex::default(),
         }
     }
 
@@ -120,8 +121,8 @@ impl MysqlCheck {
         if one.value::<u8>(0)? != 1 {
             return Err(unexpected_answer());
         }
-let queried = self.query_state(&mut state, deadline).await;
-queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
+        let queried = self.query_state(&mut state, deadline).await;
+        queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
         Ok(state)
     }
 
@@ -131,9 +132,13 @@ queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
         state: &mut ServerState,
         deadline: Instant,
     ) -> Result<(), ServerError> {
-let status = Variables::query(&self.source, deadline).await?;
-if let Some(outage) = status.outage() { return Err(ServerError::new(ErrorKind::Specific(outage))); }
-if self.expectations == Expectations::default() { return Ok(()); }
+        let status = Variables::query(&self.source, deadline).await?;
+        if let Some(outage) = status.outage() {
+            return Err(ServerError::new(ErrorKind::Specific(outage)));
+        }
+        if self.expectations == Expectations::default() {
+            return Ok(());
+        }
         let sql = "SELECT @@global.read_only, @@global.innodb_read_only, @@global.max_connections, @@version";
         let Expectations {
             writable: expects_writes,
@@ -147,16 +152,19 @@ if self.expectations == Expectations::default() { return Ok(()); }
         };
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
-        state.writable = Some(writable(&read_only, &innodb_read_only).and(self.check_commits(&status)));
+        state.writable =
+            Some(writable(&read_only, &innodb_read_only).and(self.check_commits(&status)));
         if self.expectations.connections.is_some() {
             state.connections = Some(ConnectionUsage {
-                used: status.number("threads_connected").ok_or_else(unexpected_answer)?,
+                used: status
+                    .number("threads_connected")
+                    .ok_or_else(unexpected_answer)?,
                 limit: variables.value(2)?,
             });
         }
         if expected_role.is_some() && status.is_group_secondary() {
-(state.role, state.replicating) = (Some(DatabaseRole::Replica), Some(true));
-} else if expected_role.is_some() {
+            (state.role, state.replicating) = (Some(DatabaseRole::Replica), Some(true));
+        } else if expected_role.is_some() {
             let version: String = variables.value(3)?;
             let channels = Channel::query(&self.source, &version, deadline).await?;
             (state.role, state.replicating) = role(&channels);
@@ -207,7 +215,7 @@ fn role(channels: &[Channel]) -> (Option<DatabaseRole>, Option<bool>) {
     if channels.is_empty() {
         return (Some(DatabaseRole::Primary), None);
     }
-    let replicate = channels.iter().all(|it| it.receives && it.applies);
+    let replicate = channels.iter().all(Channel::runs);
     (Some(DatabaseRole::Replica), Some(replicate))
 }
 

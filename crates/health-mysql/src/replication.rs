@@ -8,6 +8,7 @@ use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 
 /// The status of one replication channel of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent columns")]
 pub(crate) struct Channel {
     pub(crate) name: String,
     /// The IO thread runs.
@@ -19,12 +20,16 @@ pub(crate) struct Channel {
     pub(crate) received: (String, u64),
     /// File and offset up to which the replica has applied.
     pub(crate) applied: (String, u64),
-    /// MariaDB: the GTID position up to which the replica has received, if it replicates by GTID.
+    /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on MySQL
+    /// the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
-    /// MySQL: the GTID set that the replica has received since its relay log began.
-    pub(crate) retrieved_gtid_set: Option<String>,
-    /// MySQL: the GTID set that the replica has applied.
-    pub(crate) executed_gtid_set: Option<String>,
+    /// MariaDB: replication started after the replica's own transactions.
+    pub(crate) uses_current_pos: bool,
+    /// The number of the error that stopped a thread.
+    pub(crate) error: Option<u64>,
+    /// The configured delay, in seconds.
+    pub(crate) delay: u64,
+    pub(crate) waits_for_lock: bool,
     /// The lag as the server computes it; `None` while replication is broken.
     pub(crate) seconds_behind: Option<u64>,
 }
@@ -41,12 +46,19 @@ impl Channel {
         channels.ok_or_else(unexpected_answer)
     }
 
+    /// Whether both threads run.
+    pub(crate) fn runs(&self) -> bool {
+        self.receives && self.applies
+    }
+
     fn read(row: &TextRow) -> Option<Self> {
         let text = |name, legacy_name| row.named::<String>(name).or_else(|| row.named(legacy_name));
         let number = |name, legacy_name| row.named::<u64>(name).or_else(|| row.named(legacy_name));
         let runs = |name, legacy_name| Some(text(name, legacy_name)? == "Yes");
         // Without GTID the column keeps its last value.
-        let uses_gtid = row.named("Using_Gtid").is_some_and(|it: String| it != "No");
+        let gtid_mode = row.named::<String>("Using_Gtid").filter(|it| it != "No");
+        let error = |name| row.named::<u64>(name).filter(|number| *number != 0);
+        let state = text("Replica_SQL_Running_State", "Slave_SQL_Running_State");
         Some(Self {
             name: text("Channel_Name", "Connection_name").unwrap_or_default(),
             receives: runs("Replica_IO_Running", "Slave_IO_Running")?,
@@ -60,9 +72,16 @@ impl Channel {
                 text("Relay_Source_Log_File", "Relay_Master_Log_File")?,
                 number("Exec_Source_Log_Pos", "Exec_Master_Log_Pos")?,
             ),
-            received_gtids: row.named("Gtid_IO_Pos").filter(|_| uses_gtid),
-            retrieved_gtid_set: row.named("Retrieved_Gtid_Set"),
-            executed_gtid_set: row.named("Executed_Gtid_Set"),
+            received_gtids: row.named(if gtid_mode.is_some() {
+                "Gtid_IO_Pos"
+            } else {
+                "Retrieved_Gtid_Set"
+            }),
+            uses_current_pos: gtid_mode.is_some_and(|it| it == "Current_Pos"),
+            error: error("Last_SQL_Errno").or_else(|| error("Last_IO_Errno")),
+            delay: row.named("SQL_Delay").unwrap_or(0),
+            waits_for_lock: state
+                .is_some_and(|it| it.starts_with("Waiting") && it.ends_with(" lock")),
             seconds_behind: number("Seconds_Behind_Source", "Seconds_Behind_Master"),
         })
     }
@@ -173,8 +192,7 @@ mod tests {
             primary_id: 7,
             received: ("log.2".to_owned(), 90),
             applied: ("log.1".to_owned(), 80),
-            retrieved_gtid_set: Some("A:4-9".to_owned()),
-            executed_gtid_set: Some("A:1-8,\nB:1".to_owned()),
+            received_gtids: Some("A:4-9".to_owned()),
             seconds_behind: Some(3),
             ..Channel::default()
         };

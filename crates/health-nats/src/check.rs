@@ -41,14 +41,15 @@ use crate::jetstream;
 #[must_use = "a check does nothing until it is registered"]
 pub struct NatsCheck {
     source: ConnectionSource,
-expects_jetstream: bool,
+    expects_jetstream: bool,
 }
 
 impl NatsCheck {
     /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
-            source: source.into(), expects_jetstream: false,
+            source: source.into(),
+            expects_jetstream: false,
         }
     }
 
@@ -74,11 +75,11 @@ impl NatsCheck {
             version: connection.client.server_info().version,
             lame_duck: connection.lame_duck(),
         };
-if self.expects_jetstream {
-let available = jetstream::check(&connection.client, deadline).await;
-available.map_err(|error| error.with_latency(Some(state.latency_ms)))?;
-}
-self.source.keep(connection);
+        if self.expects_jetstream {
+            let available = jetstream::check(&connection.client, deadline).await;
+            available.map_err(|error| error.with_latency(Some(state.latency_ms)))?;
+        }
+        self.source.keep(connection);
         Ok(state)
     }
 }
@@ -94,7 +95,7 @@ health_core::registration_options!(NatsCheck);
 #[async_trait]
 impl Check for NatsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-match self.measure(server::deadline(cx)).await {
+        match self.measure(server::deadline(cx)).await {
             Ok(state) => state.outcome(),
             Err(error) => error.outcome(NAME),
         }

@@ -18,15 +18,24 @@ const NO_LEADER: ErrorKind =
 pub(crate) async fn check(client: &Client, deadline: Instant) -> Result<(), ServerError> {
     // Unlike the client's shared inbox, a new inbox leaves nothing behind after a timeout.
     let request = Request::new().inbox(client.new_inbox()).timeout(None);
-    match within(deadline, RESPONSE, client.send_request("$JS.API.INFO", request)).await? {
+    match within(
+        deadline,
+        RESPONSE,
+        client.send_request("$JS.API.INFO", request),
+    )
+    .await?
+    {
         Ok(response) => judge(&response.payload).map_err(ServerError::new),
-        Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(ServerError::new(DISABLED)),
+        Err(error) if error.kind() == RequestErrorKind::NoResponders => {
+            Err(ServerError::new(DISABLED))
+        }
         Err(error) => Err(ServerError::with_error(ErrorKind::Ended, error)),
     }
 }
 
 fn judge(response: &[u8]) -> Result<(), ErrorKind> {
-    let response: Value = serde_json::from_slice(response).map_err(|_| ErrorKind::UnexpectedAnswer)?;
+    let response: Value =
+        serde_json::from_slice(response).map_err(|_| ErrorKind::UnexpectedAnswer)?;
     let Some(error) = response.get("error") else {
         return Ok(());
     };

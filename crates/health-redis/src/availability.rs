@@ -53,7 +53,11 @@ impl Availability {
                 "cluster is down (CLUSTERDOWN); restore its failed nodes, or assign all slots",
             )
         } else if let Some(reason) = self.write_refusal() {
-            let status = if needs_writes { Status::Unhealthy } else { Status::Degraded };
+            let status = if needs_writes {
+                Status::Unhealthy
+            } else {
+                Status::Degraded
+            };
             return Some((status, format!("redis takes no writes: {reason}")));
         } else if slots("cluster_slots_fail").is_some_and(|failed| failed > 0)
             || slots("cluster_slots_assigned").is_some_and(|assigned| assigned < SLOTS)
@@ -114,7 +118,9 @@ fn has(info: &InfoDict, field: &str, value: &str) -> bool {
 }
 
 /// `None` if the user may not send the command, or the server does not support it.
-pub(crate) fn unless_refused<T>(response: Result<T, ServerError>) -> Result<Option<T>, ServerError> {
+pub(crate) fn unless_refused<T>(
+    response: Result<T, ServerError>,
+) -> Result<Option<T>, ServerError> {
     match response.as_ref().map_err(ServerError::kind) {
         Err(ErrorKind::Permission(_) | ErrorKind::Other) => Ok(None),
         _ => response.map(Some),
@@ -131,13 +137,19 @@ mod tests {
         let degraded = Some(Status::Degraded);
         for (fields, expected) in [
             ("", None),
-            ("cluster_state:ok cluster_slots_assigned:16384 cluster_slots_fail:0", None),
+            (
+                "cluster_state:ok cluster_slots_assigned:16384 cluster_slots_fail:0",
+                None,
+            ),
             ("cluster_state:ok cluster_slots_fail:1", degraded),
             ("cluster_state:fail", Some(Status::Unhealthy)),
             ("role:master min_slaves_good_slaves:0", degraded),
             ("role:master min_slaves_good_slaves:1", None),
             ("role:slave min_slaves_good_slaves:0", None),
-            ("role:master master_failover_state:waiting-for-sync", degraded),
+            (
+                "role:master master_failover_state:waiting-for-sync",
+                degraded,
+            ),
             ("FULL:noeviction", degraded),
             ("FULL:noeviction mem_not_counted_for_evict:1", None),
             ("FULL:allkeys-lru", None),
@@ -145,7 +157,11 @@ mod tests {
             ("FULL:volatile-lru db0:keys=7,expires=1,subexpiry=0", None),
         ] {
             let info = InfoDict::new(&fields.replace("FULL", FULL).replace(' ', "\r\n"));
-            let availability = Availability { cluster: info.clone(), info, min_replicas: None };
+            let availability = Availability {
+                cluster: info.clone(),
+                info,
+                min_replicas: None,
+            };
             let status = availability.problem(false).map(|(status, _)| status);
             assert_eq!(status, expected, "{fields}");
         }

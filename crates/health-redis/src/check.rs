@@ -111,7 +111,7 @@ impl RedisCheck {
 
     fn outcome(&self, state: &RedisState) -> Outcome {
         let mut assessments = vec![(Status::Healthy, "redis answers".to_owned())];
-assessments.extend(state.problem.clone());
+        assessments.extend(state.problem.clone());
         if let (Some(expected), Some(found)) = (self.role, &state.replication) {
             assessments.push(judge_role(expected, found));
         }
@@ -149,7 +149,7 @@ impl Check for RedisCheck {
 #[derive(Default)]
 struct RedisState {
     latency_ms: Option<f64>,
-problem: Option<Assessment>,
+    problem: Option<Assessment>,
     replication: Option<Replication>,
     memory: Option<Memory>,
 }
@@ -311,7 +311,8 @@ mod tests {
             .limits(0.5, 0.9)
             .unwrap();
         let state = |replication, used| RedisState {
-            latency_ms: Some(0.5), problem: None,
+            latency_ms: Some(0.5),
+            problem: None,
             replication: Some(replication),
             memory: Some(memory(used, Some(100))),
         };

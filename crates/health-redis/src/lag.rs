@@ -17,11 +17,14 @@
 //! |---|---|---|
 //! | [`RedisPrimary`] | every connected replica, by what it acknowledges each second | the position of a replica that is not connected |
 //! | [`RedisReplica`] with its primary | one replica at this moment, connected or not | |
-//! | [`RedisReplica`] alone | what the replica has received and not applied | the position of the primary |
+//! | [`RedisReplica`] alone | what the replica has received and not applied | the position of the primary, so the lag is a lower bound |
 //!
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
+//!
+//! A promoted replica is retired, unless its former primary is still a primary.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,6 +32,7 @@ use health_checks::InvalidCheck;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 use redis::InfoDict;
+use tokio::time::timeout;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
@@ -36,6 +40,12 @@ use crate::info::{LinkStatus, Replication, field, info};
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);
+/// After a promotion, a former primary that does not respond within this time counts as down.
+const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_secs(1);
+/// A working replica acknowledges each second, and Redis rounds that time.
+const ACKNOWLEDGEMENT_SECONDS: u64 = 2;
+/// An idle primary writes a `PING` to the stream at this interval, by default.
+const PING_SECONDS: u64 = 10;
 /// How many replicas of a primary are read at most.
 const MAX_REPLICAS: usize = 10_000;
 
@@ -52,7 +62,8 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set; wait 
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
 /// present one. A replica that is not connected is not listed, and has no data. A replica that is
-/// receiving the whole data set has no data until it has received it.
+/// receiving the whole data set has no data until it has received it. To notice a replica that was lost
+/// before the first poll, set [`min_followers`](health_lag::Poller::min_followers).
 #[derive(Debug)]
 pub struct RedisPrimary {
     source: ConnectionSource,
@@ -75,10 +86,10 @@ impl RedisPrimary {
 /// The lag of one replica, by what it has applied (`slave_repl_offset`).
 ///
 /// With its [primary](Self::primary) the lag is known also while the two are not connected. A replica
-/// that has everything but no link is an error, not a lag of zero: it may miss the next write.
+/// without a link is stalled at once, even if it has everything.
 ///
-/// Without its primary, the replica is compared with what it has received. It applies that at once, so
-/// the lag is close to zero as a rule, and known only while the link is up.
+/// Without its primary, the replica is compared with what it has received. That is only a lower bound:
+/// it misses a slow link, and a silent one until `repl-timeout`.
 ///
 /// ```
 /// use health_redis::ConnectionSource;
@@ -93,6 +104,7 @@ pub struct RedisReplica {
     name: String,
     replica: ConnectionSource,
     primary: Option<ConnectionSource>,
+    was_replica: AtomicBool,
 }
 
 impl RedisReplica {
@@ -103,6 +115,7 @@ impl RedisReplica {
             name: name.into(),
             replica: replica.into(),
             primary: None,
+            was_replica: AtomicBool::new(false),
         }
     }
 
@@ -111,24 +124,57 @@ impl RedisReplica {
         Ok(Self::new(name, ConnectionSource::connect(url)?))
     }
 
-    /// Compares the replica with its primary.
+    /// Compares the replica with its primary. In a cascade, give the server at the top.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
+    }
+
+    /// Distinguishes a promotion from a wrong address and from a split brain.
+    async fn is_promoted(&self, replica: &InfoDict) -> bool {
+        let Ok(position) = primary_position(replica) else {
+            self.was_replica.store(true, Ordering::Relaxed);
+            return false;
+        };
+        if !(self.was_replica.load(Ordering::Relaxed) && has_former_history(replica)) {
+            return false;
+        }
+        let Some(primary) = &self.primary else {
+            return true;
+        };
+        match timeout(FORMER_PRIMARY_TIMEOUT, info(primary, "replication")).await {
+            Ok(Ok(former)) => primary_position(&former)
+                .ok()
+                .is_none_or(|it| it.replication_id == position.replication_id),
+            Ok(Err(error)) => !error.kind().is_permanent(),
+            Err(_elapsed) => true,
+        }
     }
 }
 
 #[async_trait]
 impl LagSource for RedisPrimary {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        replicas(&query(&self.source).await?)
+        let info = query(&self.source).await?;
+        let readings = replicas(&info)?;
+        if has_former_history(&info)
+            && let Some(name) = own_address(&self.source).await
+            && readings.followers().iter().all(|it| it.follower != name)
+        {
+            return Ok(readings.promoted(name));
+        }
+        Ok(readings)
     }
 }
 
 #[async_trait]
 impl LagSource for RedisReplica {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let replica = ReplicaState::read(&query(&self.replica).await?)?;
+        let info = query(&self.replica).await?;
+        if self.is_promoted(&info).await {
+            return Ok(Readings::new().promoted(&self.name));
+        }
+        let replica = ReplicaState::read(&info)?;
         let primary = match &self.primary {
             Some(primary) => Some(primary_position(&query(primary).await?)?),
             None => None,
@@ -136,6 +182,8 @@ impl LagSource for RedisReplica {
         let mut reading = FollowerReading::new(&self.name, replica.sample(primary));
         if let LinkStatus::Down(_) = replica.link {
             reading = reading.remark(NOT_LINKED);
+        } else if replica.silent_seconds > PING_SECONDS {
+            reading = reading.remark("it receives nothing from its primary; check the network");
         }
         let readings = Readings::new().follower(reading);
         Ok(match primary {
@@ -151,15 +199,28 @@ async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
     info.flatten().map_err(source_error)
 }
 
+/// Whether the server continues the stream of another replication id, as a promoted replica does.
+fn has_former_history(info: &InfoDict) -> bool {
+    info.get::<i64>("second_repl_offset") > Some(0)
+}
+
+/// The address under which a former primary listed this server. Redis reports it since version 6.2.
+async fn own_address(source: &ConnectionSource) -> Option<String> {
+    let command = redis::cmd("CLIENT").arg("INFO").to_owned();
+    let client: String = timeout(TIMEOUT, source.query(&command)).await.ok()?.ok()?;
+    let address = client.split(' ').find_map(|it| it.strip_prefix("laddr="));
+    address.map(str::to_owned)
+}
+
 /// How much of a replication stream a server has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Position {
+struct StreamPosition {
     offset: u64,
     /// The first 64 bits of the replication id.
     replication_id: u64,
 }
 
-impl Position {
+impl StreamPosition {
     fn read(info: &InfoDict, offset: &str) -> Result<Self, SourceError> {
         let id: String = field(info, "master_replid").map_err(source_error)?;
         let replication_id = id.get(..16).map(|digits| u64::from_str_radix(digits, 16));
@@ -172,9 +233,9 @@ impl Position {
     }
 }
 
-fn primary_position(info: &InfoDict) -> Result<Position, SourceError> {
+fn primary_position(info: &InfoDict) -> Result<StreamPosition, SourceError> {
     match Replication::read(info).map_err(source_error)? {
-        Replication::Primary { .. } => Position::read(info, "master_repl_offset"),
+        Replication::Primary { .. } => StreamPosition::read(info, "master_repl_offset"),
         Replication::Replica(_) => Err(SourceError::new(REPLICA_NOT_PRIMARY)),
     }
 }
@@ -193,7 +254,7 @@ fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
 
 /// Reads `ip=10.0.0.7,port=6379,state=online,offset=14,lag=0`. `lag` is not the replication lag: it is
 /// the time since the last message of the replica.
-fn connected_replica(line: &str, primary: Position) -> Option<FollowerReading> {
+fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerReading> {
     let fields: HashMap<&str, &str> = line
         .split(',')
         .filter_map(|field| field.split_once('='))
@@ -204,6 +265,8 @@ fn connected_replica(line: &str, primary: Position) -> Option<FollowerReading> {
         *fields.get("state")?,
     );
     let acknowledged: u64 = fields.get("offset")?.parse().ok()?;
+    let silent: u64 = fields.get("lag")?.parse().ok()?;
+    let overdue = Duration::from_secs(silent.saturating_sub(ACKNOWLEDGEMENT_SECONDS));
     let sample = if state != "online" {
         Err(SourceError::new(SYNCHRONISING))
     } else if acknowledged == 0 && primary.offset > 0 {
@@ -211,23 +274,31 @@ fn connected_replica(line: &str, primary: Position) -> Option<FollowerReading> {
             "the replica has acknowledged nothing yet; wait a second",
         ))
     } else {
-        Ok(Sample::new(primary.offset, acknowledged).epoch(primary.replication_id))
+        Ok(Sample::new(primary.offset, acknowledged)
+            .epoch(primary.replication_id)
+            .reported_lag(overdue))
     };
     let name = if ip.contains(':') {
         format!("[{ip}]:{port}")
     } else {
         format!("{ip}:{port}")
     };
-    Some(FollowerReading::new(name, sample).detail("state", state))
+    let reading = FollowerReading::new(name, sample).detail("state", state);
+    if overdue.is_zero() || state != "online" {
+        return Some(reading);
+    }
+    Some(reading.remark("it acknowledges nothing; check whether it hangs, and the network"))
 }
 
 /// What a replica reports about itself.
 #[derive(Clone, Copy, Debug)]
 struct ReplicaState {
     link: LinkStatus,
-    applied: Position,
+    applied: StreamPosition,
     /// What it has received; Redis reports it since version 7.
     received: Option<u64>,
+    /// How long it has received nothing.
+    silent_seconds: u64,
 }
 
 impl ReplicaState {
@@ -236,13 +307,17 @@ impl ReplicaState {
             Replication::Primary { .. } => Err(SourceError::new(PRIMARY_NOT_REPLICA)),
             Replication::Replica(link) => Ok(Self {
                 link,
-                applied: Position::read(info, "slave_repl_offset")?,
+                applied: StreamPosition::read(info, "slave_repl_offset")?,
                 received: info.get("slave_read_repl_offset"),
+                silent_seconds: match link {
+                    LinkStatus::Down(seconds) => seconds.unwrap_or(0),
+                    _ => info.get("master_last_io_seconds_ago").unwrap_or(0),
+                },
             }),
         }
     }
 
-    fn sample(self, primary: Option<Position>) -> Result<Sample, SourceError> {
+    fn sample(self, primary: Option<StreamPosition>) -> Result<Sample, SourceError> {
         if self.link == LinkStatus::Synchronising {
             return Err(SourceError::new(SYNCHRONISING));
         }
@@ -252,14 +327,16 @@ impl ReplicaState {
             ));
         }
         let is_behind = primary.is_some_and(|primary| self.applied.offset < primary.offset);
-        if self.link != LinkStatus::Up && !is_behind {
-            return Err(SourceError::new(NOT_LINKED));
-        }
+        // A silent link implies a lag only if the primary has written something.
+        let overdue = Duration::from_secs(self.silent_seconds.saturating_sub(PING_SECONDS));
         let received = self.received.unwrap_or(self.applied.offset);
         let leader = primary.map_or(received, |primary| primary.offset);
         Ok(Sample::new(leader, self.applied.offset)
             .received(self.received)
-            .epoch(self.applied.replication_id))
+            .epoch(self.applied.replication_id)
+            .unproven(primary.is_none())
+            .stopped(self.link != LinkStatus::Up)
+            .reported_lag(is_behind.then_some(overdue)))
     }
 }
 
@@ -343,7 +420,6 @@ mod tests {
 
     #[test]
     fn a_replica_without_and_with_its_primary() {
-        const NO_LINK: &str = "the replica has no link to its primary; ";
         const SENT: &str = "the replica is being sent the whole data";
         const OTHER: &str = "the replica does not follow this primary";
         let up = "master_link_status:up";
@@ -353,9 +429,9 @@ mod tests {
             (up, 90, "90/95 of 7", (100, 7), "90/100 of 7"),
             (up, 95, "95/95 of 7", (95, 7), "95/95 of 7"),
             (up, 90, "90/95 of 7", (90, 8), OTHER),
-            (down, 90, NO_LINK, (100, 7), "90/100 of 7"),
-            (down, 100, NO_LINK, (100, 7), NO_LINK),
-            (down, 90, NO_LINK, (9, 8), OTHER),
+            (down, 90, "90/95 of 7", (100, 7), "90/100 of 7"),
+            (down, 95, "95/95 of 7", (95, 7), "95/95 of 7"),
+            (down, 90, "90/95 of 7", (9, 8), OTHER),
             (synchronising, 90, SENT, (100, 7), SENT),
         ] {
             let replica = info(&format!(
@@ -363,7 +439,10 @@ mod tests {
             ));
             let replica = ReplicaState::read(&replica).unwrap();
             assert_eq!(brief(&replica.sample(None)), alone);
-            let primary = Position {
+            if let Ok(sample) = replica.sample(None) {
+                assert_eq!((sample.unproven, sample.stopped), (true, link != up));
+            }
+            let primary = StreamPosition {
                 offset,
                 replication_id,
             };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::{Outcome, Registration, check_fn_with_state};
-use health_lag::{FollowerReading, LagSource, Sample, SourceError};
+use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::WAIT_LIMIT;
@@ -83,9 +83,43 @@ impl Polled {
     /// Waits until the follower has caught up with its leader.
     pub async fn caught_up(&self) -> Sample {
         self.sample("a follower that has caught up", |sample| {
-            sample.applied == sample.leader
+            sample.applied == sample.leader && !sample.stopped
         })
         .await
+    }
+
+    /// Waits for a sample with `words` in its remark.
+    pub async fn remarked(&self, words: &str) -> Sample {
+        self.find(words, |readings| {
+            let mut followers = readings.followers().iter();
+            let reading = followers.find(|it| it.follower == self.follower)?;
+            let has_words = reading.remark.as_ref()?.contains(words);
+            reading.sample.clone().ok().filter(|_| has_words)
+        })
+        .await
+    }
+
+    /// Waits until the follower is reported as promoted.
+    pub async fn promoted(&self) {
+        self.find("the promotion", |readings| {
+            (readings.promoted_follower()? == self.follower).then_some(())
+        })
+        .await;
+    }
+
+    async fn find<T>(&self, what: &str, find: impl Fn(&Readings) -> Option<T>) -> T {
+        let begin = Instant::now();
+        loop {
+            let readings = timeout(WAIT_LIMIT, self.source.poll()).await.expect(HANGS);
+            if let Some(found) = readings.as_ref().ok().and_then(&find) {
+                return found;
+            }
+            assert!(
+                begin.elapsed() < WAIT_LIMIT,
+                "timed out waiting for {what}: {readings:?}"
+            );
+            sleep(PAUSE).await;
+        }
     }
 
     /// Waits until the positions are not known, with `words` in the reason.

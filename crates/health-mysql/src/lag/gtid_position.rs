@@ -1,52 +1,79 @@
-//! A GTID position of MariaDB: the last transaction of each domain.
+//! The GTIDs of MariaDB, which name the last transaction of a domain.
 
-use std::collections::BTreeMap;
+use super::gtid_set::GtidSet;
 
-use super::progress::Transactions;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Gtid {
+    domain: u32,
+    server: u64,
+    sequence: u64,
+}
 
-/// The last sequence number of each domain.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct GtidPosition(BTreeMap<u32, u64>);
+/// The value of a variable such as `gtid_slave_pos` or `gtid_binlog_state`.
+#[derive(Clone, Debug, Default)]
+pub(super) struct GtidPosition(Vec<Gtid>);
 
 impl GtidPosition {
     /// Parses `domain-server-sequence`, separated by commas.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let mut domains = BTreeMap::new();
-        for gtid in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
-            let mut parts = gtid.split('-');
-            let (domain, server, sequence) = (parts.next()?, parts.next()?, parts.next()?);
-            let _: u32 = server.parse().ok()?;
-            if parts.next().is_some() {
-                return None;
-            }
-            domains.insert(domain.parse().ok()?, sequence.parse().ok()?);
-        }
-        Some(Self(domains))
-    }
-}
-
-impl Transactions for GtidPosition {
-    /// The sequence numbers of a domain begin at 1.
-    fn count(&self) -> u64 {
-        self.0
-            .values()
-            .fold(0, |sum, last| sum.saturating_add(*last))
+        let gtids = text.split(',').map(str::trim).filter(|it| !it.is_empty());
+        let gtids = gtids.map(|gtid| {
+            let mut parts = gtid.splitn(3, '-');
+            Some(Gtid {
+                domain: parts.next()?.parse().ok()?,
+                server: parts.next()?.parse().ok()?,
+                sequence: parts.next()?.parse().ok()?,
+            })
+        });
+        gtids.collect::<Option<_>>().map(Self)
     }
 
-    /// A replica also keeps domains that its primary does not have.
-    fn count_in(&self, leader: &Self) -> u64 {
-        let domains = leader.0.keys();
-        let shared = domains.filter_map(|domain| self.0.get(domain));
-        shared.fold(0, |sum, last| sum.saturating_add(*last))
+    /// All transactions up to these.
+    pub(super) fn transactions(&self) -> GtidSet {
+        GtidSet::of_domains(self.0.iter().map(|it| (it.domain, it.sequence)))
     }
 
-    fn union(&self, other: &Self) -> Self {
-        let mut later = self.clone();
-        for (domain, last) in &other.0 {
-            let mine = later.0.entry(*domain).or_default();
-            *mine = (*mine).max(*last);
-        }
-        later
+    /// The GTIDs that these servers wrote.
+    pub(super) fn written_by(&self, servers: &[u64]) -> Self {
+        self.filter(|it| servers.contains(&it.server))
+    }
+
+    /// The GTIDs that `history` does not reach.
+    pub(super) fn missing_in(&self, history: &Self) -> Self {
+        self.filter(|it| history.last_like(it) < it.sequence)
+    }
+
+    /// Each GTID, lowered to the last one of its server that `history` has.
+    pub(super) fn shared_with(&self, history: &Self) -> Self {
+        let shared = self.0.iter().map(|it| Gtid {
+            sequence: it.sequence.min(history.last_like(it)),
+            ..*it
+        });
+        Self(shared.collect())
+    }
+
+    /// Whether a sequence number is at least that of its domain in `leader`.
+    pub(super) fn reaches(&self, leader: &Self) -> bool {
+        let reaches = |mine: &Gtid| {
+            leader
+                .0
+                .iter()
+                .any(|it| it.domain == mine.domain && it.sequence <= mine.sequence)
+        };
+        self.0.iter().any(reaches)
+    }
+
+    fn filter(&self, keep: impl Fn(&Gtid) -> bool) -> Self {
+        Self(self.0.iter().copied().filter(keep).collect())
+    }
+
+    /// The last sequence number with the domain and server of `gtid`, or 0.
+    fn last_like(&self, gtid: &Gtid) -> u64 {
+        let same = self
+            .0
+            .iter()
+            .filter(|it| (it.domain, it.server) == (gtid.domain, gtid.server));
+        same.map(|it| it.sequence).max().unwrap_or(0)
     }
 }
 
@@ -58,8 +85,8 @@ mod tests {
     fn positions() {
         for (text, expected) in [
             ("", Some(0)),
-            ("0-1-100", Some(100)),
-            ("0-1-100,1-2-50", Some(150)),
+            ("0-1-0", Some(0)),
+            ("0-1-100,0-2-50", Some(100)),
             ("0-1-100,\n1-2-50", Some(150)),
             ("4294967295-4294967295-18446744073709551615", Some(u64::MAX)),
             ("0-1-18446744073709551615,1-1-1", Some(u64::MAX)),
@@ -70,31 +97,8 @@ mod tests {
             ("4294967296-1-2", None),
             ("3E11FA47-71CA-11E1-9E33-C80AA9429562:1-5", None),
         ] {
-            let position = GtidPosition::parse(text).map(|it| it.count());
+            let position = GtidPosition::parse(text).map(|it| it.transactions().count());
             assert_eq!(position, expected, "{text}");
         }
-    }
-
-    #[test]
-    fn only_domains_of_the_leader_count() {
-        for (leader, follower, behind) in [
-            ("0-1-100", "0-1-100", (100, 100)),
-            ("0-1-100", "0-1-90,7-3-5000", (100, 90)),
-            ("0-1-100,1-1-10", "0-1-100", (110, 100)),
-            ("0-1-100,1-1-10", "1-1-10", (110, 10)),
-            ("0-1-100", "", (100, 0)),
-            ("0-2-3", "0-1-100", (3, 100)),
-        ] {
-            let (leader, follower) = (
-                GtidPosition::parse(leader).unwrap(),
-                GtidPosition::parse(follower).unwrap(),
-            );
-            let positions = (leader.count(), follower.count_in(&leader));
-            assert_eq!(positions, behind, "{leader:?} {follower:?}");
-        }
-        let later = GtidPosition::parse("0-1-5")
-            .unwrap()
-            .union(&GtidPosition::parse("0-1-3,1-1-2").unwrap());
-        assert_eq!(later, GtidPosition::parse("0-1-5,1-1-2").unwrap());
     }
 }

@@ -1,8 +1,6 @@
-//! A GTID set of MySQL: all transactions that a server has.
+//! A set of transactions, and its format in MySQL.
 
 use std::collections::BTreeMap;
-
-use super::progress::Transactions;
 
 /// The largest number of a transaction, as MySQL defines it: below 2^63 - 1.
 const MAX_TRANSACTION: u64 = i64::MAX as u64 - 1;
@@ -47,15 +45,34 @@ impl GtidSet {
         }
         Some(Self(ranges))
     }
-}
 
-impl Transactions for GtidSet {
-    fn count(&self) -> u64 {
+    /// The transactions up to a sequence number in each of MariaDB's domains, which replace the UUIDs.
+    pub(super) fn of_domains(domains: impl Iterator<Item = (u32, u64)>) -> Self {
+        let mut all = Self::default();
+        for (domain, last) in domains.filter(|(_, last)| *last > 0) {
+            let ranges = all.0.entry((domain.into(), String::new())).or_default();
+            ranges.push((1, last));
+            merge(ranges);
+        }
+        all
+    }
+
+    /// The number of UUIDs, tags or domains.
+    pub(super) fn origins(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn contains(&self, other: &Self) -> bool {
+        other.count_in(self) == other.count()
+    }
+
+    pub(super) fn count(&self) -> u64 {
         let ranges = self.0.values().flatten();
         ranges.fold(0, |sum, (from, to)| sum.saturating_add(to - from + 1))
     }
 
-    fn count_in(&self, leader: &Self) -> u64 {
+    /// How many of these transactions `leader` has too.
+    pub(super) fn count_in(&self, leader: &Self) -> u64 {
         let shared = self.0.iter().filter_map(|(from, mine)| {
             let theirs = leader.0.get(from)?;
             Some(shared(mine, theirs))
@@ -63,7 +80,7 @@ impl Transactions for GtidSet {
         shared.fold(0, u64::saturating_add)
     }
 
-    fn union(&self, other: &Self) -> Self {
+    pub(super) fn union(&self, other: &Self) -> Self {
         let mut all = self.clone();
         for (from, theirs) in &other.0 {
             let ranges = all.0.entry(from.clone()).or_default();
@@ -114,8 +131,7 @@ fn number(text: &str) -> Option<u64> {
 fn merge(ranges: &mut Vec<(u64, u64)>) {
     ranges.sort_unstable();
     ranges.dedup_by(|(from, to), (_, last)| {
-        // This cannot overflow: no range goes beyond `MAX_TRANSACTION`.
-        let touches = *from <= *last + 1;
+        let touches = *from <= last.saturating_add(1);
         if touches {
             *last = (*last).max(*to);
         }

@@ -3,43 +3,39 @@
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
-use health_lag::{LagSource, Readings, SourceError};
+use health_checks::InvalidCheck;
+use health_lag::{LagSource, Readings, Sample, SourceError};
 
 use super::binlog::Binlogs;
-use super::progress::{self, Primary, ReplicaProgress};
-use super::{deadline, query, source_error, unexpected_answer, value};
-use crate::connection::{ConnectionSource, TextRow};
-use crate::replication::{Channel, is_mariadb};
+use super::heartbeat_table::HeartbeatTable;
+use super::progress::Progress;
+use super::query::{query, unexpected_answer};
+use super::reading::reading;
+use super::topology::{Promotion, Server};
+use super::transactions::{Gtids, Transactions};
+use super::unit::Unit;
+use crate::connection::ConnectionSource;
+use crate::replication::Channel;
 
-/// The lag of one replica, under a name of your choice. Compares what the replica has applied with
-/// its primary or, with GTID, with what the replica has received.
+/// The lag of one replication channel of a replica, under a name of your choice.
 ///
-/// While replication is broken (one of its threads does not run), the lag is reported with a
-/// remark. A broken replica that has applied everything is an error, not a lag of zero: it may miss
-/// the next write. Without the primary there is data only while the IO thread runs. A replica that
-/// follows another server than this primary is an error. Details: `receives`, `applies`, and
-/// `seconds_behind` as the server computes it.
+/// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a
+/// lower bound. Details: `receives`, `applies`, and `seconds_behind` as the server computes it.
 ///
-/// The user needs `REPLICATION CLIENT`, or with MariaDB `SLAVE MONITOR` on the replica and
-/// `BINLOG MONITOR` on the primary.
+/// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`, and for
+/// [`by_file`](Self::by_file) also `BINLOG MONITOR` on the primary.
 #[derive(Debug)]
 pub struct MysqlReplica {
     name: String,
     replica: ConnectionSource,
+    primary: Option<ConnectionSource>,
+    is_multi_primary: bool,
     channel: Option<String>,
-    positions: PositionSource,
-}
-
-/// What the positions are read from.
-#[derive(Debug)]
-enum PositionSource {
-    Gtid {
-        primary: Option<ConnectionSource>,
-    },
-    File {
-        primary: ConnectionSource,
-        binlogs: Mutex<Binlogs>,
-    },
+    heartbeat: Option<HeartbeatTable>,
+    /// `None` if the positions are GTIDs.
+    binlogs: Option<Mutex<Binlogs>>,
+    progress: Mutex<Progress>,
+    promotion: Promotion,
 }
 
 impl MysqlReplica {
@@ -52,166 +48,188 @@ impl MysqlReplica {
         Self {
             name: name.into(),
             replica: replica.into(),
+            primary: None,
+            is_multi_primary: false,
             channel: None,
-            positions: PositionSource::Gtid { primary: None },
+            heartbeat: None,
+            binlogs: None,
+            progress: Mutex::default(),
+            promotion: Promotion::default(),
         }
     }
 
-    /// Measures by the files of the binary log: a position is a number of bytes.
+    /// Measures by the files of the binary log: a position is a number of bytes. The replica must
+    /// follow `primary` directly.
     pub fn by_file(
         name: impl Into<String>,
         replica: impl Into<ConnectionSource>,
         primary: impl Into<ConnectionSource>,
     ) -> Self {
         Self {
-            name: name.into(),
-            replica: replica.into(),
-            channel: None,
-            positions: PositionSource::File {
-                primary: primary.into(),
-                binlogs: Mutex::default(),
-            },
+            binlogs: Some(Mutex::default()),
+            ..Self::by_gtid(name, replica).primary(primary)
         }
     }
 
     /// Compares the replica with this primary.
+    ///
+    /// In a cascade, give the server at the top. A server that follows a third one may be stale
+    /// itself, so it gives only a lower bound.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
-        match &mut self.positions {
-            PositionSource::Gtid { primary } => *primary = Some(source.into()),
-            PositionSource::File { primary, .. } => *primary = source.into(),
-        }
+        self.primary = Some(source.into());
         self
     }
 
-    /// The replication channel, if the replica follows several primaries. MariaDB calls it the name of
-    /// the connection.
+    /// Declares that the service writes to the primary although it follows a third server, as in a
+    /// pair of primaries. The lag behind this primary then counts as proven.
+    pub fn multi_primary(mut self) -> Self {
+        self.is_multi_primary = true;
+        self
+    }
+
+    /// The replication channel, which MariaDB calls a connection. A replica with several channels
+    /// needs one source for each.
     pub fn channel(mut self, name: impl Into<String>) -> Self {
         self.channel = Some(name.into());
         self
     }
 
-    async fn progress(&self) -> Result<ReplicaProgress, SourceError> {
-        let version: String = value(&query(&self.replica, "SELECT @@version").await?, 0)?;
-        match &self.positions {
-            PositionSource::Gtid { primary } if is_mariadb(&version) => {
-                // The applied position is read first, so that it cannot exceed the received one.
-                let applied = query(&self.replica, "SELECT @@global.gtid_slave_pos").await?;
-                let channel = self.query_channel(&version).await?;
-                let primary = match primary {
-                    Some(primary) => {
-                        Some(query_primary(primary, "@@global.gtid_binlog_pos").await?)
-                    }
-                    None => None,
-                };
-                progress::by_gtid_position(
-                    channel,
-                    &value::<String>(&applied, 0)?,
-                    primary.as_ref(),
-                )
-            }
-            PositionSource::Gtid { primary } => {
-                require_gtid_mode(&self.replica, "replica").await?;
-                let channel = self.query_channel(&version).await?;
-                let primary = match primary {
-                    Some(primary) => {
-                        require_gtid_mode(primary, "primary").await?;
-                        Some(query_primary(primary, "@@global.gtid_executed").await?)
-                    }
-                    None => None,
-                };
-                progress::by_gtid_set(channel, primary.as_ref())
-            }
-            PositionSource::File { primary, binlogs } => {
-                let channel = self.query_channel(&version).await?;
-                let state = query_primary(primary, "''").await?;
-                progress::check_follows(&channel, &state)?;
-                let files = query(primary, "SHOW BINARY LOGS").await?;
-                let file = |row: &TextRow| Some((row.value(0)?, row.value(1)?));
-                let files: Option<Vec<_>> = files.rows.iter().map(file).collect();
-                let mut binlogs = binlogs.lock().unwrap_or_else(PoisonError::into_inner);
-                progress::by_file(
-                    channel,
-                    &state,
-                    &files.ok_or_else(unexpected_answer)?,
-                    &mut binlogs,
-                )
-            }
-        }
+    /// Raises a lower bound of the lag to the age of the newest heartbeat on the replica. This reveals
+    /// a slow or silent link without access to the primary.
+    ///
+    /// `table` is that of `pt-heartbeat --utc`. The age includes the interval of the heartbeat and the
+    /// difference between two clocks, and it also grows if the writer stops.
+    ///
+    /// # Errors
+    ///
+    /// `table` is not of the form `database.table`.
+    pub fn heartbeat(mut self, table: &str) -> Result<Self, InvalidCheck> {
+        self.heartbeat = Some(HeartbeatTable::new(table)?);
+        Ok(self)
     }
 
-    async fn query_channel(&self, version: &str) -> Result<Channel, SourceError> {
-        let channels = Channel::query(&self.replica, version, deadline()).await;
-        select_channel(channels.map_err(source_error)?, self.channel.as_deref())
+    async fn sample_alone(
+        &self,
+        replica: &Server,
+        channel: &Channel,
+    ) -> Result<Sample, SourceError> {
+        let gtids = Gtids::query(&self.replica, &replica.version).await?;
+        let found = Transactions::find(replica, channel, &gtids, None)?;
+        let received = found.received.as_ref().ok_or_else(|| {
+            SourceError::new("the replica does not replicate by GTID; CHANGE MASTER TO MASTER_USE_GTID=slave_pos, or give its primary")
+        })?;
+        // With a single origin, the replica counts the same transactions as its primary.
+        let all = received.union(&found.applied);
+        let (leader, unit) = if replica.channels.len() == 1 && all.origins() <= 1 {
+            (&all, Unit::Transactions)
+        } else {
+            (received, Unit::ReceivedTransactions)
+        };
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(progress
+            .sample(leader, &found)
+            .epoch(unit.epoch(channel.primary_id))
+            .unproven(true))
+    }
+
+    async fn sample_with_primary(
+        &self,
+        replica: &Server,
+        channel: &Channel,
+        primary: &Server,
+        source: &ConnectionSource,
+    ) -> Result<Sample, SourceError> {
+        replica.check_is_not(primary)?;
+        if !primary.has_binlog {
+            return Err(SourceError::new(
+                "the primary writes no binary log; set log_bin",
+            ));
+        }
+        if let Some(binlogs) = &self.binlogs {
+            check_follows(channel, primary)?;
+            let sample = sample_by_file(channel, source, binlogs).await?;
+            return Ok(sample.epoch(Unit::Bytes.epoch(primary.id)));
+        }
+        let applied = Gtids::query(&self.replica, &replica.version).await?;
+        let written = Gtids::query(source, &primary.version).await?;
+        let found = Transactions::find(replica, channel, &applied, Some(&written))?;
+        // In a cascade the replica follows another server, but all transactions come from the top.
+        if !found.are_from_primary {
+            check_follows(channel, primary)?;
+        }
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(progress
+            .sample(&written.written(), &found)
+            .epoch(Unit::Transactions.epoch(primary.id)))
     }
 }
 
 #[async_trait]
 impl LagSource for MysqlReplica {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        Ok(self.progress().await?.readings(&self.name))
+        let mut readings = Readings::new();
+        let replica = Server::query(&self.replica).await?;
+        if self.promotion.detect(&replica, self.primary.as_ref()).await {
+            return Ok(readings.promoted(&self.name));
+        }
+        let channel = replica.channel(self.channel.as_deref())?;
+        let (mut sample, upstream) = match &self.primary {
+            Some(source) => {
+                let mut primary = Server::query(source).await?;
+                if !primary.is_writable && primary.id != channel.primary_id {
+                    // The connection may lead to a former primary.
+                    primary = Server::query_primary(source).await?;
+                }
+                let sample = self
+                    .sample_with_primary(&replica, channel, &primary, source)
+                    .await?;
+                let upstream = primary
+                    .upstream(&replica)
+                    .filter(|_| !self.is_multi_primary);
+                if upstream.is_none() {
+                    readings = readings.leader(sample.leader, sample.epoch);
+                }
+                (sample, upstream.cloned())
+            }
+            None => (self.sample_alone(&replica, channel).await?, None),
+        };
+        if let Some(table) = &self.heartbeat {
+            let others = replica.other_primaries(channel);
+            sample = sample.reported_lag(table.age(&self.replica, &others).await?);
+        }
+        Ok(readings.follower(reading(&self.name, Ok(sample), channel, upstream.as_ref())))
     }
 }
 
-/// `gtids` is the variable with the transactions that the primary has written.
-async fn query_primary(source: &ConnectionSource, gtids: &str) -> Result<Primary, SourceError> {
-    let sql = format!("SELECT @@global.server_id, @@global.log_bin, {gtids}");
-    let answer = query(source, &sql).await?;
-    Ok(Primary {
-        id: value(&answer, 0)?,
-        has_binlog: value::<u8>(&answer, 1)? != 0,
-        gtids: value(&answer, 2)?,
-    })
+async fn sample_by_file(
+    channel: &Channel,
+    primary: &ConnectionSource,
+    binlogs: &Mutex<Binlogs>,
+) -> Result<Sample, SourceError> {
+    let rows = query(primary, "SHOW BINARY LOGS").await?.rows;
+    let files: Option<Vec<_>> = rows
+        .iter()
+        .map(|row| Some((row.value(0)?, row.value(1)?)))
+        .collect();
+    let mut binlogs = binlogs.lock().unwrap_or_else(PoisonError::into_inner);
+    let leader = files
+        .and_then(|files| binlogs.update(&files))
+        .ok_or_else(unexpected_answer)?;
+    let position =
+        |(file, offset): &(String, u64)| binlogs.position(file, *offset).filter(|it| *it <= leader);
+    let applied = position(&channel.applied).ok_or_else(|| {
+        SourceError::new("the replica is at a position of the log that its primary no longer has; check whether it follows this primary")
+    })?;
+    Ok(Sample::new(leader, applied).received(position(&channel.received)))
 }
 
-/// Requires `gtid_mode=ON`. In any other mode, transactions of MySQL may have no id.
-async fn require_gtid_mode(source: &ConnectionSource, server: &str) -> Result<(), SourceError> {
-    let answer = query(source, "SELECT @@global.gtid_mode").await?;
-    if value::<String>(&answer, 0)?.eq_ignore_ascii_case("ON") {
+fn check_follows(channel: &Channel, primary: &Server) -> Result<(), SourceError> {
+    // The id is 0 until the first connection.
+    if channel.primary_id == 0 || channel.primary_id == primary.id {
         return Ok(());
     }
     Err(SourceError::new(format!(
-        "not all transactions of the {server} have ids; set gtid_mode=ON, or use MysqlReplica::by_file, or a heartbeat"
+        "the replica follows server {}, but the configured primary is server {}; check whether it failed over, or correct an address",
+        channel.primary_id, primary.id
     )))
-}
-
-/// The channel with this name, or the only one.
-fn select_channel(channels: Vec<Channel>, name: Option<&str>) -> Result<Channel, SourceError> {
-    let error = match (channels.len(), name) {
-        (0, _) => "mysql is not a replica; check whether it failed over, or correct the address",
-        (2.., None) => "the replica follows several primaries; name its channel",
-        _ => "the replica has no channel of this name; correct the name",
-    };
-    let is_selected = |channel: &Channel| name.is_none_or(|name| channel.name == name);
-    let mut selected = channels.into_iter().filter(is_selected);
-    match (selected.next(), selected.next()) {
-        (Some(channel), None) => Ok(channel),
-        _ => Err(SourceError::new(error)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn channels() {
-        let channel = |name: &str| Channel {
-            name: name.to_owned(),
-            ..Channel::default()
-        };
-        let two = [channel("a"), channel("b")];
-        for (channels, name, expected) in [
-            (&two[..1], None, Ok("a")),
-            (&two, Some("b"), Ok("b")),
-            (&two, None, Err("name its channel")),
-            (&two, Some("c"), Err("no channel of this name")),
-            (&[], None, Err("is not a replica")),
-        ] {
-            match (select_channel(channels.to_vec(), name), expected) {
-                (Ok(channel), Ok(name)) => assert_eq!(channel.name, name),
-                (Err(error), Err(words)) => assert!(error.message().contains(words), "{error}"),
-                other => panic!("{other:?}"),
-            }
-        }
-    }
 }

@@ -12,7 +12,10 @@ use crate::check::connect;
 
 #[tokio::test]
 async fn a_galera_node_that_refuses_queries_is_unhealthy() {
-    let listen = format!("--wsrep-provider-options=gcache.size=1M;gmcast.listen_addr=tcp://127.0.0.1:{}", free_port());
+    let listen = format!(
+        "--wsrep-provider-options=gcache.size=1M;gmcast.listen_addr=tcp://127.0.0.1:{}",
+        free_port()
+    );
     let arguments = vec![
         "--wsrep-on",
         "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
@@ -27,13 +30,27 @@ async fn a_galera_node_that_refuses_queries_is_unhealthy() {
     let monitored = Monitored::start(check.unwrap().thresholds(1, 1));
     for (setting, words) in [
         ("wsrep_reject_queries = ALL", "wsrep_reject_queries"),
-        ("wsrep_provider_options = 'gmcast.isolate=1'", "without quorum"),
+        (
+            "wsrep_provider_options = 'gmcast.isolate=1'",
+            "without quorum",
+        ),
     ] {
-        admin.query_drop("SET GLOBAL wsrep_reject_queries = NONE").await.unwrap();
+        admin
+            .query_drop("SET GLOBAL wsrep_reject_queries = NONE")
+            .await
+            .unwrap();
         monitored.run_until("the node", CheckState::healthy).await;
-        admin.query_drop(format!("SET GLOBAL {setting}")).await.unwrap();
-        monitored.run_until(words, |it| failed_with(it, words)).await;
-        admin.query_drop("SELECT * FROM mysql.db").await.unwrap_err();
+        admin
+            .query_drop(format!("SET GLOBAL {setting}"))
+            .await
+            .unwrap();
+        monitored
+            .run_until(words, |it| failed_with(it, words))
+            .await;
+        admin
+            .query_drop("SELECT * FROM mysql.db")
+            .await
+            .unwrap_err();
     }
     monitored.stop().await;
 }
@@ -51,12 +68,16 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
 
     let enable = "STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE";
     admin(replica.port).await.query_drop(enable).await.unwrap();
-    monitored.run_until("the replica", CheckState::healthy).await;
+    monitored
+        .run_until("the replica", CheckState::healthy)
+        .await;
 
     // A suspended replica stays connected.
     replica.suspend();
     let (written, ()) = tokio::join!(on_primary.query_drop("CREATE DATABASE blocked"), async {
-        monitored.run_until("the wait", |it| failed_with(it, "semi-synchronous")).await;
+        monitored
+            .run_until("the wait", |it| failed_with(it, "semi-synchronous"))
+            .await;
         replica.resume();
     });
     written.unwrap();

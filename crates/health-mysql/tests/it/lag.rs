@@ -1,6 +1,6 @@
 //! The lag of a replica: by GTID with its primary and without, by files, and by a heartbeat.
 
-use health_lag::LagSource;
+use health_lag::{LagSource, Sample};
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
 use health_testkit::lag::{HANGS, Polled};
@@ -11,20 +11,24 @@ use mysql_async::prelude::Queryable;
 
 use crate::check::sqlx;
 
-fn root(server: &Server) -> ConnectionSource {
+pub(super) fn root(server: &Server) -> ConnectionSource {
     ConnectionSource::connect(&format!("mysql://root@127.0.0.1:{}", server.port)).unwrap()
+}
+
+fn primary_id(sample: &Sample) -> u64 {
+    sample.epoch % (1 << 32)
 }
 
 fn user(server: &Server, name: &str) -> ConnectionSource {
     ConnectionSource::connect(&address(name, server.port)).unwrap()
 }
 
-async fn run(conn: &mut Conn, sql: &str) {
+pub(super) async fn run(conn: &mut Conn, sql: &str) {
     conn.query_drop(sql).await.unwrap();
 }
 
 /// Commits transactions of a kilobyte each.
-async fn load(conn: &mut Conn, transactions: u32) {
+pub(super) async fn load(conn: &mut Conn, transactions: u32) {
     let create = "CREATE TABLE IF NOT EXISTS service.load (id int, text text)";
     run(conn, create).await;
     let text = "x".repeat(1_000);
@@ -34,21 +38,21 @@ async fn load(conn: &mut Conn, transactions: u32) {
     }
 }
 
-fn by_gtid(replica: &Server, primary: &Server) -> Polled {
+pub(super) fn by_gtid(replica: &Server, primary: &Server) -> Polled {
     let source = MysqlReplica::by_gtid("r", root(replica));
     Polled::new("r", source.primary(root(primary)))
 }
 
-fn by_gtid_alone(replica: &Server) -> Polled {
+pub(super) fn by_gtid_alone(replica: &Server) -> Polled {
     Polled::new("r", MysqlReplica::by_gtid("r", root(replica)))
 }
 
-fn by_file(replica: &Server, primary: &Server) -> Polled {
+pub(super) fn by_file(replica: &Server, primary: &Server) -> Polled {
     let source = MysqlReplica::by_file("r", root(replica), root(primary));
     Polled::new("r", source)
 }
 
-fn heartbeat(replica: &Server, primary: &Server) -> MysqlHeartbeat {
+pub(super) fn heartbeat(replica: &Server, primary: &Server) -> MysqlHeartbeat {
     MysqlHeartbeat::new("r", root(replica), root(primary), "service.heartbeat").unwrap()
 }
 
@@ -65,8 +69,9 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
         by_file(&replica, &primary),
     ];
     let all = [gtid, alone, file];
-    for source in all {
-        assert_eq!(source.caught_up().await.epoch, 1);
+    for (source, unproven) in all.into_iter().zip([false, true, false]) {
+        let sample = source.caught_up().await;
+        assert_eq!((primary_id(&sample), sample.unproven), (1, unproven));
     }
     let pool = sqlx(&address("watcher", replica.port), 1);
     Polled::new("r", MysqlReplica::by_gtid("r", pool))
@@ -76,7 +81,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     // Broken with everything applied: the replica would miss the next write.
     run(&mut on_replica, "STOP SLAVE SQL_THREAD").await;
     for source in all {
-        source.unknown("its SQL thread does not run").await;
+        assert!(source.remarked("its SQL thread does not run").await.stopped);
     }
     // Broken and behind. A new file of the log changes no position.
     run(&mut on_primary, "FLUSH BINARY LOGS").await;
@@ -98,7 +103,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
         source.caught_up().await;
     }
 
-    // Without its primary there is no data while the replica receives nothing.
+    // Only the primary knows what the replica has not received.
     run(&mut on_replica, "STOP SLAVE IO_THREAD").await;
     load(&mut on_primary, 10).await;
     for source in [gtid, file] {
@@ -106,7 +111,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
             .sample("the load", |sample| sample.behind() >= 10)
             .await;
     }
-    alone.unknown("its IO thread does not run").await;
+    assert!(alone.remarked("its IO thread does not run").await.stopped);
     run(&mut on_replica, "START SLAVE IO_THREAD").await;
 
     replica.suspend();
@@ -133,7 +138,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
         || MysqlReplica::by_file("r", user(&replica, "watcher"), user(&primary, "watcher"));
     for (source, words) in [
         (alone(&primary), "is not a replica"),
-        (alone(&replica).primary(root(&replica)), "follows server 1"),
+        (alone(&replica).primary(root(&replica)), "is its primary"),
         (alone(&replica).channel("other"), "no channel of this name"),
         (
             MysqlReplica::by_gtid("r", user(&replica, "app")),
@@ -178,14 +183,15 @@ async fn a_failover_begins_another_epoch() {
 
     first.kill();
     old.unknown("accepts no connection; start it").await;
-    by_gtid_alone(&second)
-        .unknown("its IO thread does not run")
-        .await;
+    let alone = by_gtid_alone(&second);
+    assert!(alone.remarked("its IO thread does not run").await.stopped);
     let mut on_second = admin(second.port).await;
     for sql in ["STOP SLAVE", "RESET SLAVE ALL"] {
         run(&mut on_second, sql).await;
     }
     load(&mut on_second, 10).await;
+    old.promoted().await;
+    alone.promoted().await;
     first.restart();
     // Neither follows the other now.
     old.unknown("is not a replica; check whether it failed over")
@@ -201,7 +207,7 @@ async fn a_failover_begins_another_epoch() {
         run(&mut on_first, sql).await;
     }
     for source in [by_gtid(&first, &second), by_file(&first, &second)] {
-        assert_eq!(source.caught_up().await.epoch, 2);
+        assert_eq!(primary_id(&source.caught_up().await), 2);
     }
     end(first);
     end(second);
@@ -221,10 +227,12 @@ async fn a_heartbeat_that_the_source_writes() {
 
     let writer = Polled::new("r", heartbeat(&replica, &primary).write());
     let first = writer.caught_up().await;
-    assert_eq!(first.epoch, 1);
+    assert_eq!(primary_id(&first), 1);
     writer
         .sample("progress", |sample| sample.applied > first.leader)
         .await;
+    reader.unknown("may be old").await;
+    writer.caught_up().await;
     reader.caught_up().await;
 
     run(&mut on_replica, "STOP SLAVE SQL_THREAD").await;
@@ -233,6 +241,7 @@ async fn a_heartbeat_that_the_source_writes() {
             sample.behind() > 500_000
         })
         .await;
+    assert!(writer.remarked("SQL thread").await.stopped);
     run(&mut on_replica, "START SLAVE SQL_THREAD").await;
     writer.caught_up().await;
 
@@ -264,7 +273,7 @@ async fn a_heartbeat_of_another_writer() {
     let primary = start().await;
     let replica = start_replica(&primary).await;
     let mut on_primary = admin(primary.port).await;
-    let source = Polled::new("r", heartbeat(&replica, &primary));
+    let source = || Polled::new("r", heartbeat(&replica, &primary));
     // `pt-heartbeat` writes text. Others use a time.
     for (column, value, expected) in [
         ("varchar(26)", "1970-01-01T00:00:07.000500", 7_000_500),
@@ -276,13 +285,20 @@ async fn a_heartbeat_of_another_writer() {
              file varchar(255))"
         );
         run(&mut on_primary, &create).await;
-        let write = format!("INSERT INTO service.heartbeat VALUES ('{value}', 1, 'log.1')");
-        run(&mut on_primary, &write).await;
+        let write = "INSERT INTO service.heartbeat VALUES ('1970-01-01', 1, 'log.1')";
+        run(&mut on_primary, write).await;
+        let source = source();
+        source.unknown("may be old").await;
+        run(
+            &mut on_primary,
+            &format!("UPDATE service.heartbeat SET ts = '{value}'"),
+        )
+        .await;
         let sample = source.caught_up().await;
-        assert_eq!((sample.leader, sample.epoch), (expected, 1));
+        assert_eq!((sample.leader, primary_id(&sample)), (expected, 1));
     }
     run(&mut on_primary, "UPDATE service.heartbeat SET ts = NULL").await;
-    source.unknown("the heartbeat is not a timestamp").await;
+    source().unknown("the heartbeat is not a timestamp").await;
     end(replica);
     end(primary);
 }

@@ -18,3 +18,4 @@ mod lag;
 mod locks;
 mod pools;
 mod port_checks;
+mod topology;

@@ -40,8 +40,14 @@ async fn a_server_without_jetstream_is_unhealthy() {
 async fn jetstream_is_unhealthy_until_it_has_a_leader() {
     let (one, two) = (free_port(), free_port());
     let server = member(one, two);
-    let monitored = Monitored::start(check(&server).thresholds(1, 1).timeout(Duration::from_secs(1)));
-    let state = monitored.run_until("no leader", |it| it.message.contains("JetStream")).await;
+    let monitored = Monitored::start(
+        check(&server)
+            .thresholds(1, 1)
+            .timeout(Duration::from_secs(1)),
+    );
+    let state = monitored
+        .run_until("no leader", |it| it.message.contains("JetStream"))
+        .await;
     assert_unhealthy(&state, "leader");
     let _peer = member(two, one);
     monitored.run_until("a leader", CheckState::healthy).await;

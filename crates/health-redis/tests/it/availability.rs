@@ -9,7 +9,11 @@ use crate::{command, connect, connection, execute, start, start_replica};
 
 async fn becomes(check: RedisCheck, status: CheckStatus, words: &str) {
     let monitored = Monitored::start(check.thresholds(1, 1));
-    monitored.run_until(words, |it| it.status == status && it.message.contains(words)).await;
+    monitored
+        .run_until(words, |it| {
+            it.status == status && it.message.contains(words)
+        })
+        .await;
     monitored.stop().await;
 }
 
@@ -18,7 +22,11 @@ async fn run(server: &Server, command: &str) {
 }
 
 async fn with_acl(server: &Server, rules: &str) -> RedisCheck {
-    run(server, &format!("ACL SETUSER narrow reset on >right {rules}")).await;
+    run(
+        server,
+        &format!("ACL SETUSER narrow reset on >right {rules}"),
+    )
+    .await;
     RedisCheck::connect(&format!("redis://narrow:right@127.0.0.1:{}", server.port)).unwrap()
 }
 
@@ -26,9 +34,16 @@ async fn with_acl(server: &Server, rules: &str) -> RedisCheck {
 async fn a_cluster_that_is_down_is_unhealthy() {
     let server = Server::start(|directory, port| {
         let bus = free_port().to_string();
-        command(directory, port, &["--cluster-enabled", "yes", "--cluster-port", &bus])
+        command(
+            directory,
+            port,
+            &["--cluster-enabled", "yes", "--cluster-port", &bus],
+        )
     });
-    for check in [connect(&server), with_acl(&server, "+@all -@dangerous").await] {
+    for check in [
+        connect(&server),
+        with_acl(&server, "+@all -@dangerous").await,
+    ] {
         becomes(check, Unhealthy, "CLUSTERDOWN").await;
     }
     run(&server, "CONFIG SET cluster-require-full-coverage no").await;

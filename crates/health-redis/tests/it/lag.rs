@@ -54,7 +54,8 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
         })
         .await;
     assert_eq!(by_both.caught_up().await.epoch, first.epoch);
-    by_replica.caught_up().await;
+    assert!(!first.unproven && !by_both.caught_up().await.unproven);
+    assert!(by_replica.caught_up().await.unproven);
 
     // A suspended replica stays connected, and acknowledges nothing.
     replica.suspend();
@@ -65,6 +66,8 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     assert_eq!(sample.applied, first.applied);
     by_both.unknown(HANGS).await;
     by_replica.unknown(HANGS).await;
+    let sample = by_primary.remarked("acknowledges nothing").await;
+    assert!(!sample.reported_lag.unwrap().is_zero());
     replica.resume();
     assert!(by_primary.caught_up().await.applied >= sample.leader);
     by_both.caught_up().await;
@@ -80,9 +83,8 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     by_both.caught_up().await;
 }
 
-/// A replica without a link never reports a lag of zero.
 #[tokio::test]
-async fn a_replica_without_a_link_is_behind_or_unknown() {
+async fn a_replica_without_a_link_is_stopped() {
     let primary = start(&[]);
     let replica = start_replica(&primary);
     let mut on_primary = connection(&primary).await;
@@ -101,7 +103,7 @@ async fn a_replica_without_a_link_is_behind_or_unknown() {
         "replica",
         source.primary(Client::open(with_password).unwrap()),
     );
-    by_both.unknown("has no link to its primary").await;
+    assert!(by_both.remarked("has no link").await.stopped);
     load(&mut on_primary, 50_000).await;
     by_both
         .sample("the load", |sample| sample.behind() > 40_000)
@@ -124,10 +126,15 @@ async fn a_failover_begins_another_epoch() {
 
     primary.kill();
     old.unknown("redis accepts no connection").await;
-    alone.unknown("has no link to its primary").await;
+    assert!(alone.remarked("has no link").await.stopped);
     let mut on_replica = connection(&replica).await;
     let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
-    alone.unknown("is a primary where a replica").await;
+    for source in [&alone, &old, &by_primary(&replica, &replica)] {
+        source.promoted().await;
+    }
+    by_replica(&replica)
+        .unknown("is a primary where a replica")
+        .await;
     let second = start_replica(&replica);
     load(&mut on_replica, 1_000).await;
     let after = by_primary(&replica, &second).caught_up().await;
@@ -135,6 +142,7 @@ async fn a_failover_begins_another_epoch() {
 
     // The old primary comes back with a history of its own.
     primary.restart();
+    old.unknown("is a primary where a replica").await;
     let unrelated = by_both(&primary, &second);
     unrelated.unknown("does not follow this primary").await;
 }
@@ -154,4 +162,20 @@ async fn a_replica_that_receives_the_whole_data_set_is_unknown() {
     by_primary.unknown("being sent the whole data set").await;
     by_both(&primary, &replica).unknown("").await;
     by_primary.caught_up().await;
+}
+
+#[tokio::test]
+async fn only_the_top_of_a_cascade_proves_the_lag() {
+    let top = start(&[]);
+    let middle = start_replica(&top);
+    by_both(&top, &middle).caught_up().await;
+    let leaf = start_replica(&middle);
+    let source = by_both(&top, &leaf);
+    source.caught_up().await;
+    by_both(&middle, &leaf)
+        .unknown("is a replica where a primary")
+        .await;
+    middle.suspend();
+    load(&mut connection(&top).await, 1_000).await;
+    source.sample("the load", |it| it.behind() > 1_000).await;
 }

@@ -1,0 +1,39 @@
+//! Queries whose errors are those of a lag source.
+
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use health_checks::server::{self, ServerError};
+use health_lag::SourceError;
+
+use crate::NAME;
+use crate::connection::{self, ConnectionSource, ResultSet};
+
+/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
+const TIMEOUT: Duration = Duration::from_mins(1);
+
+pub(super) fn deadline() -> Instant {
+    server::now() + TIMEOUT
+}
+
+pub(super) async fn query(source: &ConnectionSource, sql: &str) -> Result<ResultSet, SourceError> {
+    source.query(sql, deadline()).await.map_err(source_error)
+}
+
+/// A column of the first row of an answer.
+pub(super) fn value<T: FromStr>(answer: &ResultSet, column: usize) -> Result<T, SourceError> {
+    answer.value(column).map_err(source_error)
+}
+
+pub(super) fn source_error(error: ServerError) -> SourceError {
+    let (message, private) = error.into_parts(NAME);
+    match private {
+        Some(private) => SourceError::new(message).with_error(private),
+        None => SourceError::new(message),
+    }
+}
+
+/// The error for a malformed result.
+pub(super) fn unexpected_answer() -> SourceError {
+    source_error(connection::unexpected_answer())
+}

@@ -1,0 +1,66 @@
+//! Adds the state of a replication channel to its positions.
+
+use std::time::Duration;
+
+use health_lag::{FollowerReading, Sample, SourceError};
+
+use crate::replication::Channel;
+
+/// The reading of a channel. `upstream` is the channel of a primary that is itself a replica.
+pub(super) fn reading(
+    name: &str,
+    sample: Result<Sample, SourceError>,
+    channel: &Channel,
+    upstream: Option<&Channel>,
+) -> FollowerReading {
+    let seconds = channel
+        .seconds_behind
+        .max(upstream.and_then(|it| it.seconds_behind));
+    let sample = sample.map(|sample| {
+        sample
+            .unproven(sample.unproven || upstream.is_some())
+            .stopped(!(channel.runs() && upstream.is_none_or(Channel::runs)))
+            .reported_lag(sample.reported_lag.max(seconds.map(Duration::from_secs)))
+    });
+    let mut reading = FollowerReading::new(name, sample)
+        .detail("receives", channel.receives)
+        .detail("applies", channel.applies);
+    if let Some(seconds) = channel.seconds_behind {
+        reading = reading.detail("seconds_behind", seconds);
+    }
+    match cause(channel, upstream) {
+        Some(cause) => reading.remark(cause),
+        None => reading,
+    }
+}
+
+/// The known cause of a lag. It has only the number of an error, as its text may contain row data.
+fn cause(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
+    let stopped = match (channel.receives, channel.applies) {
+        (true, true) => return cause_while_running(channel, upstream),
+        (true, false) => "its SQL thread does not run",
+        (false, true) => "it is not connected to its primary: its IO thread does not run",
+        (false, false) => "replication is stopped",
+    };
+    Some(match channel.error {
+        Some(error) => format!("{stopped} after error {error}; see SHOW REPLICA STATUS"),
+        None => format!("{stopped}; run START REPLICA"),
+    })
+}
+
+fn cause_while_running(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
+    let cause = match upstream {
+        Some(upstream) if !upstream.runs() => {
+            "its primary is itself a replica, and has stopped; start it, or after a promotion RESET REPLICA ALL"
+        }
+        _ if channel.waits_for_lock => "it waits for a lock; see SHOW PROCESSLIST on the replica",
+        _ if channel.delay > 0 => {
+            return Some(format!("it is delayed by {} s on purpose", channel.delay));
+        }
+        Some(_) => {
+            "its primary is itself a replica; give the top of the cascade, or use multi_primary"
+        }
+        None => return None,
+    };
+    Some(cause.to_owned())
+}

@@ -1,0 +1,208 @@
+//! Finds the transactions of one channel, from the GTIDs of a replica and its primary.
+
+use health_lag::SourceError;
+
+use super::gtid_position::GtidPosition;
+use super::gtid_set::GtidSet;
+use super::query::{query, unexpected_answer, value};
+use super::topology::Server;
+use crate::connection::ConnectionSource;
+use crate::replication::{Channel, is_mariadb};
+
+/// The GTID variables of a server.
+pub(super) enum Gtids {
+    /// `gtid_executed`.
+    Mysql(GtidSet),
+    Mariadb(MariadbGtids),
+}
+
+pub(super) struct MariadbGtids {
+    written: GtidPosition,
+    replicated: GtidPosition,
+    /// The last transaction of each server in each domain, written or replicated.
+    history: GtidPosition,
+}
+
+impl Gtids {
+    pub(super) async fn query(
+        source: &ConnectionSource,
+        version: &str,
+    ) -> Result<Self, SourceError> {
+        if is_mariadb(version) {
+            let sql = "SELECT @@global.gtid_binlog_pos, @@global.gtid_slave_pos, \
+                CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
+            let row = query(source, sql).await?;
+            let column = |index| position(&value::<String>(&row, index)?);
+            return Ok(Self::Mariadb(MariadbGtids {
+                written: column(0)?,
+                replicated: column(1)?,
+                history: column(2)?,
+            }));
+        }
+        let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;
+        if value::<String>(&row, 0)? != "ON" {
+            return Err(SourceError::new(
+                "not all transactions have ids; set gtid_mode=ON on both servers, or use MysqlReplica::by_file, or a heartbeat",
+            ));
+        }
+        set(&value::<String>(&row, 1)?).map(Self::Mysql)
+    }
+
+    /// The transactions that the server offers to its replicas.
+    pub(super) fn written(&self) -> GtidSet {
+        match self {
+            Self::Mysql(executed) => executed.clone(),
+            Self::Mariadb(gtids) => gtids.written.transactions(),
+        }
+    }
+}
+
+/// The transactions of a replica. They may include some of other channels, and local ones.
+#[derive(Debug)]
+pub(super) struct Transactions {
+    pub(super) applied: GtidSet,
+    pub(super) received: Option<GtidSet>,
+    /// The primary has all of them.
+    pub(super) are_from_primary: bool,
+}
+
+impl Transactions {
+    pub(super) fn find(
+        server: &Server,
+        channel: &Channel,
+        replica: &Gtids,
+        primary: Option<&Gtids>,
+    ) -> Result<Self, SourceError> {
+        match (replica, primary) {
+            (Gtids::Mysql(replica), None) => Self::of_mysql(channel, replica, None),
+            (Gtids::Mysql(replica), Some(Gtids::Mysql(primary))) => {
+                Self::of_mysql(channel, replica, Some(primary))
+            }
+            (Gtids::Mariadb(replica), None) => Self::of_mariadb(server, channel, replica, None),
+            (Gtids::Mariadb(replica), Some(Gtids::Mariadb(primary))) => {
+                Self::of_mariadb(server, channel, replica, Some(primary))
+            }
+            _ => Err(SourceError::new(
+                "the GTIDs of MySQL and MariaDB are not comparable; use MysqlReplica::by_file, or a heartbeat",
+            )),
+        }
+    }
+
+    fn of_mysql(
+        channel: &Channel,
+        executed: &GtidSet,
+        primary: Option<&GtidSet>,
+    ) -> Result<Self, SourceError> {
+        let received = set(channel.received_gtids.as_deref().unwrap_or_default())?;
+        Ok(Self {
+            are_from_primary: primary
+                .is_some_and(|it| it.contains(executed) && it.contains(&received)),
+            applied: executed.clone(),
+            received: Some(received),
+        })
+    }
+
+    fn of_mariadb(
+        server: &Server,
+        channel: &Channel,
+        replica: &MariadbGtids,
+        primary: Option<&MariadbGtids>,
+    ) -> Result<Self, SourceError> {
+        let received = position(channel.received_gtids.as_deref().unwrap_or_default())?;
+        let (leader, history) =
+            primary.map_or((&received, &received), |it| (&it.written, &it.history));
+        // Sequence numbers from another history would pass for progress.
+        let foreign = replica.replicated.missing_in(history);
+        let of_other_channels = foreign
+            .written_by(&server.other_primaries(channel))
+            .transactions();
+        if of_other_channels.count_in(&leader.written_by(&[channel.primary_id]).transactions()) > 0
+        {
+            return Err(SourceError::new(
+                "two channels share a gtid_domain_id; give each primary a unique one, or use MysqlReplica::by_file",
+            ));
+        }
+        if primary.is_some() && server.channels.len() == 1 && foreign.reaches(leader) {
+            return Err(SourceError::new(
+                "the replica has replicated transactions that this primary lacks; check whether it failed over, or correct an address",
+            ));
+        }
+        // A former primary has its own transactions without having replicated them. Local writes
+        // that the new primary lacks are not progress.
+        let mut own = replica.history.written_by(&[server.id]);
+        if primary.is_some() || !channel.uses_current_pos {
+            own = own.shared_with(history);
+        }
+        let unknown = foreign
+            .transactions()
+            .union(&received.missing_in(history).transactions());
+        Ok(Self {
+            applied: replica.replicated.transactions().union(&own.transactions()),
+            received: channel
+                .received_gtids
+                .is_some()
+                .then(|| received.transactions()),
+            are_from_primary: primary.is_some() && unknown.count() == 0,
+        })
+    }
+}
+
+fn position(text: &str) -> Result<GtidPosition, SourceError> {
+    GtidPosition::parse(text).ok_or_else(unexpected_answer)
+}
+
+fn set(text: &str) -> Result<GtidSet, SourceError> {
+    GtidSet::parse(text).ok_or_else(unexpected_answer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mariadb((written, replicated): (&str, &str)) -> Gtids {
+        Gtids::Mariadb(MariadbGtids {
+            written: position(written).unwrap(),
+            replicated: position(replicated).unwrap(),
+            history: position(&format!("{written},{replicated}")).unwrap(),
+        })
+    }
+
+    /// Server 2 follows server 1.
+    #[test]
+    fn what_a_mariadb_replica_has_of_its_primary() {
+        for (follows, primary, replica, expected) in [
+            (&[1][..], ("0-1-99", ""), ("", "0-1-90,7-3-500"), "90"),
+            // Local writes.
+            (&[1], ("0-1-99", ""), ("0-2-120", "0-1-90"), "90"),
+            // After a switchover.
+            (&[1], ("0-2-99", "0-2-99"), ("0-2-99", ""), "99"),
+            (&[1], ("0-1-99", "0-2-90"), ("0-2-95", ""), "90"),
+            // The primary was reset, or replaced.
+            (&[1], ("0-1-3", ""), ("", "0-1-90"), "primary lacks"),
+            (&[1], ("0-1-90", ""), ("", "0-3-90"), "primary lacks"),
+            (&[1, 3], ("0-1-99", ""), ("", "0-1-90,3-3-500"), "90"),
+            (&[1, 3], ("0-1-99", ""), ("", "0-3-500"), "gtid_domain_id"),
+        ] {
+            let channel = |id: &u64| Channel {
+                primary_id: *id,
+                ..Channel::default()
+            };
+            let server = Server {
+                id: 2,
+                channels: follows.iter().map(channel).collect(),
+                ..Server::default()
+            };
+            let primary = mariadb(primary);
+            let found = match Transactions::find(
+                &server,
+                &channel(&1),
+                &mariadb(replica),
+                Some(&primary),
+            ) {
+                Ok(found) => found.applied.count_in(&primary.written()).to_string(),
+                Err(error) => error.to_string(),
+            };
+            assert!(found.contains(expected), "{replica:?}: {found}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Lag in cascades, on several channels, after a switchover, and from before the first poll.
+
+use std::time::Duration;
+
+use health_mysql::lag::MysqlReplica;
+use health_testkit::lag::Polled;
+use health_testkit::mysql::{admin, start_with};
+use health_testkit::server::Server;
+
+use crate::lag::{by_file, by_gtid, by_gtid_alone, heartbeat, load, root, run};
+
+async fn on(server: &Server, statements: &str) {
+    let mut connection = admin(server.port).await;
+    for sql in statements.split(';') {
+        run(&mut connection, sql).await;
+    }
+    connection.disconnect().await.unwrap();
+}
+
+fn server(id: u32) -> Server {
+    start_with(id, &["--log-slave-updates", "--max-connections=50"])
+}
+
+async fn follow(replica: &Server, primary: &Server, channel: &str) {
+    let sql = format!(
+        "CHANGE MASTER '{channel}' TO master_host='127.0.0.1', master_port={}, master_user='root', \
+         master_use_gtid=current_pos; START SLAVE '{channel}'",
+        primary.port
+    );
+    on(replica, &sql).await;
+}
+
+async fn pair() -> (Server, Server) {
+    let (primary, replica) = (server(1), server(2));
+    on(&primary, "CREATE DATABASE service").await;
+    follow(&replica, &primary, "").await;
+    by_gtid(&replica, &primary).caught_up().await;
+    (primary, replica)
+}
+
+#[tokio::test]
+async fn only_the_top_of_a_cascade_proves_the_lag() {
+    let (top, middle) = pair().await;
+    let leaf = server(3);
+    follow(&leaf, &middle, "").await;
+    let by_top = by_gtid(&leaf, &top);
+    assert!(!by_top.caught_up().await.unproven);
+    let by_middle = [by_gtid(&leaf, &middle), by_file(&leaf, &middle)];
+    for source in &by_middle {
+        assert!(source.caught_up().await.unproven);
+    }
+    let declared = MysqlReplica::by_gtid("r", root(&leaf)).primary(root(&middle));
+    assert!(
+        !Polled::new("r", declared.multi_primary())
+            .caught_up()
+            .await
+            .unproven
+    );
+    by_file(&leaf, &top).unknown("follows server 2").await;
+    Polled::new("r", heartbeat(&leaf, &middle).write())
+        .unknown("is itself a replica")
+        .await;
+
+    on(&middle, "STOP SLAVE").await;
+    on(&top, "CREATE DATABASE lost").await;
+    by_top.sample("the write", |it| it.behind() == 1).await;
+    for source in &by_middle {
+        assert!(source.remarked("has stopped").await.stopped);
+    }
+
+    // The middle takes over, and reaches the sequence number of the top.
+    on(&middle, "RESET SLAVE ALL; CREATE DATABASE other").await;
+    by_top.unknown("this primary lacks").await;
+}
+
+#[tokio::test]
+async fn a_busy_channel_does_not_hide_a_stopped_one() {
+    let (busy, replica) = pair().await;
+    let quiet = start_with(3, &["--gtid-domain-id=3"]);
+    on(&quiet, "CREATE DATABASE first").await;
+    follow(&replica, &quiet, "quiet").await;
+    by_gtid_alone(&replica).unknown("name its channel").await;
+    let channel = |name| MysqlReplica::by_gtid("r", root(&replica)).channel(name);
+    let sources = |name, primary| {
+        [channel(name).primary(root(primary)), channel(name)].map(|it| Polled::new("r", it))
+    };
+
+    on(&replica, "SET sql_log_bin = 0; CREATE DATABASE conflict").await;
+    on(&quiet, "CREATE DATABASE conflict").await;
+    for (stopped, running) in sources("quiet", &quiet).iter().zip(sources("", &busy)) {
+        let before = stopped
+            .remarked("SQL thread does not run after error 1007")
+            .await;
+        assert_eq!((before.stopped, before.behind()), (true, 1));
+        load(&mut admin(busy.port).await, 5).await;
+        running.caught_up().await;
+        assert_eq!(stopped.remarked("SQL thread").await, before);
+    }
+}
+
+#[tokio::test]
+async fn an_idle_replica_has_caught_up_after_a_switchover() {
+    let (first, second) = pair().await;
+    let old = [
+        Polled::new("r", heartbeat(&second, &first).write()),
+        by_gtid(&second, &first),
+        by_file(&second, &first),
+    ];
+    for source in &old {
+        source.caught_up().await;
+    }
+    on(&second, "STOP SLAVE; RESET SLAVE ALL").await;
+    follow(&first, &second, "").await;
+    for source in [
+        by_gtid(&first, &second),
+        by_gtid_alone(&first),
+        by_file(&first, &second),
+    ] {
+        source.caught_up().await;
+    }
+    for source in &old {
+        source.promoted().await;
+    }
+
+    // Two primaries that follow each other are not a cascade.
+    follow(&second, &first, "").await;
+    by_gtid(&first, &second)
+        .sample("a proof", |it| !it.unproven && it.behind() == 0)
+        .await;
+}
+
+#[tokio::test]
+async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
+    let (primary, replica) = pair().await;
+    let beating = || Polled::new("r", heartbeat(&replica, &primary).write());
+    let assert_first_poll = async |source: Polled| {
+        let sample = source.reading().await.unwrap().sample.unwrap();
+        assert!(
+            sample.reported_lag >= Some(Duration::from_secs(90)),
+            "{sample:?}"
+        );
+    };
+    beating().caught_up().await;
+    on(
+        &primary,
+        "UPDATE service.heartbeat SET ts = '2020-01-01T00:00:00'",
+    )
+    .await;
+    let watched = by_gtid(&replica, &primary);
+    watched.caught_up().await;
+    let alone = MysqlReplica::by_gtid("r", root(&replica)).heartbeat("service.heartbeat");
+    assert_first_poll(Polled::new("r", alone.unwrap())).await;
+
+    let mut backup = admin(replica.port).await;
+    run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
+    beating().unknown("may be old").await;
+    watched.remarked("waits for a lock").await;
+    assert_first_poll(Polled::new("r", heartbeat(&replica, &primary))).await;
+    run(&mut backup, "UNLOCK TABLES").await;
+    watched.caught_up().await;
+
+    on(
+        &replica,
+        "STOP SLAVE; CHANGE MASTER TO master_delay = 3600; START SLAVE",
+    )
+    .await;
+    on(
+        &primary,
+        "SET timestamp = UNIX_TIMESTAMP() - 100; DELETE FROM service.heartbeat",
+    )
+    .await;
+    watched.remarked("delayed by 3600 s").await;
+    watched
+        .sample("the delay", |it| {
+            it.reported_lag >= Some(Duration::from_secs(90))
+        })
+        .await;
+    for source in [
+        by_gtid(&replica, &primary),
+        by_gtid_alone(&replica),
+        by_file(&replica, &primary),
+    ] {
+        assert_first_poll(source).await;
+    }
+}
