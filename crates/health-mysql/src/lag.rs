@@ -42,6 +42,8 @@ mod replica;
 mod topology;
 mod transactions;
 mod unit;
+mod write_position;
 
 pub use heartbeat::MysqlHeartbeat;
 pub use replica::MysqlReplica;
+pub use write_position::write_position;

@@ -30,7 +30,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{FollowerReading, LagSource, Position, Readings, Sample, SourceError};
 use redis::InfoDict;
 use tokio::time::timeout;
 
@@ -191,6 +191,37 @@ impl LagSource for RedisReplica {
             None => readings,
         })
     }
+}
+
+/// Returns a position that covers all writes on `primary` so far, for
+/// [`Follower::wait_for`](health_lag::Follower::wait_for).
+///
+/// Call it after the write. It sends one `INFO`. [`RedisPrimary`] notices up to a second later than
+/// [`RedisReplica`] that a replica has reached the position.
+///
+/// # Errors
+///
+/// The server is a replica, or the query fails or takes more than a minute.
+///
+/// # Cancel safety
+///
+/// Cancel safe.
+///
+/// # Examples
+///
+/// ```
+/// # async fn visit(mut primary: redis::aio::ConnectionManager, replica: health_lag::Follower) -> Result<(), Box<dyn std::error::Error>> {
+/// use std::time::Duration;
+/// use health_redis::lag::write_position;
+///
+/// redis::cmd("INCR").arg("visits").exec_async(&mut primary).await?;
+/// let position = write_position(primary.clone()).await?;
+/// replica.wait_for(position, Duration::from_secs(2)).await?;
+/// # Ok(()) }
+/// ```
+pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
+    let position = primary_position(&query(&primary.into()).await?)?;
+    Ok(Position::new(position.offset, position.replication_id))
 }
 
 async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {

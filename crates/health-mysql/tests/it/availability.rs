@@ -30,10 +30,7 @@ async fn a_galera_node_that_refuses_queries_is_unhealthy() {
     let monitored = Monitored::start(check.unwrap().thresholds(1, 1));
     for (setting, words) in [
         ("wsrep_reject_queries = ALL", "wsrep_reject_queries"),
-        (
-            "wsrep_provider_options = 'gmcast.isolate=1'",
-            "without quorum",
-        ),
+        ("wsrep_provider_options = 'pc.weight=0'", "without quorum"),
     ] {
         admin
             .query_drop("SET GLOBAL wsrep_reject_queries = NONE")

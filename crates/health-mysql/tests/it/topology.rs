@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use health_mysql::lag::MysqlReplica;
+use health_lag::Position;
+use health_mysql::lag::{MysqlReplica, write_position};
 use health_testkit::lag::Polled;
 use health_testkit::mysql::{admin, start_with};
 use health_testkit::server::Server;
@@ -85,11 +86,11 @@ async fn a_busy_channel_does_not_hide_a_stopped_one() {
         [channel(name).primary(root(primary)), channel(name)].map(|it| Polled::new("r", it))
     };
 
-    on(&replica, "SET sql_log_bin = 0; CREATE DATABASE conflict").await;
-    on(&quiet, "CREATE DATABASE conflict").await;
+    on(&replica, "SET sql_log_bin = 0; CREATE USER conflict").await;
+    on(&quiet, "CREATE USER conflict").await;
     for (stopped, running) in sources("quiet", &quiet).iter().zip(sources("", &busy)) {
         let before = stopped
-            .remarked("SQL thread does not run after error 1007")
+            .remarked("SQL thread does not run after error 1396")
             .await;
         assert_eq!((before.stopped, before.behind()), (true, 1));
         load(&mut admin(busy.port).await, 5).await;
@@ -120,6 +121,13 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     }
     for source in &old {
         source.promoted().await;
+    }
+
+    on(&second, "CREATE DATABASE mine").await;
+    let written = write_position(root(&second)).await.unwrap();
+    for source in [by_gtid(&first, &second), by_gtid_alone(&first)] {
+        let sample = source.caught_up().await;
+        assert_eq!(Position::new(sample.applied, sample.epoch), written);
     }
 
     // Two primaries that follow each other are not a cascade.

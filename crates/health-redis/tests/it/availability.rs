@@ -71,6 +71,7 @@ async fn a_primary_that_refuses_writes_is_not_healthy() {
 #[tokio::test]
 async fn a_server_that_cannot_save_is_unhealthy() {
     let server = start(&["--save", "3600", "1"]);
+    becomes(connect(&server), Healthy, "answers").await;
     std::fs::create_dir(server.directory().join("dump.rdb")).unwrap();
     run(&server, "BGSAVE").await;
     becomes(connect(&server), Unhealthy, "cannot save").await;

@@ -1,6 +1,7 @@
 //! Replication lag of a primary and its replica: loaded, suspended, cut off, killed, failed over.
 
-use health_redis::lag::{RedisPrimary, RedisReplica};
+use health_lag::Position;
+use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
 use health_testkit::lag::{HANGS, MISSING, Polled};
 use health_testkit::server::Server;
 use redis::Client;
@@ -166,7 +167,7 @@ async fn a_replica_that_receives_the_whole_data_set_is_unknown() {
 
 #[tokio::test]
 async fn only_the_top_of_a_cascade_proves_the_lag() {
-    let top = start(&[]);
+    let top = start(&["--repl-ping-replica-period", "3600"]);
     let middle = start_replica(&top);
     by_both(&top, &middle).caught_up().await;
     let leaf = start_replica(&middle);
@@ -178,4 +179,9 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     middle.suspend();
     load(&mut connection(&top).await, 1_000).await;
     source.sample("the load", |it| it.behind() > 1_000).await;
+
+    let written = write_position(client(&top)).await.unwrap();
+    middle.resume();
+    let sample = source.caught_up().await;
+    assert_eq!(Position::new(sample.applied, sample.epoch), written);
 }

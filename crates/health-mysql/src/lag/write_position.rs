@@ -1,0 +1,58 @@
+//! The position that a replica must reach to have a committed write.
+
+use health_lag::{Position, SourceError};
+
+use super::query::{query, value};
+use super::transactions::Gtids;
+use super::unit::Unit;
+use crate::connection::{ConnectionSource, is_off};
+
+/// Returns a position that covers all transactions committed on `primary` so far, for
+/// [`Follower::wait_for`](health_lag::Follower::wait_for).
+///
+/// Call it after the commit. It takes two round trips, and needs no privileges.
+///
+/// The position is a number of transactions, so the follower's source must be
+/// [`MysqlReplica::by_gtid`](super::MysqlReplica::by_gtid). That source needs the primary if the
+/// replica has several UUIDs or domains, or is in a cascade. Other sources have other epochs, and never
+/// reach the position. The replica must commit in the primary's order, which is the default.
+///
+/// # Errors
+///
+/// The server is read-only or has no GTIDs, or a query fails or takes more than a minute.
+///
+/// # Cancel safety
+///
+/// Cancel safe.
+///
+/// # Examples
+///
+/// ```
+/// # #[cfg(feature = "sqlx")]
+/// # async fn order(primary: sqlx::MySqlPool, replica: health_lag::Follower) -> Result<(), Box<dyn std::error::Error>> {
+/// use std::time::Duration;
+/// use health_mysql::lag::write_position;
+///
+/// sqlx::query("INSERT INTO orders VALUES ()").execute(&primary).await?;
+/// let position = write_position(primary.clone()).await?;
+/// replica.wait_for(position, Duration::from_secs(1)).await?;
+/// # Ok(()) }
+/// ```
+pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
+    let primary = primary.into();
+    let row = query(
+        &primary,
+        "SELECT @@global.read_only, @@global.server_id, @@version",
+    )
+    .await?;
+    if !is_off(&value::<String>(&row, 0)?) {
+        return Err(SourceError::new(
+            "the primary is read-only; check whether it failed over",
+        ));
+    }
+    let gtids = Gtids::query(&primary, &value::<String>(&row, 2)?).await?;
+    Ok(Position::new(
+        gtids.written().count(),
+        Unit::Transactions.epoch(value(&row, 1)?),
+    ))
+}
