@@ -134,6 +134,7 @@ impl MysqlCheck {
     ) -> Result<(), ServerError> {
         let status = Variables::query(&self.source, deadline).await?;
         if let Some(outage) = status.outage() {
+            self.source.close_one(deadline).await;
             return Err(ServerError::new(ErrorKind::Specific(outage)));
         }
         if self.expectations == Expectations::default() {

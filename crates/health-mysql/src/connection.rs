@@ -64,6 +64,11 @@ impl ConnectionSource {
         self.0.query(sql, deadline, keep).await
     }
 
+    /// Closes one connection, so that the next one can reach another server.
+    pub(crate) async fn close_one(&self, deadline: Instant) {
+        let _ = self.0.query("SELECT 1", deadline, |_| false).await;
+    }
+
     /// Sends `SELECT {selection}`, for which the server waits at most 1 s for a lock.
     #[cfg(feature = "lag")]
     pub(crate) async fn select(

@@ -66,6 +66,7 @@ impl GtidSet {
         other.count_in(self) == other.count()
     }
 
+    /// The number of transactions.
     pub(super) fn count(&self) -> u64 {
         let ranges = self.0.values().flatten();
         ranges.fold(0, |sum, (from, to)| sum.saturating_add(to - from + 1))

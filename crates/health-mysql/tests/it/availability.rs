@@ -13,7 +13,8 @@ use crate::check::connect;
 #[tokio::test]
 async fn a_galera_node_that_refuses_queries_is_unhealthy() {
     let listen = format!(
-        "--wsrep-provider-options=gcache.size=1M;gmcast.listen_addr=tcp://127.0.0.1:{}",
+        "--wsrep-provider-options=gcache.size=1M;pc.wait_prim=false;pc.announce_timeout=PT0.1S;\
+         gmcast.listen_addr=tcp://127.0.0.1:{}",
         free_port()
     );
     let arguments = vec![
@@ -28,9 +29,13 @@ async fn a_galera_node_that_refuses_queries_is_unhealthy() {
     let mut admin = admin(node.port).await;
     let check = MysqlCheck::connect(&format!("mysql://root@127.0.0.1:{}", node.port));
     let monitored = Monitored::start(check.unwrap().thresholds(1, 1));
+    let join_lost_peer = format!(
+        "wsrep_cluster_address = 'gcomm://127.0.0.1:{}'",
+        free_port()
+    );
     for (setting, words) in [
         ("wsrep_reject_queries = ALL", "wsrep_reject_queries"),
-        ("wsrep_provider_options = 'pc.weight=0'", "without quorum"),
+        (&join_lost_peer, "is a Galera node without quorum"),
     ] {
         admin
             .query_drop("SET GLOBAL wsrep_reject_queries = NONE")
