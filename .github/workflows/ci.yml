@@ -1,0 +1,36 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
+
+permissions:
+  contents: read
+
+jobs:
+  xtask:
+    name: ${{ github.event_name == 'schedule' && 'soak' || 'ci' }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    # The tests install their servers from Debian 12, and create network namespaces and mounts.
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update
+          apt-get install -y python3-venv
+      # Provides kube-apiserver.
+      - uses: mamba-org/setup-micromamba@v2
+      - if: github.event_name != 'schedule'
+        run: cargo xtask ci
+      - if: github.event_name == 'schedule'
+        run: cargo xtask soak
