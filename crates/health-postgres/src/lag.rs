@@ -72,10 +72,12 @@ mod primary;
 mod promotion;
 mod slots;
 mod standby;
+mod write_position;
 
 pub use primary::{NamedBy, PostgresPrimary};
 pub use slots::PostgresSlots;
 pub use standby::PostgresStandby;
+pub use write_position::write_position;
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_mins(1);

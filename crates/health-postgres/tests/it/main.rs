@@ -10,6 +10,7 @@
     reason = "tests read the real clock for their deadlines"
 )]
 
+mod acting;
 mod check;
 mod conformance;
 mod connection;

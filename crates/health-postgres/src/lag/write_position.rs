@@ -1,0 +1,53 @@
+//! The position that a standby must reach to have a committed write.
+
+use health_lag::{Position, SourceError};
+
+use super::{leader, position, query, unexpected_answer};
+use crate::connection::{ConnectionSource, Target};
+
+/// Only the insert position covers asynchronous commits. On a quiet primary a standby may not reach it for a long time:
+/// it can follow records that no commit flushes, or the header of an empty page. So unless it is flushed, this
+/// transaction takes an ID. Its commit record then follows the position, and is flushed.
+const SQL: &str = concat!(
+    "SELECT lsn, CASE WHEN lsn > pg_catalog.pg_current_wal_flush_lsn() THEN pg_catalog.txid_current() END \
+     FROM (SELECT CASE WHEN NOT pg_catalog.pg_is_in_recovery() \
+     THEN pg_catalog.pg_current_wal_insert_lsn() END AS lsn) AS inserted; ",
+    leader_sql!()
+);
+
+/// Returns a position that covers all transactions committed on `primary` so far, for
+/// [`Follower::wait_for`](health_lag::Follower::wait_for).
+///
+/// Call it after the commit, through any connection to the primary. It also covers commits with
+/// `synchronous_commit = off`. It takes one round trip and at most one transaction ID, and needs no privileges.
+///
+/// # Errors
+///
+/// The server is a standby, or the query fails or takes more than a minute.
+///
+/// # Cancel safety
+///
+/// Cancel safe.
+///
+/// # Examples
+///
+/// ```
+/// # #[cfg(feature = "sqlx")]
+/// # async fn order(primary: sqlx::PgPool, standby: health_lag::Follower) -> Result<(), Box<dyn std::error::Error>> {
+/// use std::time::Duration;
+/// use health_postgres::lag::write_position;
+///
+/// sqlx::query("INSERT INTO orders DEFAULT VALUES").execute(&primary).await?;
+/// let position = write_position(primary.clone()).await?;
+/// standby.wait_for(position, Duration::from_secs(1)).await?;
+/// # Ok(()) }
+/// ```
+pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
+    let rows = query(&primary.into(), SQL, Target::Primary).await?;
+    let [inserted, primary] = rows.as_slice() else {
+        return Err(unexpected_answer());
+    };
+    let (_, timeline) = leader(primary)?;
+    let offset = position(inserted, 0)?.ok_or_else(unexpected_answer)?;
+    Ok(Position::new(offset, timeline))
+}
