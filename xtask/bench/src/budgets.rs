@@ -133,3 +133,9 @@ pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0,
 pub(crate) const LAG_STATUS: Figure = figure("a status", 5.0, "µs");
 pub(crate) const LAG_STATISTICS: Figure = figure("statistics of 10,000 followers", 5.0, "ms");
 pub(crate) const LAG_MEMORY: Figure = figure("resident memory of a follower", 4.0, "KiB");
+pub(crate) const THROTTLE_PEAK: Figure = figure("throttle: peak of the true lag ÷ limit", 1.5, "×");
+pub(crate) const THROTTLE_DURATION: Figure = figure(
+    "throttle: time until the standby has all rows ÷ usual rule",
+    1.15,
+    "×",
+);

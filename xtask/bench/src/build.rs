@@ -13,20 +13,15 @@ pub(crate) fn workspace() -> PathBuf {
 
 /// Builds a program of `src/bin`, and returns its path.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
-    build(&[
-        "--package=health-bench",
-        "--features=programs",
-        "--bin",
-        name,
-    ])?;
-    Ok(directory()?.join(name))
+    program_with(name, "programs")
 }
 
-/// Builds a program of `src/bin` with the feature `metrics`, and returns its path.
-pub(crate) fn program_with_metrics(name: &str) -> Result<PathBuf> {
+/// Builds a program of `src/bin` with a feature, and returns its path.
+pub(crate) fn program_with(name: &str, feature: &str) -> Result<PathBuf> {
     build(&[
         "--package=health-bench",
-        "--features=metrics",
+        "--features",
+        feature,
         "--bin",
         name,
     ])?;

@@ -18,6 +18,7 @@ mod ready;
 mod render;
 mod shutdown;
 mod sigterm;
+mod throttle;
 mod traffic;
 
 use anyhow::Result;
@@ -67,6 +68,7 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("cluster", "config", config::run, "a change on 100 members; traffic with a full audit log (2 min)"),
     measurement("page", "events", events::run, "memory for 1,000 readers of events and a slow one (1 min)"),
     measurement("lag", "lag", lag::run, "CPU time and memory of replication lag monitoring"),
+    measurement("lag", "throttle", throttle::run, "lag of a slow PostgreSQL standby during a backfill (3.5 min)"),
 ];
 
 #[cfg(test)]
