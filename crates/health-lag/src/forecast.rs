@@ -43,7 +43,7 @@ pub struct Forecast {
     /// The expected lag.
     #[serde(serialize_with = "seconds", rename = "lag_seconds")]
     pub lag: Duration,
-    /// The lower end of the interval that holds the lag in about 9 of 10 cases.
+    /// The lower end of the interval that holds the lag in about 9 of 10 cases, while the rate does not change.
     #[serde(serialize_with = "seconds", rename = "lower_seconds")]
     pub lower: Duration,
     /// Its upper end.

@@ -103,6 +103,10 @@ impl Follower {
             return Ok(Some(status.explain()));
         };
         if !last.is_waitable {
+            // The position of a stopped follower may become known again.
+            if status.stopped {
+                return Ok(Some(status.explain()));
+            }
             return Err(WaitError::NoPositions(status.follower));
         }
         let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);

@@ -197,6 +197,8 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
     measured.push_lag(0.0, 0).unwrap();
     let result = measured.wait_for(1, MOMENT).await;
     assert_eq!(result, Err(WaitError::NoPositions("c".into())));
+    measured.push(idle().waitable(false).stopped(true)).unwrap();
+    assert_timeout(measured.wait_for(1, MOMENT).await, "stopped");
 }
 
 #[tokio::test(start_paused = true)]

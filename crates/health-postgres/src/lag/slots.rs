@@ -203,6 +203,7 @@ impl<'a> Slot<'a> {
             .reported_lag(reported_lag)
             .stopped(is_streamed && !self.is_active)
             .unproven(!self.is_logical)
+            .waitable(self.is_logical)
             .partial_entry(self.is_logical && flush.is_partial(confirmed))
             .epoch(timeline))
     }

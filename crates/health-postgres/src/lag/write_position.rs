@@ -9,7 +9,8 @@ use crate::connection::{ConnectionSource, Target};
 /// it can follow records that no commit flushes, or the header of an empty page. So unless it is flushed, this
 /// transaction takes an ID. Its commit record then follows the position, and is flushed.
 const SQL: &str = concat!(
-    "SELECT lsn, CASE WHEN lsn > pg_catalog.pg_current_wal_flush_lsn() THEN pg_catalog.txid_current() END \
+    "SELECT lsn, CASE WHEN lsn IS NULL THEN NULL \
+     WHEN lsn > pg_catalog.pg_current_wal_flush_lsn() THEN pg_catalog.txid_current() END \
      FROM (SELECT CASE WHEN NOT pg_catalog.pg_is_in_recovery() \
      THEN pg_catalog.pg_current_wal_insert_lsn() END AS lsn) AS inserted; ",
     leader_sql!()

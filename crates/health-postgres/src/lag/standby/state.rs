@@ -96,6 +96,8 @@ impl<'a> StandbyState<'a> {
             .received(self.received)
             .flushed(self.flushed)
             .partial_entry(has_all && may_be_partial(self.applied, sample.leader))
+            // The timeline of a disconnected standby is not known: it may have diverged.
+            .waitable(self.link_error.is_none())
             .stopped(self.is_paused || self.link_error.is_some()))
     }
 
