@@ -20,7 +20,7 @@ use health_lag::{FollowerStatus, LagMonitor};
 use health_postgres::lag::PostgresPrimary;
 use serde_json::json;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_postgres::{Client, NoTls};
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -120,15 +120,16 @@ impl Servers {
         let (started, commits) = (Cell::new(0), RefCell::new(Vec::new()));
         let write = async |client: &Client| {
             let mut throttle = throttle.clone();
+            let mut ticks = interval(Duration::from_secs_f64(period));
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while started.replace(started.get() + 1) < BATCHES {
                 match rule {
                     Rule::Usual => lag_below_limit(&monitor).await,
                     Rule::Throttle => throttle.ready().await?,
                 }
-                let next = Instant::now() + Duration::from_secs_f64(period);
+                ticks.tick().await;
                 client.batch_execute(BATCH).await?;
                 commits.borrow_mut().push(Instant::now());
-                sleep_until(next).await;
             }
             anyhow::Ok(())
         };
