@@ -20,6 +20,10 @@ pub mod configuration {}
 #[cfg(doctest)]
 pub mod databases {}
 
+#[doc = include_str!("../../../docs/lag.md")]
+#[cfg(doctest)]
+pub mod lag {}
+
 #[doc = include_str!("../../../docs/metrics.md")]
 #[cfg(doctest)]
 pub mod metrics {}
