@@ -135,7 +135,7 @@ impl Servers {
         };
         let (trace, _) = tokio::try_join!(
             self.observe(scenario, &standby, &commits),
-            try_join_all(clients.iter().map(|client| write(client)))
+            try_join_all(clients.iter().map(write))
         )?;
         health.stop().await;
         Ok(trace)
