@@ -8,7 +8,7 @@ use crate::invalid::InvalidCheck;
 
 /// The default range of a duration option: from a nanosecond to a century.
 pub(crate) const MIN_DURATION: Duration = Duration::from_nanos(1);
-pub(crate) const MAX_DURATION: Duration = Duration::from_hours(100 * 365 * 24);
+pub(crate) const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Displays a duration in a message: `2.5 s`, `350 ms`, `0.12 ms`.
 pub(crate) struct HumanDuration(pub(crate) Duration);

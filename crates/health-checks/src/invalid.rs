@@ -1,5 +1,6 @@
 //! The error of an invalid check.
 
+use health_core::integration::truncate;
 use thiserror::Error;
 
 const MAX_PROBLEM_BYTES: usize = 512;
@@ -25,9 +26,7 @@ impl InvalidCheck {
     /// An error for a check of this name. The text must not contain credentials.
     pub fn new(check: &'static str, problem: impl Into<String>) -> Self {
         let problem = problem.into();
-        let shown = problem.get(..problem.floor_char_boundary(MAX_PROBLEM_BYTES));
-        let mut shown: String = shown
-            .unwrap_or_default()
+        let mut shown: String = truncate(&problem, MAX_PROBLEM_BYTES)
             .chars()
             .map(|c| if c.is_control() { '\u{fffd}' } else { c })
             .collect();

@@ -32,7 +32,7 @@ const MIN_LEASE: Duration = Duration::from_millis(100);
 /// How many events a subscriber may fall behind.
 const MAX_EVENTS: usize = 256;
 /// The longest lease, and the longest interval.
-const MAX_PERIOD: Duration = Duration::from_hours(1);
+const MAX_PERIOD: Duration = Duration::from_secs(3600);
 /// The shortest audit key, in bytes.
 const MIN_AUDIT_KEY: usize = 16;
 

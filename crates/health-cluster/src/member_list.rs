@@ -17,7 +17,7 @@ const SILENT_INTERVALS: u32 = 5;
 /// While the store works, a member has queried its whole sample within this many intervals.
 const PROBED_INTERVALS: u32 = 70;
 /// A member is gone after this much silence.
-const GONE_AFTER: Duration = Duration::from_mins(10);
+const GONE_AFTER: Duration = Duration::from_secs(10 * 60);
 /// How many responsive peers a member queries in each interval while the store is down.
 const SAMPLE: usize = 12;
 

@@ -8,9 +8,9 @@ const WINDOW_LEASES: u32 = 20;
 /// This many changes of the leader within the window are a problem.
 const MAX_CHANGES: usize = 5;
 /// The longest time for which a failure of a job is reported.
-const MAX_REPORTED: Duration = Duration::from_hours(1);
+const MAX_REPORTED: Duration = Duration::from_secs(3600);
 /// A failure of a job is a repeated one within this time after the last.
-const REPEATED_WITHIN: Duration = Duration::from_hours(6);
+const REPEATED_WITHIN: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug)]
 pub(crate) struct Stability {

@@ -24,6 +24,7 @@ pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
 pub use crate::sanitize::redact::{MASK, Redaction};
+pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 
 /// Like [`Health::begin_shutdown_within`], but returns the log lines instead of writing them. For a caller that

@@ -1,6 +1,7 @@
 //! Removes credentials from an outcome and limits its size, before it is stored, logged or served.
 
 pub(crate) mod redact;
+pub(crate) mod truncate;
 
 use std::borrow::Cow;
 use std::iter::successors;
@@ -12,6 +13,7 @@ use crate::isolation::catch;
 use crate::model::outcome::Outcome;
 use crate::model::status::{Cause, Status};
 use crate::sanitize::redact::{MASK, Redaction};
+use crate::sanitize::truncate::truncate;
 
 /// The longest message, in bytes.
 pub const MAX_MESSAGE: usize = 512;
@@ -126,7 +128,7 @@ pub(crate) fn sanitize_line(
                 .map(|c| if breaks_line(c) { ' ' } else { c })
                 .collect();
             if out.len() > bound {
-                out.truncate(out.floor_char_boundary(bound.saturating_sub('…'.len_utf8())));
+                out.truncate(truncate(&out, bound.saturating_sub('…'.len_utf8())).len());
                 out.push('…');
             }
             Cow::Owned(out)
@@ -221,8 +223,7 @@ impl Cleaner<'_> {
 
 /// As much of a text as is searched for secrets.
 fn scanned_prefix(text: &str) -> &str {
-    text.get(..text.floor_char_boundary(MAX_SCANNED))
-        .unwrap_or_default()
+    truncate(text, MAX_SCANNED)
 }
 
 /// Drops a value of any depth without recursing.

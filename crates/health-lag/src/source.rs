@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::{MAX_MESSAGE, Redaction};
+use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
 use health_core::model::Cause;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -250,10 +250,7 @@ pub(crate) fn short_message(redaction: &Redaction, text: &str) -> Arc<str> {
 
 /// Removes credentials from `text`, and shortens it to `length` bytes.
 fn redact(redaction: &Redaction, text: &str, length: usize) -> String {
-    let mut text = redaction.line(text);
-    let end = (0..=length.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-    text.truncate(end.unwrap_or(0));
-    text
+    truncate(&redaction.line(text), length).to_owned()
 }
 
 impl fmt::Display for SourceError {

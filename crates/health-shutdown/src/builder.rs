@@ -30,7 +30,7 @@ use crate::watchdog::Watchdog;
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(25);
 const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(5);
 /// Adding a longer deadline to an `Instant` might overflow.
-const MAX_DEADLINE: Duration = Duration::from_hours(24 * 365);
+const MAX_DEADLINE: Duration = Duration::from_secs(24 * 365 * 3600);
 
 /// The options of a shutdown. Created by [`Shutdown::builder`].
 ///

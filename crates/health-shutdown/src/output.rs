@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 use std::time::Duration;
 
+use health_core::integration::truncate;
+
 use crate::progress::ShutdownProgress;
 
 /// How long the report may take to be written, which matters only if the output is blocked.
@@ -55,8 +57,8 @@ impl Output {
             let Some(Ok(path)) = output.termination_log.as_ref().map(Mutex::lock) else {
                 return Ok(());
             };
-            let mut text = progress.report().without_successes().to_string();
-            text.truncate(text.floor_char_boundary(MAX_TERMINATION_LOG));
+            let report = progress.report().without_successes().to_string();
+            let text = truncate(&report, MAX_TERMINATION_LOG);
             // Truncated last, so that an exit in between leaves no empty file.
             let mut file = OpenOptions::new().write(true).open(&*path)?;
             file.write_all(text.as_bytes())?;

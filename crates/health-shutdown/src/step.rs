@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use health_core::integration::truncate;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -172,8 +173,7 @@ impl StepContext {
     /// Records the progress of the step, for the report and the page. Only the first 256 bytes of
     /// the last note are kept.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
-        let mut note = self.progress.redact(&note.into());
-        note.truncate(note.floor_char_boundary(MAX_NOTE));
+        let note = truncate(&self.progress.redact(&note.into()), MAX_NOTE).to_owned();
         self.progress
             .update_step(self.step, |step, _| step.note = Some(note));
     }

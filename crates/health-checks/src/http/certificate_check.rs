@@ -177,7 +177,7 @@ impl From<CertificateCheck> for Registration {
     fn from(check: CertificateCheck) -> Self {
         Registration::new(NAME, check)
             .description("a TLS certificate that must not expire")
-            .interval(Duration::from_hours(1))
+            .interval(Duration::from_secs(3600))
             .timeout(Duration::from_secs(10))
     }
 }

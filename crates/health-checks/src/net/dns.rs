@@ -123,7 +123,7 @@ impl From<DnsCheck> for Registration {
     fn from(check: DnsCheck) -> Self {
         Registration::new(NAME, check)
             .description("a name that this machine must resolve")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

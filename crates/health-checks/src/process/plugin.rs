@@ -1,6 +1,7 @@
 //! Turns the exit code and the output of a command into an outcome, by the Monitoring Plugins
 //! Development Guidelines: <https://www.monitoring-plugins.org/doc/guidelines.html>.
 
+use health_core::integration::truncate;
 use health_core::{Outcome, Status};
 
 use super::group::{Exit, FinishedCommand};
@@ -121,9 +122,7 @@ fn split(text: &str) -> (&str, String) {
         values.push('\n');
         values.push_str(more);
     }
-    let line = line.trim_end();
-    let end = line.floor_char_boundary(MAX_LINE);
-    (line.get(..end).unwrap_or_default(), values)
+    (truncate(line.trim_end(), MAX_LINE), values)
 }
 
 /// Formats stderr for the log; `None` if it is empty.

@@ -86,7 +86,7 @@ impl From<CpuLoadCheck> for Registration {
     fn from(check: CpuLoadCheck) -> Self {
         check_fn(NAME, move |_| ready(check.outcome(measure())))
             .description("load of the machine for each core")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -90,7 +90,7 @@ impl From<DescriptorCheck> for Registration {
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
         blocking_fn(NAME, move |_| check.outcome(count()))
             .description("open descriptors of this process")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

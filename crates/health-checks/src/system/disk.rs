@@ -273,7 +273,7 @@ impl From<DiskCheck> for Registration {
         let known_mount = Mutex::new(None);
         blocking_fn(NAME, move |_| check.outcome(check.measure(&known_mount)))
             .description("a file system: mounted, writable, with space left")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -16,7 +16,7 @@ use crate::path::WatchedPath;
 
 const NAME: &str = "file-age";
 /// How far the clock that dated a file may be ahead of this machine's.
-const MAX_AHEAD: Duration = Duration::from_mins(1);
+const MAX_AHEAD: Duration = Duration::from_secs(60);
 /// Scanning a larger directory in each run would cost too much.
 const MAX_ENTRIES: usize = 10_000;
 
@@ -34,7 +34,7 @@ const MAX_ENTRIES: usize = 10_000;
 /// use health_checks::system::FileAgeCheck;
 ///
 /// let heartbeat = FileAgeCheck::new("/run/ingest/beat", Duration::from_secs(30))?;
-/// let backup = FileAgeCheck::newest_in("/var/backups", Duration::from_hours(26))?
+/// let backup = FileAgeCheck::newest_in("/var/backups", Duration::from_secs(26 * 3600))?
 ///     .ending(".dump.gz")
 ///     .at_least_bytes(1 << 20)
 ///     .named("backup");
@@ -256,7 +256,7 @@ impl From<FileAgeCheck> for Registration {
     fn from(check: FileAgeCheck) -> Self {
         blocking_fn(NAME, move |_| check.outcome(check.find(), clock::wall()))
             .description("age of a file")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

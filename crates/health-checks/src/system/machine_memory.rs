@@ -85,7 +85,7 @@ impl From<MachineMemoryCheck> for Registration {
     fn from(check: MachineMemoryCheck) -> Self {
         check_fn(NAME, move |_| ready(check.outcome(Ram::read())))
             .description("memory of the machine")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -251,7 +251,7 @@ impl From<MemoryCheck> for Registration {
         // more than the run.
         check_fn(NAME, move |_| ready(check.run(&groups)))
             .description("memory of this process or its container")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -160,7 +160,7 @@ impl From<PressureCheck> for Registration {
         // The kernel answers from memory, so this does not block.
         check_fn(name, move |_| ready(check.outcome(check.read())))
             .description(format!("how long tasks wait for {resource}"))
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
     }
 }

@@ -175,7 +175,7 @@ impl From<NtpDriftCheck> for Registration {
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
             .min_interval(MIN_INTERVAL)
-            .interval(Duration::from_mins(5))
+            .interval(Duration::from_secs(5 * 60))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
     }
@@ -235,8 +235,8 @@ impl NtpServer {
         }
         let result = sntp::query(&self.endpoint, &self.resolver, deadline).await;
         let pause = match result {
-            Err(SntpError::TooManyRequests) => Some(Duration::from_hours(1)),
-            Err(SntpError::Denied) => Some(Duration::from_hours(24)),
+            Err(SntpError::TooManyRequests) => Some(Duration::from_secs(3600)),
+            Err(SntpError::Denied) => Some(Duration::from_secs(24 * 3600)),
             _ => None,
         };
         *self.paused_until() = pause.map(|pause| clock::instant() + pause);

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use health_core::integration::truncate;
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
@@ -61,10 +62,7 @@ impl Admin {
     }
 
     pub(crate) fn enqueue(&self, me: &MemberId, unix_ms: u64, texts: [String; 3]) {
-        let [who, what, result] = texts.map(|mut text| {
-            text.truncate(text.floor_char_boundary(MAX_TEXT));
-            text
-        });
+        let [who, what, result] = texts.map(|text| truncate(&text, MAX_TEXT).to_owned());
         let action = Action {
             id: self.next_id(me),
             unix_ms,

@@ -53,7 +53,7 @@ impl Cluster {
                 let _ = stream.write_all(format!("{weight}%\n").as_bytes());
                 // A weight that flaps must not displace other entries of the audit log.
                 if was_lowered != (weight < FULL_WEIGHT) && now >= next_audit {
-                    (was_lowered, next_audit) = (!was_lowered, now + Duration::from_mins(1));
+                    (was_lowered, next_audit) = (!was_lowered, now + Duration::from_secs(60));
                     shared.audit(
                         &shared.me.name,
                         "recovery: set the weight",

@@ -7,6 +7,8 @@ use std::borrow::Cow;
 
 use secret_span::{bare_length, quoted, rest_of, until, value_span, wrapped_length};
 
+use crate::sanitize::truncate::truncate;
+
 /// Replaces a secret.
 pub const MASK: &str = "***";
 
@@ -175,11 +177,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
     let Some(last_at) = url.rfind('@') else {
         out.plain_until = start + url.len();
         // A password with a space.
-        let line = until(
-            rest.get(..rest.floor_char_boundary(MAX_PASSWORD))
-                .unwrap_or_default(),
-            |c| c == '\n',
-        );
+        let line = until(truncate(rest, MAX_PASSWORD), |c| c == '\n');
         return match (after_colon, line.find('@')) {
             (Some(after), Some(at)) if !starts_with_port(after) => out.mask(start, start + at),
             _ => start,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-const WINDOW: Duration = Duration::from_mins(10);
+const WINDOW: Duration = Duration::from_secs(10 * 60);
 
 /// For each operator and command: the number of refusals, and when one was last recorded.
 #[derive(Default)]

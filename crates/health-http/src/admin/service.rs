@@ -22,7 +22,7 @@ use crate::{clock, response};
 const MAX_BODY: usize = 512 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the maximum age of a connection, so that the client gets a response.
-const COMMAND_TIMEOUT: Duration = Duration::from_mins(4);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(4 * 60);
 const MAX_RUNNING: usize = 32;
 /// The audit log has only the size of a longer value.
 const MAX_RECORDED_VALUE: usize = 200;

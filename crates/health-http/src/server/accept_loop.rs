@@ -25,7 +25,7 @@ use crate::clock;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How often such failures are logged.
-const WARN_INTERVAL: Duration = Duration::from_mins(1);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How often a closing server yields to other tasks before it evicts a connection for a queued one.
 const CLOSING_TURNS: usize = 100;

@@ -43,8 +43,10 @@ pub(crate) fn begin_on_thread(shutdown: &Arc<Inner>, reason: Reason) {
 }
 
 fn describe(panic: &PanicHookInfo<'_>) -> String {
-    let message = panic
-        .payload_as_str()
+    let payload = panic.payload();
+    let literal = payload.downcast_ref::<&str>().copied();
+    let message = literal
+        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("a panic without a message");
     match panic.location() {
         Some(location) => format!("{message} ({location})"),

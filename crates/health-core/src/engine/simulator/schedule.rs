@@ -77,7 +77,7 @@ impl Schedule {
         let units = [
             Duration::from_millis(10),
             Duration::from_secs(1),
-            Duration::from_hours(1),
+            Duration::from_secs(3600),
         ];
         let unit = pick(&mut random, &units);
         let engine = Engine::new(Identity::default(), SystemTime::UNIX_EPOCH);
