@@ -8,7 +8,11 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _};
 use http::Uri;
 use serde_json::Value;
+use terminal_size::{Height, Width, terminal_size_of};
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
+#[cfg(windows)]
+use tokio::signal::windows::{ctrl_break, ctrl_c};
 use tokio::time::sleep;
 
 use crate::http_client::{BoxError, BufferedResponse, Client};
@@ -44,8 +48,13 @@ impl WatchedNode {
 
 /// Shows the nodes until a signal arrives or the output is closed.
 pub(crate) async fn run(client: &Client, nodes: &[WatchedNode]) -> io::Result<()> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    #[cfg(unix)]
+    let (mut interrupt, mut terminate) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
+    #[cfg(windows)]
+    let (mut interrupt, mut terminate) = (ctrl_c()?, ctrl_break()?);
     let is_terminal = io::stdout().is_terminal();
     if is_terminal {
         print(ENTER_SCREEN)?;
@@ -79,11 +88,10 @@ async fn show(client: &Client, nodes: &[WatchedNode], is_terminal: bool) -> io::
         let now = clock::now();
         let changes = table.update(index, rows, now);
         if is_terminal {
-            let size = rustix::termios::tcgetwinsize(io::stdout())?;
             // Some terminals of containers have no size.
-            let size = match (size.ws_col, size.ws_row) {
-                (0, _) | (_, 0) => (80, 24),
-                (columns, lines) => (columns.into(), lines.into()),
+            let size = match terminal_size_of(io::stdout()) {
+                None => (80, 24),
+                Some((Width(columns), Height(lines))) => (columns.into(), lines.into()),
             };
             // Overwrites the previous frame line by line, because clearing the screen would flicker.
             let frame = table.draw(size, has_colors, now).join("\x1b[K\r\n");

@@ -6,7 +6,9 @@ use tracing::Level;
 
 use crate::harness::{RecordedOutcomes, connections, eventually, result};
 use crate::log::Log;
-use crate::server::PASSWORD;
+
+/// The password of the servers.
+pub const PASSWORD: &str = "sw0rdfish";
 
 /// The password of checks that must fail. It must not appear in any message.
 pub const SECRET: &str = "swordfish-9";

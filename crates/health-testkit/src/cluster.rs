@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::harness::WAIT_LIMIT;
+#[cfg(unix)]
 use crate::server::Server;
 
 /// After this time a member drops a call.
@@ -94,6 +95,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
 
 /// Tests that an outage is [`StoreError::Unavailable`], and that the store recovers from it by
 /// itself.
+#[cfg(unix)]
 pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     let version = store.put("outage", None, b"before").await.unwrap();
 

@@ -15,6 +15,7 @@ pub mod assertions;
 pub mod authority;
 #[cfg(feature = "cluster")]
 pub mod cluster;
+#[cfg(unix)]
 pub mod conformance;
 pub mod harness;
 #[cfg(feature = "lag")]
@@ -22,11 +23,13 @@ pub mod lag;
 pub mod log;
 #[cfg(feature = "mysql")]
 pub mod mysql;
+#[cfg(unix)]
 pub mod outage;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 pub mod raw;
 pub mod resolver;
+#[cfg(unix)]
 pub mod server;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod template;

@@ -9,10 +9,8 @@ use std::sync::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+pub use crate::assertions::PASSWORD;
 use crate::harness::until;
-
-/// The password of the servers.
-pub const PASSWORD: &str = "sw0rdfish";
 
 /// Makes the command of a server from its directory and its port.
 type MakeCommand = dyn Fn(&Path, u16) -> Command + Send;
