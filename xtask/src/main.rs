@@ -11,6 +11,7 @@ mod debian;
 mod fix;
 mod fuzz;
 mod http;
+mod release;
 mod simulate;
 mod soak;
 mod tidy;
@@ -43,6 +44,8 @@ enum Task {
     Soak,
     /// Test the engine with random schedules, or repeat one
     Simulate(simulate::Options),
+    /// Check packages, minimum versions, older Rust and other targets; publishes nothing
+    ReleaseCheck(release::Options),
 }
 
 fn main() -> ExitCode {
@@ -64,6 +67,7 @@ fn run(task: Task) -> Result<()> {
         }
         Task::Soak => soak::run(sh),
         Task::Simulate(options) => simulate::run(sh, &options),
+        Task::ReleaseCheck(options) => release::run(sh, &options),
     }
 }
 

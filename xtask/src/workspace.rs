@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use semver::VersionReq;
 use serde_json::Value;
 use xshell::{Shell, cmd};
 
 /// A package of the workspace.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Package {
     /// Its name.
     pub(crate) name: String,
@@ -15,17 +16,25 @@ pub(crate) struct Package {
     pub(crate) version: String,
     /// Its folder from the root, such as `crates/health-core`.
     pub(crate) folder: String,
+    /// Whether it is meant for a registry.
+    pub(crate) is_published: bool,
+    /// The oldest Rust that builds it.
+    pub(crate) rust_version: String,
+    /// The names of its features.
+    pub(crate) features: Vec<String>,
     /// All its dependencies.
     pub(crate) dependencies: Vec<Dependency>,
 }
 
 /// A dependency.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Dependency {
     /// The name of the package.
     pub(crate) name: String,
     /// `dev`, `build`, or `normal`.
     pub(crate) kind: String,
+    /// The versions that are allowed.
+    pub(crate) requirement: VersionReq,
 }
 
 /// The workspace.
@@ -84,11 +93,20 @@ fn parse_package(package: &Value, root: &Path) -> Option<Package> {
         name: text("name")?,
         version: text("version")?,
         folder: folder.strip_prefix(root).ok()?.to_str()?.to_owned(),
+        is_published: package.get("publish").is_none_or(Value::is_null),
+        rust_version: text("rust_version").unwrap_or_default(),
+        features: package
+            .get("features")?
+            .as_object()?
+            .keys()
+            .cloned()
+            .collect(),
         dependencies: dependencies
             .iter()
             .map(|dependency| {
                 Some(Dependency {
                     name: dependency.get("name")?.as_str()?.to_owned(),
+                    requirement: dependency.get("req")?.as_str()?.parse().ok()?,
                     kind: match dependency.get("kind")? {
                         Value::String(kind) => kind.clone(),
                         _ => "normal".to_owned(),
@@ -109,9 +127,11 @@ mod tests {
             "workspace_root": "/r", "target_directory": "/t",
             "packages": [
               {"name": "b", "version": "0.1.0", "manifest_path": "/r/crates/b/Cargo.toml",
-               "dependencies": [{"name": "a", "kind": null}, {"name": "x", "kind": "dev"}]},
+               "features": {},
+               "dependencies": [{"name": "a", "kind": null, "req": "*"},
+                                {"name": "x", "kind": "dev", "req": "^1"}]},
               {"name": "a", "version": "0.1.0", "manifest_path": "/r/crates/a/Cargo.toml",
-               "dependencies": []}
+               "features": {}, "dependencies": []}
             ]}"#;
         let workspace = parse(json).unwrap();
         assert_eq!(workspace.target, Path::new("/t"));

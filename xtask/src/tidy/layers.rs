@@ -91,12 +91,14 @@ mod tests {
         let owned = |(name, kind): &(&str, &str)| Dependency {
             name: (*name).to_owned(),
             kind: (*kind).to_owned(),
+            ..Dependency::default()
         };
         Package {
             name: name.to_owned(),
             version: "0.1.0".to_owned(),
             folder: folder.to_owned(),
             dependencies: dependencies.iter().map(owned).collect(),
+            ..Package::default()
         }
     }
 

@@ -82,6 +82,7 @@ mod tests {
             version: "0.1.0".to_owned(),
             folder: folder.to_owned(),
             dependencies: Vec::new(),
+            ..Package::default()
         };
         let workspace = Workspace {
             target: "target".into(),

@@ -1,0 +1,126 @@
+//! `cargo xtask release-check`: checks that the crates are ready for a release. It publishes nothing.
+//!
+//! Toolchains and build results are kept in the folder `release-check` of the target folder.
+
+mod requirements;
+mod toolchain;
+mod versions;
+
+use std::path::Path;
+
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+use xshell::{Shell, cmd};
+
+use crate::clock::{self, Stopwatch};
+use crate::debian;
+use crate::workspace::{self, Package};
+use toolchain::Toolchain;
+
+/// Each has an entry in `release/no-c.toml`.
+const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
+/// A version of Rust that builds the tests, and for which conda-forge has these targets.
+const RUST_FOR_TARGETS: &str = "1.96";
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// Run only these steps
+    steps: Vec<Step>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+enum Step {
+    /// The crates can be packaged
+    Package,
+    /// Each package compiles with its `rust-version` and the oldest dependencies that it allows
+    Oldest,
+    /// A new project on the oldest Rust compiles with the dependencies that Cargo selects today
+    Newest,
+    /// The crates and the default tests compile for macOS and Windows
+    Targets,
+}
+
+/// Runs the steps, and stops at the first failure.
+pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
+    debian::ensure(sh, debian::BUILD)?;
+    let workspace = workspace::load(sh)?;
+    let home = &workspace.target.join("release-check");
+    let mut crates = workspace.packages;
+    crates.retain(|it| it.is_published);
+    sh.set_var("CARGO_TARGET_DIR", home.join("build"));
+    // Skips the build of SQLite. Its build script must run, because it writes the bindings.
+    sh.set_var("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
+
+    for step in select(&options.steps) {
+        let name = format!("{step:?}").to_lowercase();
+        println!("\n== {name}");
+        let watch = Stopwatch::start();
+        match step {
+            Step::Package => package(sh, home, &crates),
+            Step::Oldest => versions::check_oldest(sh, home, &crates),
+            Step::Newest => versions::check_newest(sh, home, &crates),
+            Step::Targets => check_targets(sh, home, &crates),
+        }?;
+        println!("-- {name}: ok after {}", clock::display(watch.elapsed()));
+    }
+    Ok(())
+}
+
+/// The requested steps and their prerequisites, in order. Without a request, all steps.
+fn select(requested: &[Step]) -> Vec<Step> {
+    let needs_packages = requested.iter().any(|step| *step != Step::Targets);
+    let mut steps = Step::value_variants().to_vec();
+    steps.retain(|step| {
+        requested.is_empty() || requested.contains(step) || *step == Step::Package && needs_packages
+    });
+    steps
+}
+
+/// Packages the crates, and unpacks them for the next steps. Those fail if a package lacks a file.
+fn package(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
+    let packages = package_flags(crates);
+    cmd!(sh, "cargo package --allow-dirty --no-verify {packages...}").run()?;
+    let unpacked = home.join("unpacked");
+    sh.remove_path(&unpacked)?;
+    for Package { name, version, .. } in crates {
+        let archive = home.join(format!("build/package/{name}-{version}.crate"));
+        let folder = sh.create_dir(unpacked.join(name))?;
+        // The files of an archive have a fixed time. Without `-m` Cargo would not notice a change.
+        let tar = cmd!(sh, "tar -xmf {archive} -C {folder} --strip-components=1");
+        tar.quiet().run()?;
+    }
+    Ok(())
+}
+
+fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
+    let toolchain = Toolchain::ensure(sh, home, RUST_FOR_TARGETS, &TARGETS)?;
+    let check = || {
+        toolchain
+            .check(sh)
+            .args(["--locked", "--config=xtask/src/release/no-c.toml"])
+            .args(TARGETS.map(|target| format!("--target={target}")))
+    };
+    check().arg("--all-targets").run()?;
+    check()
+        .arg("--all-features")
+        .args(package_flags(crates))
+        .run()?;
+    Ok(())
+}
+
+fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
+    crates.iter().flat_map(|it| ["-p", &it.name])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Step::{Newest, Oldest, Package, Targets};
+    use super::select;
+
+    #[test]
+    fn no_step_checks_stale_packages() {
+        assert_eq!(select(&[]), [Package, Oldest, Newest, Targets]);
+        assert_eq!(select(&[Targets, Oldest]), [Package, Oldest, Targets]);
+        assert_eq!(select(&[Targets]), [Targets]);
+    }
+}

@@ -1,0 +1,170 @@
+//! Checks the packaged crates with old versions of Rust and of their dependencies.
+//!
+//! Each check is a separate project, as a user would write it. In our workspace, tests and optional
+//! dependencies would raise the versions.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use xshell::{Shell, cmd};
+
+use super::requirements::{self, Locked};
+use super::toolchain::Toolchain;
+use crate::workspace::Package;
+
+/// The crates of most services. They have a separate project, because the clients of servers require
+/// later versions of tokio and serde.
+const BASIC_CRATES: [&str; 5] = [
+    "health-checks",
+    "health-core",
+    "health-http",
+    "health-lag",
+    "health-shutdown",
+];
+/// Left out of that project for the same reason.
+const HEAVY_FEATURES: [&str; 2] = ["actix", "openraft"];
+const OLDEST_RUST: &str = "1.88";
+/// Features whose dependency needs a later Rust than their crate.
+const RUST_OF_FEATURES: [(&str, &str); 2] = [("sqlx", "1.94"), ("v09", "1.94")];
+
+/// An empty library that depends on some of the crates.
+struct Project<'a> {
+    name: &'a str,
+    rust: &'a str,
+    /// The crates, each with its features.
+    crates: Vec<(&'a str, Vec<&'a str>)>,
+}
+
+/// Checks every crate and feature with its oldest Rust and its oldest direct dependencies.
+pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
+    let dependencies = requirements::external(crates);
+    let mut projects = vec![basic_project("basic", crates)];
+    projects.extend(projects_by_rust(crates));
+
+    let mut checked = Locked::new();
+    for project in &projects {
+        let sh = &project.shell(sh, home)?;
+        sh.write_file("Cargo.toml", project.manifest(crates, &Locked::new())?)?;
+        // `direct-minimal-versions` fails if one dependency requires a later version of another.
+        cmd!(sh, "cargo generate-lockfile --quiet -Z minimal-versions")
+            .env("RUSTC_BOOTSTRAP", "1")
+            .run()?;
+        // Only direct dependencies stay old. Many indirect ones do not build at their minimum.
+        let mut pins = requirements::find_locked(&dependencies, &sh.read_file("Cargo.lock")?);
+        if project.name == "basic" {
+            // The resolver may raise a version to keep an indirect dependency low. Here none may rise.
+            pins = requirements::lower(&dependencies, &pins);
+        }
+        sh.write_file("Cargo.toml", project.manifest(crates, &pins)?)?;
+        checked.extend(pins);
+    }
+    let unchecked = Vec::from_iter(requirements::find_unchecked(&dependencies, &checked));
+    ensure!(
+        unchecked.is_empty(),
+        "these minimum versions cannot be checked:\n{}",
+        unchecked.join("\n")
+    );
+    projects.iter().try_for_each(|it| it.check(sh, home))
+}
+
+/// Checks the basic crates with the oldest Rust and the newest dependencies that support it.
+pub(super) fn check_newest(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
+    let project = basic_project("newest", crates);
+    let manifest = project.manifest(crates, &Locked::new())?;
+    project
+        .shell(sh, home)?
+        .write_file("Cargo.toml", manifest)?;
+    project.check(sh, home)
+}
+
+fn basic_project<'a>(name: &'a str, crates: &'a [Package]) -> Project<'a> {
+    let crates = crates
+        .iter()
+        .filter(|it| BASIC_CRATES.contains(&it.name.as_str()))
+        .map(|it| with_features(it, |feature| !HEAVY_FEATURES.contains(&feature)))
+        .collect();
+    Project {
+        name,
+        rust: OLDEST_RUST,
+        crates,
+    }
+}
+
+/// One project for each version of Rust that a crate or a feature needs.
+fn projects_by_rust(crates: &[Package]) -> impl Iterator<Item = Project<'_>> {
+    let later = BTreeMap::from(RUST_OF_FEATURES);
+    let mut groups = BTreeMap::<&str, Vec<_>>::new();
+    for package in crates {
+        let group = groups.entry(&package.rust_version).or_default();
+        group.push(with_features(package, |it| !later.contains_key(it)));
+        for (feature, rust) in RUST_OF_FEATURES {
+            if package.features.iter().any(|it| it == feature) {
+                let group = groups.entry(rust).or_default();
+                group.push(with_features(package, |it| {
+                    [feature, "cluster", "lag"].contains(&it)
+                }));
+            }
+        }
+    }
+    groups.into_iter().map(|(rust, crates)| Project {
+        name: rust,
+        rust,
+        crates,
+    })
+}
+
+fn with_features(package: &Package, is_enabled: impl Fn(&str) -> bool) -> (&str, Vec<&str>) {
+    let features = package.features.iter().map(String::as_str);
+    (
+        &package.name,
+        features.filter(|it| is_enabled(it)).collect(),
+    )
+}
+
+impl Project<'_> {
+    /// Creates the folder of the project, and returns a shell in it.
+    fn shell(&self, sh: &Shell, home: &Path) -> Result<Shell> {
+        let sh = sh.clone();
+        sh.change_dir(home.join("projects").join(self.name));
+        sh.write_file("src/lib.rs", "")?;
+        Ok(sh)
+    }
+
+    fn manifest(&self, published: &[Package], pins: &Locked) -> Result<String> {
+        let mut text = String::from("[workspace]\n[package]\nname = 'user'\nedition = '2024'\n");
+        writeln!(text, "rust-version = '{}'\n[dependencies]", self.rust)?;
+        for (name, features) in &self.crates {
+            writeln!(
+                text,
+                "{name} = {{ path = '../../unpacked/{name}', features = {features:?} }}"
+            )?;
+        }
+        // No target matches, so a pin selects a version but enables no feature.
+        writeln!(text, "[target.'cfg(any())'.dependencies]")?;
+        for (index, (name, version)) in pins.iter().enumerate() {
+            let pin = format!("package = '{name}', version = '={version}'");
+            writeln!(text, "pin{index} = {{ {pin}, default-features = false }}")?;
+        }
+        writeln!(text, "[patch.crates-io]")?;
+        for Package { name, .. } in published {
+            writeln!(text, "{name}.path = '../../unpacked/{name}'")?;
+        }
+        Ok(text)
+    }
+
+    fn check(&self, sh: &Shell, home: &Path) -> Result<()> {
+        let toolchain = Toolchain::ensure(sh, home, self.rust, &[])?;
+        let sh = &self.shell(sh, home)?;
+        println!("in {}", sh.current_dir().display());
+        sh.remove_path("Cargo.lock")?;
+        // Cargo builds the program of a dependency only if the command names the package.
+        let packages = self.crates.iter().flat_map(|(name, _)| ["-p", name]);
+        Ok(toolchain
+            .check(sh)
+            .args(["-p", "user"])
+            .args(packages)
+            .run()?)
+    }
+}
