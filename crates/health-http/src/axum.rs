@@ -28,8 +28,8 @@ use std::task::{Context, Poll};
 use ::axum::Router;
 use ::axum::routing::get_service;
 use health_core::{Health, model::Lifecycle};
-use hyper::header::{CONNECTION, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode, Version};
+use http::header::{CONNECTION, HeaderValue};
+use http::{Method, Request, Response, StatusCode, Version};
 use tower_layer::Layer;
 use tower_service::Service;
 

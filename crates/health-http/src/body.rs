@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use hyper::body::{Frame, SizeHint};
+use http_body::{Frame, SizeHint};
 
 use crate::events::EventStream;
 
@@ -87,7 +87,7 @@ impl From<String> for Body {
     }
 }
 
-impl hyper::body::Body for Body {
+impl http_body::Body for Body {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -121,7 +121,7 @@ impl hyper::body::Body for Body {
 
 #[cfg(test)]
 mod tests {
-    use hyper::body::Body as _;
+    use http_body::Body as _;
 
     use super::*;
 

@@ -91,7 +91,7 @@
 //!
 //! | feature | adds | dependencies |
 //! |---|---|---|
-//! | (none) | everything else | `health-core`, `hyper` 1, `percent-encoding`, `subtle`, `tower-service` |
+//! | (none) | everything else | `health-core`, `http`, `http-body`, `percent-encoding`, `subtle`, `tower-service` |
 //! | `actix` | the module `actix`: a middleware for actix-web applications | `actix-web` without its default features |
 //! | `admin` | the module `admin`: commands for operators; enables `server` | `http-body-util`, `tokio-rustls` |
 //! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |

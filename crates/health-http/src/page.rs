@@ -7,11 +7,11 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use health_core::Health;
-use hyper::header::{
+use http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, REFERRER_POLICY,
     X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::{Response, StatusCode};
+use http::{Response, StatusCode};
 
 use crate::body::Body;
 use crate::clock;

@@ -7,7 +7,7 @@ mod query;
 
 use std::collections::BTreeSet;
 
-use hyper::Request;
+use http::Request;
 
 use crate::formats::Format;
 

@@ -5,11 +5,11 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use health_core::{Health, NodeStatus};
-use hyper::header::{
+use http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, VARY, WWW_AUTHENTICATE,
     X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::{Method, Response, StatusCode};
+use http::{Method, Response, StatusCode};
 
 use crate::body::Body;
 use crate::events::EventStream;
@@ -42,7 +42,7 @@ pub(crate) fn new(code: StatusCode, format: Format, body: impl Into<Body>) -> Re
     let mut response = Response::new(body.into());
     *response.status_mut() = code;
     let mut headers = JSON_HEADERS.clone();
-    if hyper::body::Body::is_end_stream(response.body()) {
+    if http_body::Body::is_end_stream(response.body()) {
         headers.remove(CONTENT_TYPE);
     } else if format.content_type() != JSON {
         let content_type = HeaderValue::from_static(format.content_type());

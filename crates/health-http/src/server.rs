@@ -21,9 +21,9 @@ use std::io;
 use std::sync::mpsc;
 use std::thread;
 
+use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::service::Service;
-use hyper::{Request, Response};
 use tokio::runtime;
 use tokio::sync::oneshot;
 

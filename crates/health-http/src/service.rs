@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use health_core::integration::{group_passes_without, passes_without, warn_if_unstarted};
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
-use hyper::{Method, Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 
 use crate::body::Body;
 use crate::formats::{Format, Scope, Subject, native};
@@ -33,15 +33,15 @@ use render_cache::{CacheKey, RenderCache};
 pub use builder::HealthServiceBuilder;
 pub use token::{MAX_TOKEN, Token, TokenError};
 
-/// Answers health requests: a [`hyper::service::Service`], and a
-/// [`tower_service::Service`] for routers such as axum's.
+/// Answers health requests: a [`tower_service::Service`] for routers such as axum's, and with the
+/// feature `server` also a `hyper::service::Service`.
 ///
 /// Cheap to clone; clones share their state.
 ///
 /// ```
 /// use health_core::Health;
 /// use health_http::HealthService;
-/// use hyper::{Request, StatusCode};
+/// use http::{Request, StatusCode};
 ///
 /// let service = HealthService::new(&Health::new());
 /// let request = Request::get("/ready").body(()).unwrap();
@@ -459,6 +459,7 @@ impl Inner {
     }
 }
 
+#[cfg(feature = "server")]
 impl<B> hyper::service::Service<Request<B>> for HealthService {
     type Response = Response<Body>;
     type Error = Infallible;

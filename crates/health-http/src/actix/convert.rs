@@ -10,8 +10,8 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::StatusCode;
 use actix_web::http::header::ContentEncoding;
 use bytes::Bytes;
-use hyper::body::Body as _;
-use hyper::{Request, Response};
+use http::{Request, Response};
+use http_body::Body as _;
 
 use crate::body::Body;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::{fs, slice};
 
 use health_core::extension::Role;
-use hyper::HeaderMap;
+use http::HeaderMap;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use hyper::header::{ACCEPT, HeaderMap, HeaderValue};
+use http::header::{ACCEPT, HeaderMap, HeaderValue};
 
 use crate::formats::Format;
 

@@ -1,7 +1,7 @@
 //! The `Host` header of a request (RFC 9112, section 3.2), which hyper does not check.
 
-use hyper::Version;
-use hyper::header::{HOST, HeaderMap};
+use http::Version;
+use http::header::{HOST, HeaderMap};
 
 /// Why a request gets 400.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +34,7 @@ pub(crate) fn check_host(version: Version, headers: &HeaderMap) -> Result<(), Ho
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hyper::header::HeaderValue;
+    use http::header::HeaderValue;
 
     #[test]
     fn a_request_needs_one_valid_host() {
