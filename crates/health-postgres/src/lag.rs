@@ -80,7 +80,7 @@ pub use standby::PostgresStandby;
 pub use write_position::write_position;
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
-const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn query(
     source: &ConnectionSource,

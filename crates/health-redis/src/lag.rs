@@ -39,7 +39,7 @@ use crate::connection::ConnectionSource;
 use crate::info::{LinkStatus, Replication, field, info};
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
-const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// After a promotion, a former primary that does not respond within this time counts as down.
 const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A working replica acknowledges each second, and Redis rounds that time.

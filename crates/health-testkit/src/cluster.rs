@@ -18,8 +18,10 @@ use crate::harness::WAIT_LIMIT;
 use crate::server::Server;
 
 /// After this time a member drops a call.
+#[cfg(unix)]
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How soon a call fails if the server has ended.
+#[cfg(unix)]
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many members write at the same time.
 const WRITERS: u64 = 4;
@@ -133,6 +135,7 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
 }
 
 /// Waits until the store answers, and returns the version of the record `outage`.
+#[cfg(unix)]
 async fn wait_until_available(store: &dyn Store) -> Version {
     let begin = Instant::now();
     loop {

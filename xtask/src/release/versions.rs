@@ -27,7 +27,7 @@ const BASIC_CRATES: [&str; 5] = [
 const HEAVY_FEATURES: [&str; 2] = ["actix", "openraft"];
 const OLDEST_RUST: &str = "1.88";
 /// Features whose dependency needs a later Rust than their crate.
-const RUST_OF_FEATURES: [(&str, &str); 2] = [("sqlx", "1.94"), ("v09", "1.94")];
+const RUST_OF_FEATURES: [(&str, &str); 2] = [("sqlx", "1.95"), ("v09", "1.95")];
 
 /// An empty library that depends on some of the crates.
 struct Project<'a> {

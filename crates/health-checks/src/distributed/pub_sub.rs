@@ -194,7 +194,7 @@ impl From<PubSubCheck> for Registration {
     fn from(check: PubSubCheck) -> Self {
         Registration::new(NAME, check)
             .description("publishes a message and waits for it")
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(15))
     }
 }

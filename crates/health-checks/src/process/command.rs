@@ -187,7 +187,7 @@ impl From<CommandCheck> for Registration {
         Registration::new(NAME, run)
             .description("an external command")
             .min_interval(MIN_INTERVAL)
-            .interval(Duration::from_mins(1))
+            .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(10))
     }
 }

@@ -38,11 +38,10 @@ pub(crate) fn read() -> io::Result<u64> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 
-    #[cfg(target_os = "linux")]
     #[test]
     fn anonymous_and_swapped_memory_count() {
         let usual = "Name:\tnode\nVmRSS:\t  900 kB\nRssAnon:\t  300 kB\nRssFile:\t  500 kB\n\

@@ -1,7 +1,6 @@
 //! A node that is dropped leaves no tasks, threads, file descriptors or checks.
 
 use std::future::pending;
-use std::process::Command;
 use std::sync::Arc;
 
 use health_core::{BlockingPool, Health, Registration, ReporterSpec, blocking_fn, check_fn};
@@ -168,7 +167,7 @@ fn in_a_process_of_its_own() {
 #[cfg(target_os = "linux")]
 #[test]
 fn no_thread_and_no_descriptor_is_left() {
-    let output = Command::new(std::env::current_exe().unwrap())
+    let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "leaks::in_a_process_of_its_own"])
         .output()
         .unwrap();

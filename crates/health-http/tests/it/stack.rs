@@ -22,9 +22,11 @@ mod mutated;
 mod mutation;
 mod negotiation;
 mod node;
+#[cfg(unix)]
 mod process;
 #[cfg(feature = "prometheus")]
 mod scrape;
 mod secrecy;
 mod stall;
+#[cfg(unix)]
 mod suspension;

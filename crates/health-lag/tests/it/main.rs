@@ -16,6 +16,7 @@ mod attached;
 mod check;
 mod evidence;
 mod followers;
+#[cfg(target_os = "linux")]
 mod leaks;
 mod limits;
 mod memory;

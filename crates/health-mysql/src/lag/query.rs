@@ -10,7 +10,7 @@ use crate::NAME;
 use crate::connection::{self, ConnectionSource, ResultSet};
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
-const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn deadline() -> Instant {
     server::now() + TIMEOUT

@@ -79,7 +79,7 @@ impl PostgresPrimary {
         Self {
             source: source.into(),
             named_by: NamedBy::default(),
-            silence: Duration::from_mins(1),
+            silence: Duration::from_secs(60),
             history: Mutex::default(),
         }
     }

@@ -68,7 +68,7 @@ impl PostgresStandby {
             source: source.into(),
             primary: None,
             first_position: OnceLock::new(),
-            silence: Duration::from_mins(1),
+            silence: Duration::from_secs(60),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use health_core::{Health, ReporterSpec};
 use health_http::server::{Limits, ServerHandle};
@@ -10,7 +10,6 @@ use health_testkit::harness::until;
 use tokio::runtime::Runtime;
 
 use super::node::{Placement, runtime, serve};
-use super::process;
 use crate::client::{Client, connect_with_small_buffer};
 use crate::transport::harness::{SHORT, no_timeouts};
 
@@ -144,7 +143,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
 #[cfg(unix)]
 #[test]
 fn failures_to_accept_are_counted() {
-    let command = process::command("stack::scrape::with_few_descriptors");
+    let command = super::process::command("stack::scrape::with_few_descriptors");
     let status = std::process::Command::new("sh")
         .args(["-c", "ulimit -n 64 && exec \"$0\" \"$@\""])
         .arg(command.get_program())
@@ -161,7 +160,7 @@ fn with_few_descriptors() {
     let node = ScrapedNode::start(Health::new(), no_timeouts());
     let mut held = Vec::new();
     let mut take_all = || {
-        while let Ok(socket) = TcpStream::connect(node.address) {
+        while let Ok(socket) = std::net::TcpStream::connect(node.address) {
             held.push(socket);
         }
         // Both ends use descriptors of this process. None is left to accept the last connection.
@@ -181,6 +180,7 @@ fn with_few_descriptors() {
     node.stop();
 }
 
+#[cfg(unix)]
 fn as_float(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap())
 }

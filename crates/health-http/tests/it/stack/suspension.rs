@@ -80,7 +80,6 @@ async fn work(worker: Reporter) {
     }
 }
 
-#[cfg(unix)]
 #[test]
 fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     let mut child = process::command("stack::suspension::a_node_in_a_process_of_its_own")
