@@ -79,7 +79,11 @@ fn select(requested: &[Step]) -> Vec<Step> {
 /// Packages the crates, and unpacks them for the next steps. Those fail if a package lacks a file.
 fn package(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
     let packages = package_flags(crates);
-    cmd!(sh, "cargo package --allow-dirty --no-verify {packages...}").run()?;
+    cmd!(
+        sh,
+        "cargo package -q --allow-dirty --no-verify {packages...}"
+    )
+    .run()?;
     let unpacked = home.join("unpacked");
     sh.remove_path(&unpacked)?;
     for Package { name, version, .. } in crates {

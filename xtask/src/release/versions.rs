@@ -66,7 +66,9 @@ pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
         "these minimum versions cannot be checked:\n{}",
         unchecked.join("\n")
     );
-    projects.iter().try_for_each(|it| it.check(sh, home))
+    // One run shows the errors of all projects.
+    let results: Vec<_> = projects.iter().map(|it| it.check(sh, home)).collect();
+    results.into_iter().collect()
 }
 
 /// Checks the basic crates with the oldest Rust and the newest dependencies that support it.

@@ -108,7 +108,7 @@ fn close_with_reset(socket: &TcpSocket) {
         .set_tcp_quickack(false)
         .is_ok()
     {
-        let _ = socket.set_zero_linger();
+        let _ = socket2::SockRef::from(socket).set_linger(Some(Duration::ZERO));
     }
 }
 
