@@ -27,8 +27,8 @@ use crate::model::report::{Identity, Report};
 use crate::model::status::{Lifecycle, Probe};
 
 use effect::Effect;
-use entry::Entry;
 pub(crate) use entry::Key;
+use entry::{Entry, Names};
 use node::Node;
 use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
@@ -42,7 +42,7 @@ pub(crate) struct Engine {
     entries: BTreeMap<Key, Entry>,
     /// How many checks and reporters were registered.
     registered: u64,
-    names: BTreeMap<Arc<str>, Key>,
+    names: Names,
     /// At most one timer for each entry. A timer may fire too early; then it is set again.
     timers: BTreeSet<(Moment, Key)>,
     /// The probes in their order, then the groups.
@@ -72,7 +72,7 @@ impl Engine {
             start_time,
             entries: BTreeMap::new(),
             registered: 0,
-            names: BTreeMap::new(),
+            names: Names::new(),
             timers: BTreeSet::new(),
             scopes: probes.map(|probe| Scope::for_probe(probe, &node)).into(),
             verdicts_changed: true,
@@ -145,7 +145,7 @@ impl Engine {
         for index in affected {
             self.evaluate(index, now);
         }
-        self.set_awaited(&state, awaited, now);
+        self.set_awaited(key, state.name(), awaited, now);
     }
 
     /// Carries out what is due. The driver calls this before each other step.

@@ -5,7 +5,6 @@ mod extensions;
 pub(crate) mod maintenance;
 pub(crate) mod subscription;
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -298,9 +297,12 @@ impl Health {
     /// The names of all groups, sorted.
     pub fn group_names(&self) -> Vec<Arc<str>> {
         let verdicts = self.shared().verdicts.load();
-        let mut names = BTreeSet::new();
-        names.extend(verdicts.groups.iter().map(|(name, _)| Arc::clone(name)));
-        names.into_iter().collect()
+        // There are few groups, and `sort` is slow to compile.
+        let mut names = Vec::new();
+        for (name, _) in &verdicts.groups {
+            names.insert(names.partition_point(|it| it < name), Arc::clone(name));
+        }
+        names
     }
 
     /// The report on the node. It is the same `Arc` as long as nothing changes.

@@ -1,5 +1,6 @@
 //! One check or reporter: its evidence, its status and its schedule.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -20,6 +21,9 @@ use super::transition_log::{Change, TransitionLog};
 /// Identifies one registration: a number from 0. A later one of the same name has another key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(pub(super) u64);
+
+/// Checks in the order of their names. All such lists share this type, so that it is compiled once.
+pub(super) type Names = BTreeMap<Arc<str>, Key>;
 
 /// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter then gets another
 /// heartbeat period.

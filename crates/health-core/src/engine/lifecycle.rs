@@ -6,11 +6,11 @@ use crate::error::Error;
 use crate::model::event::EventKind;
 use crate::model::moment::{Moment, Now};
 use crate::model::readiness::Stall;
-use crate::model::state::CheckState;
 use crate::model::status::Lifecycle;
 
 use super::Engine;
 use super::effect::{Effect, LogLine};
+use super::entry::Key;
 use super::node::MaintenanceSource;
 use super::scope::ScopeKind;
 
@@ -34,15 +34,15 @@ impl Engine {
         self.node.started
     }
 
-    /// Sets whether `check` keeps the node in `Starting`.
-    pub(super) fn set_awaited(&mut self, check: &CheckState, awaited: bool, now: Now) {
+    /// Sets whether a check keeps the node in `Starting`.
+    pub(super) fn set_awaited(&mut self, key: Key, name: &str, awaited: bool, now: Now) {
         if self.node.lifecycle != Lifecycle::Starting {
             return;
         }
         let changed = if awaited {
-            self.node.awaited.insert(check.name().into())
+            self.node.awaited.insert(name.into(), key).is_none()
         } else {
-            self.node.awaited.remove(check.name())
+            self.node.awaited.remove(name).is_some()
         };
         if changed && self.node.started && !self.replacing {
             self.update_lifecycle(now);

@@ -29,11 +29,12 @@ fn names<'a>(names: impl Iterator<Item = &'a str>, total: usize) -> String {
 /// The sentence for a probe or group: the failing checks, or that all are healthy.
 pub(crate) fn checks<'a>(
     tallies: &Tallies,
-    failing: impl ExactSizeIterator<Item = &'a str>,
+    failing: impl Iterator<Item = &'a str>,
+    failing_count: usize,
 ) -> Arc<str> {
     let total = tallies.total();
     let noun = if total == 1 { "check" } else { "checks" };
-    match (failing.len(), total) {
+    match (failing_count, total) {
         (0, 0) => "no checks".into(),
         (0, 1) => "1 check healthy".into(),
         (0, _) => format!("all {total} checks healthy").into(),
@@ -88,7 +89,10 @@ mod tests {
                 "5 of 9 checks not healthy: a, b, c and 2 more",
             ),
         ] {
-            assert_eq!(&*checks(&tallies, failing.iter().copied()), expected);
+            assert_eq!(
+                &*checks(&tallies, failing.iter().copied(), failing.len()),
+                expected
+            );
         }
         assert_eq!(
             &*starting(true, ["db", "cache"].into_iter()),

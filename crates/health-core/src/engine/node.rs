@@ -1,11 +1,12 @@
 //! The state of the node itself: its lifecycle, maintenance and stalls.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::model::moment::Moment;
 use crate::model::readiness::{ReadinessOverride, Stall};
 use crate::model::status::{Lifecycle, Probe};
+
+use super::entry::Names;
 
 /// What began a maintenance. Each source ends only its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub(super) struct Node {
     /// Whether the node has been running, which the startup probe remembers.
     pub(super) has_run: bool,
     /// The checks that keep the node in `Starting`.
-    pub(super) awaited: BTreeSet<Arc<str>>,
+    pub(super) awaited: Names,
     pub(super) shutdown_deadline: Moment,
     /// Whether the shutdown is past its deadline.
     pub(super) shutdown_overrun: bool,
@@ -39,7 +40,7 @@ impl Default for Node {
             lifecycle: Lifecycle::Starting,
             started: false,
             has_run: false,
-            awaited: BTreeSet::new(),
+            awaited: Names::new(),
             shutdown_deadline: Moment::NEVER,
             shutdown_overrun: false,
             maintenance: Default::default(),

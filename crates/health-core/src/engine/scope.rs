@@ -14,7 +14,7 @@ use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
 use crate::model::tallies::Tallies;
 use crate::verdict::{Answer, Answers, Expiries, ScopeVerdict, stale_message};
 
-use super::entry::{Entry, Key};
+use super::entry::{Entry, Key, Names};
 use super::node::Node;
 
 /// A scope belongs to a probe or to a group.
@@ -33,8 +33,8 @@ pub(super) struct Scope {
     countable: usize,
     critical_expiries: ExpiryQueue,
     non_critical_expiries: ExpiryQueue,
-    /// The names of the checks that are not healthy, the worst first.
-    pub(super) failing: BTreeSet<(Rank, Arc<str>)>,
+    /// The checks that are not healthy, by severity, the worst first.
+    failing: [Names; 5],
     pub(super) verdict: ScopeVerdict,
     /// The last report on the group.
     pub(super) report: Option<Arc<Report>>,
@@ -42,24 +42,6 @@ pub(super) struct Scope {
 
 /// Checks in the order in which their results expire.
 type ExpiryQueue = BTreeSet<(Moment, Key)>;
-
-/// The position in a list that starts with the worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank(u8);
-
-impl Rank {
-    /// `None`: the check is not a reason for the status.
-    pub(super) fn new(impact: Impact, status: Option<Status>) -> Option<Self> {
-        match (impact.node_status(status), status) {
-            (Status::Healthy, _) => None,
-            (Status::Unhealthy, Some(_)) => Some(Self(0)),
-            (Status::Unhealthy, None) => Some(Self(1)),
-            (Status::Degraded, Some(Status::Unhealthy)) => Some(Self(2)),
-            (Status::Degraded, None) => Some(Self(3)),
-            (Status::Degraded, _) => Some(Self(4)),
-        }
-    }
-}
 
 impl Scope {
     fn new(kind: ScopeKind, aggregation: Aggregation, node: &Node) -> Self {
@@ -69,7 +51,7 @@ impl Scope {
             countable: 0,
             critical_expiries: ExpiryQueue::new(),
             non_critical_expiries: ExpiryQueue::new(),
-            failing: BTreeSet::new(),
+            failing: Default::default(),
             verdict: ScopeVerdict {
                 aggregation,
                 ..ScopeVerdict::default()
@@ -115,8 +97,8 @@ impl Scope {
         self.countable += usize::from(state.can_count());
         if self.counts(state) {
             self.tallies.add(impact, state.effective, state.score);
-            if let Some(rank) = Rank::new(impact, state.effective) {
-                self.failing.insert((rank, Arc::clone(&check.name)));
+            if let Some(failing) = self.failing(impact, state.effective) {
+                failing.insert(Arc::clone(&check.name), check.key);
             }
         }
         if let Some((expiries, at)) = self.expiries(impact).zip(check.expires()) {
@@ -130,13 +112,26 @@ impl Scope {
         self.countable -= usize::from(state.can_count());
         if self.counts(state) {
             self.tallies.remove(impact, state.effective, state.score);
-            if let Some(rank) = Rank::new(impact, state.effective) {
-                self.failing.remove(&(rank, Arc::clone(&check.name)));
+            if let Some(failing) = self.failing(impact, state.effective) {
+                failing.remove(&*check.name);
             }
         }
         if let Some((expiries, at)) = self.expiries(impact).zip(check.expires()) {
             expiries.remove(&(at, check.key));
         }
+    }
+
+    /// The list for checks with this result; `None` if they are not a reason for the status.
+    fn failing(&mut self, impact: Impact, status: Option<Status>) -> Option<&mut Names> {
+        let rank = match (impact.node_status(status), status) {
+            (Status::Healthy, _) => return None,
+            (Status::Unhealthy, Some(_)) => 0,
+            (Status::Unhealthy, None) => 1,
+            (Status::Degraded, Some(Status::Unhealthy)) => 2,
+            (Status::Degraded, None) => 3,
+            (Status::Degraded, _) => 4,
+        };
+        self.failing.get_mut(rank)
     }
 
     /// Liveness never fails for lack of evidence.
@@ -234,13 +229,14 @@ impl Scope {
     /// The sentence that explains what a probe or group answers.
     fn message(&self, node: &Node) -> Arc<str> {
         let (_, passing) = self.verdict.answers.fresh;
-        let failing = self.failing.iter().map(|(_, name)| name.as_ref());
-        let checks = || messages::checks(&self.tallies, failing);
+        let failing = self.failing.iter().flat_map(Names::keys).map(AsRef::as_ref);
+        let count = self.failing.iter().map(Names::len).sum();
+        let checks = || messages::checks(&self.tallies, failing, count);
         match (node.lifecycle, self.probe()) {
             (Lifecycle::Starting, Some(Probe::Live)) if passing => "alive, starting".into(),
             (Lifecycle::Starting, Some(Probe::Live)) => checks(),
             (Lifecycle::Starting, _) => {
-                messages::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
+                messages::starting(node.started, node.awaited.keys().map(AsRef::as_ref))
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
                 stale_message(NodeStatus::Stopping).into()

@@ -48,6 +48,7 @@ impl Health {
         set(self.shared(), MaintenanceSource::Call, None);
     }
 
+    #[inline]
     pub(super) fn watch_maintenance_file(&self, path: PathBuf) {
         let shared = Arc::clone(self.shared());
         // Read at once, so that a node that restarts in maintenance is never ready.
@@ -172,6 +173,7 @@ fn set(shared: &Shared, source: MaintenanceSource, reason: Option<String>) {
 }
 
 /// The reason in the file; `None` if the file does not exist.
+#[inline]
 fn read_reason(path: &Path) -> io::Result<Option<String>> {
     if !path.try_exists()? {
         return Ok(None);
