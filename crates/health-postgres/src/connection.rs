@@ -52,7 +52,7 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
-    /// Sends `sql` in one round trip. Cancel safe.
+    /// Sends one or more `SELECT` statements in one round trip. Cancel safe.
     ///
     /// The simple protocol needs no prepared statement, so that this works through a pooler such
     /// as `PgBouncer`.
