@@ -197,6 +197,8 @@ mod tests {
                 .is_some()
         );
         // The defaults of the check stay.
+        let empty = crate::CheckConfig::default();
+        assert_eq!(spec(Ready.configure(&empty)), spec(Ready.into()));
         assert_eq!(spec(Ready.critical()).timeout, Duration::from_secs(7));
     }
 }
