@@ -6,7 +6,10 @@ use std::time::Duration;
 use health_core::{Health, Registration};
 
 use crate::check;
+#[cfg(feature = "deserialize")]
+use crate::config::LagConfig;
 use crate::extension::LagExtension;
+use crate::follower::valid_name;
 use crate::limits::Limits;
 use crate::monitor::LagMonitor;
 use crate::policy::{BuildError, LagPolicy};
@@ -31,6 +34,8 @@ impl LagMonitor {
         LagMonitorBuilder {
             health: health.clone(),
             policy: LagPolicy::default(),
+            #[cfg(feature = "deserialize")]
+            configs: Vec::new(),
             alert_log: 1_024,
             followers_in_metrics: 1_000,
             configure_check: Box::new(|check| check),
@@ -43,6 +48,8 @@ impl LagMonitor {
 pub struct LagMonitorBuilder {
     health: Health,
     policy: LagPolicy,
+    #[cfg(feature = "deserialize")]
+    configs: Vec<LagConfig>,
     alert_log: usize,
     followers_in_metrics: usize,
     configure_check: Box<dyn FnOnce(Registration) -> Registration + Send>,
@@ -71,16 +78,20 @@ impl LagMonitorBuilder {
         self
     }
 
-    /// Replaces all limits, for example with those of the service's configuration. Later calls change single
-    /// limits.
-    pub fn policy(mut self, policy: LagPolicy) -> Self {
-        self.policy = policy;
+    /// Overrides limits with those of the service's configuration. The configuration also wins over limits that
+    /// are set after this call. [`build`](Self::build) validates the result.
+    #[cfg(feature = "deserialize")]
+    pub fn configure(mut self, config: &LagConfig) -> Self {
+        self.configs.push(config.clone());
         self
     }
 
-    /// Sets other limits for one follower, by the name in its status.
-    pub fn limits(mut self, follower: impl Into<String>, limits: Limits) -> Self {
-        self.policy.followers.insert(follower.into(), limits);
+    /// Sets other limits for one follower. The name may be spelled as its source does, and includes the poller's
+    /// prefix.
+    pub fn limits(mut self, follower: impl AsRef<str>, limits: Limits) -> Self {
+        self.policy
+            .followers
+            .insert(valid_name(follower.as_ref()), limits);
         self
     }
 
@@ -170,12 +181,18 @@ impl LagMonitorBuilder {
     /// A value is out of range, the node has a monitor already, or the node refuses the check. The node is
     /// then unchanged.
     pub fn build(self) -> Result<LagMonitor, BuildError> {
-        self.policy.validate()?;
+        let policy = self.policy;
+        #[cfg(feature = "deserialize")]
+        let policy = self
+            .configs
+            .iter()
+            .fold(policy, |policy, config| config.apply(policy));
+        policy.validate()?;
         if !(1..=MAX_ALERTS).contains(&self.alert_log) {
             return Err(BuildError::AlertLog(self.alert_log));
         }
         let health = self.health;
-        let shared = Arc::new(Shared::new(&health, self.policy, self.alert_log));
+        let shared = Arc::new(Shared::new(&health, policy, self.alert_log));
         let monitor = LagMonitor { shared };
         let check = (self.configure_check)(check::registration(NAME, monitor.clone()));
         let extension = LagExtension::new(monitor.clone(), self.followers_in_metrics);

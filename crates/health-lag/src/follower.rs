@@ -1,13 +1,14 @@
 //! A follower: its registration, its samples and its status.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::integration::Redaction;
 
 use crate::alerts::ActiveAlert;
 use crate::forecast::Forecast;
+use crate::position::Leader;
 use crate::sample::{Sample, SampleError, lag_from_seconds};
 use crate::shared::{FollowerEntry, RegisteredState, Shared, lock};
 use crate::source::{SourceError, short_message};
@@ -15,7 +16,7 @@ use crate::status::FollowerStatus;
 use crate::tracker::{FollowerTracker, LastSample, Measurement, PollTiming};
 
 /// The longest name of a follower or leader, in bytes.
-pub(crate) const MAX_NAME: usize = 60;
+const MAX_NAME: usize = 60;
 
 /// The names of a follower and its leader.
 ///
@@ -66,8 +67,14 @@ impl FollowerSpec {
 }
 
 /// Whether a name may have this character.
-pub(crate) fn is_allowed(character: char) -> bool {
+fn is_allowed(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.' | ':')
+}
+
+/// The name with allowed characters only, and not too long.
+pub(crate) fn valid_name(name: &str) -> String {
+    let chars = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
+    chars.take(MAX_NAME).collect()
 }
 
 impl From<&str> for FollowerSpec {
@@ -236,6 +243,12 @@ impl Follower {
         }
     }
 
+    pub(crate) fn set_history(&self, history: Arc<Mutex<Leader>>) {
+        if let Some(state) = &mut *lock(&self.entry.state) {
+            state.leader = history;
+        }
+    }
+
     pub(crate) fn is_registered(&self) -> bool {
         lock(&self.entry.state).is_some()
     }
@@ -255,7 +268,9 @@ impl Follower {
         let now = self.shared.now();
         self.inspect_at(now, |tracker| {
             let status = self.entry.status(tracker, now);
-            let (last, age) = (tracker.last, status.silence + tracker.poll.latency);
+            let last = tracker.last;
+            let uncertainty = last.map_or(Duration::ZERO, |it| it.uncertainty);
+            let age = uncertainty.saturating_add(status.silence + tracker.poll.latency);
             Snapshot { status, last, age }
         })
     }
@@ -335,6 +350,19 @@ mod tests {
                 allowed,
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn names_are_made_valid() {
+        for (name, expected) in [
+            ("10.0.0.7:6379", "10.0.0.7:6379"),
+            ("[::1]:6379", "_::1_:6379"),
+            ("my standby", "my_standby"),
+            ("é", "_"),
+            (&"x".repeat(99), &"x".repeat(60)),
+        ] {
+            assert_eq!(valid_name(name), expected);
         }
     }
 }

@@ -109,7 +109,7 @@
 //! | feature | brings | crates it adds on Linux |
 //! |---|---|---|
 //! | (none) | everything that is not listed below | none besides those of `health-core` |
-//! | `deserialize` | [`LagPolicy`] from the service's configuration | 1: `humantime` |
+//! | `deserialize` | `LagConfig`: limits from the service's configuration | 1: `humantime` |
 //! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
 //!
 //! # Known limits
@@ -123,12 +123,15 @@ mod breach;
 mod builder;
 mod check;
 mod clock;
+#[cfg(feature = "deserialize")]
+mod config;
 mod convert;
 mod events;
 mod explain;
 mod extension;
 mod follower;
 mod forecast;
+mod gaps;
 mod level;
 mod limits;
 mod logging;
@@ -156,6 +159,8 @@ mod wait_for;
 pub use alerts::log::AlertPage;
 pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind};
 pub use builder::LagMonitorBuilder;
+#[cfg(feature = "deserialize")]
+pub use config::LagConfig;
 pub use events::{LagEvent, LagSubscription, Transition};
 pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
 pub use forecast::{Crossing, Forecast};

@@ -1,7 +1,7 @@
 //! The monitor: registers followers, and reads their statuses and alerts.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::alerts::log::AlertPage;
@@ -10,7 +10,6 @@ use crate::events::LagSubscription;
 use crate::follower::{Follower, FollowerSpec, RegisterFollowerError};
 use crate::level::Condition;
 use crate::policy::LagPolicy;
-use crate::position::Leader;
 use crate::sample::Lag;
 use crate::shared::{FollowerEntry, PolledSource, Shared, lock};
 use crate::statistics::Statistics;
@@ -115,11 +114,6 @@ impl LagMonitor {
             .followers
             .insert(Arc::clone(&entry.name), Arc::clone(&entry));
         Ok(self.handle(entry))
-    }
-
-    /// The leader of this name, if it has a follower.
-    pub(crate) fn leader(&self, name: &str) -> Option<Arc<Mutex<Leader>>> {
-        lock(&self.shared.registry).leaders.get(name)?.upgrade()
     }
 
     /// The follower of this name.

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-#[cfg(feature = "deserialize")]
-use health_core::integration::duration::deserialize as duration;
 use serde::Serialize;
 
 use crate::convert::{optional_seconds, seconds};
@@ -14,40 +12,14 @@ use crate::limits::Limits;
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_653 * 3_600);
 
 /// The limits of a monitor. [`LagMonitorBuilder`](crate::LagMonitorBuilder) sets and validates them.
-///
-/// # Examples
-///
-/// With the feature `deserialize` they can be part of the service's configuration. A missing key has its
-/// default, and an unknown key is an error.
-///
-/// ```
-/// # #[cfg(feature = "deserialize")] {
-/// use health_lag::{LagMonitor, LagPolicy};
-///
-/// let policy: LagPolicy = serde_json::from_str(
-///     r#"{"warning": "2s", "followers": {"delayed": {"warning": "65m", "critical": "2h"}}}"#,
-/// )?;
-/// # let health = health_core::Health::new();
-/// let monitor = LagMonitor::builder(&health).policy(policy).build()?;
-/// assert_eq!(monitor.policy().warning.as_secs(), 2);
-/// # }
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[cfg_attr(
-    feature = "deserialize",
-    derive(serde::Deserialize),
-    serde(default, deny_unknown_fields)
-)]
 #[non_exhaustive]
 pub struct LagPolicy {
     /// The lag at which the level becomes warning; 5 s by default.
     #[serde(serialize_with = "seconds", rename(serialize = "warning_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub warning: Duration,
     /// The lag at which the level becomes critical; 30 s by default.
     #[serde(serialize_with = "seconds", rename(serialize = "critical_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub critical: Duration,
     /// The backlog at which the level becomes warning; none by default. The backlog is what the follower has
     /// not applied, or what the leader retains for it if that is more. Its unit is that of the positions: bytes
@@ -62,29 +34,24 @@ pub struct LagPolicy {
     /// A follower that is behind and makes no progress for this time, and for 3 intervals between
     /// samples, is stalled; 10 s by default.
     #[serde(serialize_with = "seconds", rename(serialize = "stalled_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub stalled: Duration,
     /// A follower without a sample for this time, and for 3 intervals, has no data; 10 s by default.
     /// Before the second sample an interval of 10 s is assumed.
     #[serde(serialize_with = "seconds", rename(serialize = "silence_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub silence: Duration,
     /// A warning, a predicted breach and a follower ahead of its leader fire once they have held for
     /// this time; 2 s by default. A critical lag, a stall and missing data fire at once.
     #[serde(serialize_with = "seconds", rename(serialize = "pending_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub pending: Duration,
     /// A firing alert resolves once its condition has been over for this time; 5 s by default.
     #[serde(
         serialize_with = "seconds",
         rename(serialize = "resolve_after_seconds")
     )]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub resolve_after: Duration,
     /// After an alert fired or escalated, it does not fire again for this time unless it is worse;
     /// 60 s by default. If the condition still holds after the cooldown, the alert fires again.
     #[serde(serialize_with = "seconds", rename(serialize = "cooldown_seconds"))]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration"))]
     pub cooldown: Duration,
     /// A breach of the critical limit is predicted up to this time ahead; 60 s by default, `None` for
     /// no predictions (`"off"` in a configuration).
@@ -92,22 +59,10 @@ pub struct LagPolicy {
         serialize_with = "optional_seconds",
         rename(serialize = "prediction_seconds")
     )]
-    #[cfg_attr(feature = "deserialize", serde(deserialize_with = "duration_or_off"))]
     pub prediction: Option<Duration>,
     /// Up to this lag a follower may stand still on purpose.
     #[serde(skip)]
     pub(crate) delay: Duration,
-}
-
-#[cfg(feature = "deserialize")]
-fn duration_or_off<'de, D: serde::Deserializer<'de>>(
-    from: D,
-) -> Result<Option<Duration>, D::Error> {
-    use serde::de::{Deserialize, IntoDeserializer};
-    match String::deserialize(from)?.as_str() {
-        "off" => Ok(None),
-        text => duration(text.into_deserializer()),
-    }
 }
 
 impl Default for LagPolicy {

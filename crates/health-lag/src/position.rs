@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::gaps::Gaps;
 use crate::sample::{Evidence, Lag, Sample};
 use crate::timeline::PositionTimeline;
 
@@ -31,7 +32,10 @@ pub(crate) struct MeasuredLag {
 /// The history of one leader, from the samples of its followers.
 #[derive(Debug, Default)]
 pub(crate) struct Leader {
+    /// The usual time between samples; zero if it is not known.
+    pub(crate) interval: Duration,
     timeline: PositionTimeline,
+    gaps: Gaps,
     epoch: Option<u64>,
     /// When the current history began, and when a sample last agreed with it.
     started: Duration,
@@ -86,7 +90,10 @@ impl Leader {
             reached,
         });
         let by_positions = if is_current {
-            self.timeline.lag(reached, at)
+            match self.gaps.end_of(reached) {
+                Some(end) => Lag::AtLeast(at.saturating_sub(end)),
+                None => self.timeline.lag(reached, at),
+            }
         } else {
             // The follower has not applied anything of the current history.
             Lag::AtLeast(at.saturating_sub(self.started))
@@ -106,6 +113,7 @@ impl Leader {
             self.restart(sample.epoch, at);
             self.timeline.observe(sample.leader, at);
         }
+        self.gaps.observe(sample.leader, at, self.interval);
     }
 
     fn is_unconfirmed(&self, at: Duration) -> bool {
@@ -114,6 +122,7 @@ impl Leader {
 
     fn restart(&mut self, epoch: u64, at: Duration) {
         self.timeline.clear();
+        self.gaps = Gaps::default();
         self.epoch = Some(epoch);
         self.started = at;
         self.confirmed = at;
@@ -128,6 +137,7 @@ fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
             let bound = lag.duration().max(reported.unwrap_or_default());
             (Lag::AtLeast(bound), Evidence::Unprovable)
         }
+        (lag, _) if sample.copying => (Lag::AtLeast(lag.duration()), Evidence::Copying),
         (Lag::Exact(_), _) => (by_positions, Evidence::Leader),
         (Lag::AtLeast(bound), Some(reported)) if reported > bound => {
             (Lag::AtLeast(reported), Evidence::Reported)
@@ -286,5 +296,22 @@ mod tests {
         }
         assert!(cluster.measure(0, 5, Sample::new(105, 50)).2);
         assert!(!cluster.measure(1, 5, Sample::new(105, 95)).2);
+    }
+
+    #[test]
+    fn the_age_of_an_entry_from_a_gap_is_a_lower_bound() {
+        let mut cluster = Cluster::default();
+        cluster.leader.interval = at(1);
+        for (case, second, leader, applied, lag, is_exact) in [
+            ("start", 0, 0, 0, 0.0, true),
+            ("after the gap", 60, 100, 99, 0.0, false),
+            ("still inside", 61, 110, 99, 1.0, false),
+            ("beyond it", 62, 120, 110, 1.0, true),
+            ("an idle gap", 120, 120, 120, 0.0, true),
+            ("the next write", 121, 130, 120, 1.0, true),
+        ] {
+            let measured = cluster.measure(0, second, Sample::new(leader, applied));
+            assert_eq!(measured, (lag, is_exact, false), "{case}");
+        }
     }
 }

@@ -39,6 +39,12 @@ pub struct Sample {
     pub partial_entry: bool,
     /// A read from the follower sees each write whose position is at most `applied`.
     pub waitable: bool,
+    /// How far the follower has applied without a hole, if it applies out of order.
+    pub contiguous: Option<u64>,
+    /// How large the lag may be although the positions do not show it.
+    pub possible_lag: Duration,
+    /// The follower still copies data from before its position.
+    pub copying: bool,
     /// The history that the positions belong to: a timeline, a term, a replication id. Positions of
     /// different epochs are not compared.
     pub epoch: u64,
@@ -59,6 +65,9 @@ impl Sample {
             stopped: false,
             partial_entry: false,
             waitable: true,
+            contiguous: None,
+            possible_lag: Duration::ZERO,
+            copying: false,
             epoch: 0,
         }
     }
@@ -117,6 +126,27 @@ impl Sample {
         self
     }
 
+    /// How far the follower has applied without a hole, if it applies out of order.
+    /// [`Follower::wait_for`](crate::Follower::wait_for) then uses this position instead of `applied`.
+    pub fn contiguous(mut self, position: u64) -> Self {
+        self.contiguous = Some(position);
+        self
+    }
+
+    /// How large the lag may be although the positions do not show it, such as the age of the last applied
+    /// heartbeat. It raises no alarm, but counts as lag when reads are routed or writes are throttled.
+    pub fn possible_lag(mut self, lag: Duration) -> Self {
+        self.possible_lag = lag;
+        self
+    }
+
+    /// Whether the follower still copies data from before its position. That raises no alarm, but its lag is
+    /// not proven, and [`Follower::wait_for`](crate::Follower::wait_for) waits.
+    pub fn copying(mut self, is_copying: bool) -> Self {
+        self.copying = is_copying;
+        self
+    }
+
     /// The history that the positions belong to.
     pub fn epoch(mut self, epoch: u64) -> Self {
         self.epoch = epoch;
@@ -164,10 +194,12 @@ pub enum Evidence {
     /// The positions of the leader, or a lag that the service measured.
     Leader,
     /// The server's [report](Sample::reported_lag()), until the follower reaches the first position that the
-    /// monitor saw on the leader.
+    /// monitor saw on the leader, at its start or after missed samples.
     Reported,
     /// The follower has not reached that position, and the server reports no plausible lag.
     Incomplete,
+    /// The follower still [copies](Sample::copying()) older data.
+    Copying,
     /// The source [cannot prove](Sample::unproven()) the lag, however long it is polled.
     Unprovable,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::follower::{Follower, Snapshot};
+use crate::follower::{Follower, Snapshot, valid_name};
 use crate::monitor::LagMonitor;
 use crate::sample::Evidence;
 use crate::wait::{FASTEST_POLL, UnprovableLag};
@@ -72,14 +72,15 @@ pub struct Selection {
 
 impl Selection {
     /// Keeps only the followers of this leader.
-    pub fn leader(mut self, name: impl Into<String>) -> Self {
-        self.leader = Some(name.into());
+    pub fn leader(mut self, name: impl AsRef<str>) -> Self {
+        self.leader = Some(valid_name(name.as_ref()));
         self
     }
 
-    /// Leaves out the follower with this [name](Follower::name). Several calls add up.
-    pub fn exclude(mut self, name: impl Into<String>) -> Self {
-        self.excluded.insert(name.into());
+    /// Leaves out the follower with this [name](Follower::name), which may be spelled as its source does. It
+    /// includes the poller's prefix. Several calls add up.
+    pub fn exclude(mut self, name: impl AsRef<str>) -> Self {
+        self.excluded.insert(valid_name(name.as_ref()));
         self
     }
 

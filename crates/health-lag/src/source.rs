@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
@@ -143,6 +143,8 @@ pub struct FollowerReading {
     /// A known cause of lag, in a sentence for operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
+    #[serde(skip)]
+    pub(crate) replied: Option<Instant>,
     /// Further details.
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
@@ -155,6 +157,7 @@ impl FollowerReading {
             follower: follower.into(),
             sample,
             remark: None,
+            replied: None,
             details: Map::new(),
         }
     }
@@ -162,6 +165,13 @@ impl FollowerReading {
     /// Adds a known cause of lag, in a sentence for operators. The check and the alerts show it.
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
+        self
+    }
+
+    /// When the follower last replied to its leader. On an idle leader, this distinguishes a second follower of
+    /// the same name from a dead connection.
+    pub fn replied(mut self, at: impl Into<Option<Instant>>) -> Self {
+        self.replied = at.into();
         self
     }
 

@@ -50,6 +50,7 @@ impl Selection {
 ///
 /// Call [`ready`](Self::ready) before each batch. The batch counts as written at the next call, or when the handle is
 /// dropped. Give each concurrent writer a clone: clones share the followers' capacity, in the order of their calls.
+/// Drop the handle of a writer that has finished; otherwise it delays the others by up to four times the limit.
 ///
 /// The throttle starts with one batch, and measures how fast each follower applies. It admits a batch that is expected
 /// to be applied within half the limit. The other half is the reserve for a follower that slows down. Keep batches of
@@ -124,6 +125,7 @@ impl Throttle {
                 state.running.swap_remove(index);
             }
             state.written += 1;
+            state.unfinished_since = None;
         }
     }
 }
@@ -162,9 +164,25 @@ struct GateState {
     windows: HashMap<Arc<str>, Window>,
     /// When each running batch was admitted.
     running: Vec<Duration>,
+    /// The first admission since a batch last ended.
+    unfinished_since: Option<Duration>,
     /// The number of batches that have ended.
     written: u64,
     reason: Option<WaitReason>,
+}
+
+impl GateState {
+    /// The number of batches that have ended, or still count as running.
+    ///
+    /// A running batch expires, because its writer may have finished without dropping its handle. But the writer may
+    /// also wait for a lock, and commit later. So the expiry backs off exponentially while no batch ends.
+    fn started(&self, limit: Duration, now: Duration) -> u64 {
+        let running = self.running.iter().filter(|start| {
+            let backoff = start.saturating_sub(self.unfinished_since.unwrap_or(now));
+            now.saturating_sub(**start) < backoff.clamp(limit / 4, limit.saturating_mul(4))
+        });
+        self.written + running.count() as u64
+    }
 }
 
 impl Gate {
@@ -198,9 +216,7 @@ impl Gate {
         let mut reason = self.incomplete_source();
         let mut state = lock(&self.state);
         let snapshots = self.observe(&mut state);
-        // A writer that is slow or has paused does not hold up the others.
-        let is_recent = |start: &&Duration| now.saturating_sub(**start) < self.limit / 4;
-        let started = state.written + state.running.iter().filter(is_recent).count() as u64;
+        let started = state.started(self.limit, now);
 
         for snapshot in &snapshots {
             if !is_within(snapshot, self.limit)? {
@@ -217,6 +233,7 @@ impl Gate {
         }
         if reason.is_none() {
             state.running.push(now);
+            state.unfinished_since.get_or_insert(now);
         }
         state.reason.clone_from(&reason);
         Ok(reason)

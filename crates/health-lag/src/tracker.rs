@@ -47,7 +47,10 @@ pub(crate) struct LastSample {
     pub(crate) is_stopped: bool,
     pub(crate) applied: u64,
     pub(crate) has_positions: bool,
-    pub(crate) is_waitable: bool,
+    /// A read sees all writes up to this position; `None` if the sample is not waitable.
+    pub(crate) visible: Option<u64>,
+    /// By how much the true lag may exceed the measured one.
+    pub(crate) uncertainty: Duration,
     pub(crate) epoch: u64,
     lag: Lag,
 }
@@ -138,7 +141,9 @@ impl FollowerTracker {
             self.unproven_history = sample.unproven.then(Leader::default);
             self.previous = None;
         }
+        let interval = self.interval().unwrap_or(self.poll.interval);
         let leader = self.unproven_history.as_mut().unwrap_or(leader);
+        leader.interval = interval;
         let measured = leader.measure(&mut self.previous, sample, at);
         let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
@@ -169,7 +174,10 @@ impl FollowerTracker {
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
             has_positions: true,
-            is_waitable: sample.waitable,
+            visible: sample
+                .waitable
+                .then_some(sample.contiguous.unwrap_or(sample.applied)),
+            uncertainty: sample.possible_lag.saturating_sub(measured.lag.duration()),
             epoch: sample.epoch,
         };
         (observation, last)
@@ -209,7 +217,8 @@ impl FollowerTracker {
             backlog: entries,
             is_stopped: false,
             has_positions: false,
-            is_waitable: false,
+            visible: None,
+            uncertainty: Duration::ZERO,
             epoch: 0,
         };
         (observation, last)

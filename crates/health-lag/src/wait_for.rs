@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::follower::{Follower, Snapshot};
 use crate::level::Condition;
+use crate::sample::Evidence;
 use crate::wait::{FASTEST_POLL, WaitError, WaitReason, wait_until};
 
 /// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into a session.
@@ -97,25 +98,26 @@ impl Follower {
         };
         // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
         let is_trusted = status.source_error.is_none()
+            && status.evidence != Some(Evidence::Copying)
             && !status.conditions.has(Condition::NoData)
             && !status.conditions.has(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {
             return Ok(Some(status.explain()));
         };
-        if !last.is_waitable {
+        let Some(visible) = last.visible else {
             // The position of a stopped follower may become known again.
             if status.stopped {
                 return Ok(Some(status.explain()));
             }
             return Err(WaitError::NoPositions(status.follower));
-        }
+        };
         let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);
         if wanted != actual {
             return Ok(Some(format!(
                 "is in epoch {actual}, but the position is from epoch {wanted}; read from the leader"
             )));
         }
-        let (wanted, actual) = (position.offset, last.applied);
+        let (wanted, actual) = (position.offset, visible);
         let reason = || format!("has applied {actual} of {wanted}; {}", status.explain());
         Ok((actual < wanted).then(reason))
     }

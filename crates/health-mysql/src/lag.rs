@@ -41,7 +41,6 @@ mod reading;
 mod replica;
 mod topology;
 mod transactions;
-mod unit;
 mod write_position;
 
 pub use heartbeat::MysqlHeartbeat;

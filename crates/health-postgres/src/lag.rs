@@ -50,7 +50,7 @@ macro_rules! leader_sql {
 }
 
 /// Adds to [`leader_sql`]: a snapshot, and the application name, slot and address that the server had as a
-/// standby. `primary_conninfo` may contain a password, so only the name leaves the server.
+/// standby, and its `cluster_name`. `primary_conninfo` may contain a password, so only the name leaves the server.
 macro_rules! primary_sql {
     () => {
         concat!(
@@ -60,7 +60,7 @@ macro_rules! primary_sql {
              '[[:<:]]application_name *= *(''[^'']*''|[^ &]+)'), ''''), \
              nullif(pg_catalog.current_setting('cluster_name'), ''), 'walreceiver') END, \
              nullif(pg_catalog.current_setting('primary_slot_name', true), ''), \
-             pg_catalog.host(pg_catalog.inet_server_addr()) \
+             pg_catalog.host(pg_catalog.inet_server_addr()), pg_catalog.current_setting('cluster_name') \
              FROM (SELECT CASE WHEN pg_catalog.pg_has_role('pg_read_all_settings', 'usage') \
              THEN pg_catalog.current_setting('primary_conninfo', true) END AS conninfo) settings"
         )
@@ -181,7 +181,7 @@ mod tests {
     /// The result of `primary_sql`.
     #[cfg(feature = "tokio-postgres")]
     pub(super) fn primary_row() -> TextRow {
-        row(&["0/100", "000000020000000000000003", "7:7:", "", "", ""])
+        row(&["0/100", "000000020000000000000003", "7:7:", "", "", "", ""])
     }
 
     #[test]

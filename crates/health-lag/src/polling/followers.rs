@@ -1,12 +1,13 @@
 //! The followers that a source names: registers them, pushes their samples, and retires them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use super::group::Group;
-use crate::follower::{Follower, FollowerSpec, MAX_NAME, RegisterFollowerError, is_allowed};
+use crate::follower::{Follower, FollowerSpec, RegisterFollowerError, valid_name};
 use crate::monitor::LagMonitor;
-use crate::position::PreviousSample;
+use crate::position::{Leader, PreviousSample};
 use crate::sample::Sample;
 use crate::shared::lock;
 use crate::source::{FollowerReading, LeaderReading, Readings, SourceError};
@@ -33,6 +34,8 @@ pub(super) struct PolledFollowers {
     /// Stands in for the followers that are missing to the minimum.
     placeholder: Option<Follower>,
     known: BTreeMap<String, PolledFollower>,
+    /// The followers own the history. Other sources of the leader do not share it, as their units may differ.
+    history: Weak<Mutex<Leader>>,
     /// The previous position of the leader itself.
     previous: Option<PreviousSample>,
 }
@@ -59,6 +62,7 @@ impl PolledFollowers {
             promoted: None,
             placeholder: None,
             known: BTreeMap::new(),
+            history: Weak::new(),
             previous: None,
         }
     }
@@ -82,6 +86,9 @@ impl PolledFollowers {
             last_named: now,
             epoch: None,
         };
+        let history = self.history.upgrade().unwrap_or_default();
+        self.history = Arc::downgrade(&history);
+        known.follower.set_history(history);
         self.known.insert(name.to_owned(), known);
         Ok(())
     }
@@ -227,9 +234,11 @@ impl PolledFollowers {
 
     /// Records the position of the leader as the sample of a follower that has applied everything.
     fn push_leader(&mut self, reading: LeaderReading) {
-        if let Some(leader) = self.monitor.leader(&self.leader) {
+        if let Some(leader) = self.history.upgrade() {
             let sample = Sample::new(reading.position, reading.position).epoch(reading.epoch);
-            lock(&leader).measure(&mut self.previous, &sample, self.monitor.now());
+            let mut leader = lock(&leader);
+            leader.interval = self.timing.interval.max(self.timing.latency);
+            leader.measure(&mut self.previous, &sample, self.monitor.now());
         }
     }
 
@@ -246,28 +255,9 @@ impl PolledFollowers {
     }
 }
 
-/// The name with allowed characters only, and not too long.
-fn valid_name(name: &str) -> String {
-    let chars = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
-    chars.take(MAX_NAME).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_are_made_valid() {
-        for (name, expected) in [
-            ("10.0.0.7:6379", "10.0.0.7:6379"),
-            ("[::1]:6379", "_::1_:6379"),
-            ("my standby", "my_standby"),
-            ("é", "_"),
-            (&"x".repeat(99), &"x".repeat(60)),
-        ] {
-            assert_eq!(valid_name(name), expected);
-        }
-    }
 
     fn readings(names: &[&str]) -> Readings {
         names.iter().fold(Readings::new(), |readings, name| {

@@ -1,6 +1,7 @@
 //! Merges the readings of followers that share a name, and notices when one of them is lost.
 
-use crate::sample::Sample;
+use std::time::Instant;
+
 use crate::source::{FollowerReading, SourceError};
 
 /// The followers of one name. Usually there is one.
@@ -8,8 +9,16 @@ use crate::source::{FollowerReading, SourceError};
 pub(super) struct Group {
     /// How many followers have had the name at once, and are not retired.
     pub(super) size: usize,
-    /// How far the slowest one had received at the previous poll.
-    slowest: Option<u64>,
+    /// Set when the leader names more followers than `size`.
+    surplus: Option<Surplus>,
+}
+
+/// The number of connections, and their newest position and reply when that number was first seen.
+#[derive(Debug)]
+struct Surplus {
+    count: usize,
+    received: Option<u64>,
+    replied: Option<Instant>,
 }
 
 impl Group {
@@ -33,26 +42,39 @@ impl Group {
         FollowerReading::new(name, Err(error))
     }
 
-    /// After a follower reconnects, its leader may list the dead connection too. So the group does not grow
-    /// while its slowest member is behind and receives nothing.
+    /// After a follower reconnects, its leader may list the dead connection too. So the group grows only by
+    /// connections that have received or replied since they were first listed together.
     fn grow(&mut self, readings: &[FollowerReading]) {
-        let received = |sample: &Sample| sample.received.unwrap_or(sample.applied);
-        let samples = readings.iter().filter_map(|it| it.sample.as_ref().ok());
-        let slowest = samples.clone().min_by_key(|it| received(it));
-        let is_still = slowest
-            .is_some_and(|it| received(it) < it.leader && Some(received(it)) == self.slowest);
+        let count = readings.len();
         if self.size == 0 {
-            self.size = readings.len().max(1);
-        } else if !is_still {
-            self.size = self.size.max(samples.count());
+            self.size = count.max(1);
         }
-        self.slowest = slowest.map(received);
+        self.surplus.take_if(|it| it.count != count);
+        if count <= self.size {
+            return;
+        }
+        let received = |reading: &FollowerReading| {
+            let sample = reading.sample.as_ref().ok()?;
+            Some(sample.received.unwrap_or(sample.applied))
+        };
+        let first = self.surplus.get_or_insert_with(|| Surplus {
+            count,
+            received: readings.iter().filter_map(received).max(),
+            replied: readings.iter().filter_map(|it| it.replied).max(),
+        });
+        let alive = readings
+            .iter()
+            .filter(|it| received(it) > first.received || it.replied > first.replied);
+        self.size = self.size.max(alive.count());
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::sample::Sample;
 
     #[test]
     fn the_slowest_follower_counts_and_a_lost_one_is_an_error() {
@@ -62,6 +84,7 @@ mod tests {
             ("it reconnects", &[10, 20], Some(10)),
             ("the dead connection ends", &[30], Some(30)),
             ("another joins", &[50, 40], Some(40)),
+            ("both receive", &[70, 60], Some(60)),
             ("one is lost", &[100], None),
             ("both are lost", &[], None),
             ("both return", &[100, 100], Some(100)),
@@ -69,6 +92,27 @@ mod tests {
             let reading = |applied: &u64| FollowerReading::new("a", Ok(Sample::new(100, *applied)));
             let merged = group.merge("a", applied.iter().map(reading).collect());
             assert_eq!(merged.sample.ok().map(|it| it.applied), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn on_an_idle_leader_only_connections_that_reply_count() {
+        let (mut group, origin) = (Group::default(), crate::clock::instant());
+        for (case, replies, is_complete) in [
+            ("one", &[0][..], true),
+            ("it reconnects", &[0, 5], true),
+            ("only the new connection replies", &[0, 15], true),
+            ("the dead connection ends", &[25], true),
+            ("another joins", &[25, 30], true),
+            ("both reply", &[35, 40], true),
+            ("one is lost", &[45], false),
+        ] {
+            let readings = replies.iter().map(|second| {
+                FollowerReading::new("a", Ok(Sample::new(7, 7)))
+                    .replied(origin + Duration::from_secs(*second))
+            });
+            let merged = group.merge("a", readings.collect());
+            assert_eq!(merged.sample.is_ok(), is_complete, "{case}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::Health;
+use health_core::{CheckStatus, Health};
 use health_lag::{
     FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample, Selection,
     SourceError, Throttle, WaitError,
@@ -237,4 +237,60 @@ async fn a_slow_response_is_stale_when_it_arrives() {
     polling.watch().next().await;
     assert_eq!(within(&monitor.select()), "");
     assert_eq!(monitor.followers_within(2 * LIMIT).unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_throttle_backs_off_while_no_batch_ends() {
+    let (_health, monitor, _, _) = polled().await;
+    let mut writers = vec![monitor.throttle(LIMIT); 32];
+    let mut admitted = 0;
+    let blocked = timeout(secs(15), async {
+        for writer in &mut writers {
+            writer.ready().await.unwrap();
+            admitted += 1;
+        }
+    });
+    blocked.await.unwrap_err();
+    assert_eq!(admitted, 6);
+    // The earlier writers may also have finished for good.
+    for writer in &mut writers[admitted..] {
+        writer.ready().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm() {
+    for (sample, readable, has_write) in [
+        (idle().copying(true), "b", false),
+        (idle().possible_lag(secs(5)), "b", true),
+        (idle().contiguous(99), "ab", false),
+    ] {
+        let (health, monitor, source, _) = polled().await;
+        source.set(&[("a", sample), ("b", idle())]);
+        sleep(secs(60)).await;
+        assert_eq!(within(&monitor.select()), readable, "{sample:?}");
+        let result = monitor.get("a").unwrap().wait_for(100, MOMENT).await;
+        assert_eq!(result.is_ok(), has_write, "{sample:?}");
+        assert_eq!(alert_log(&monitor), [""; 0]);
+        assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sources_of_one_leader_may_use_different_units() {
+    let (_health, monitor, _, _) = polled().await;
+    let source = Source::default();
+    source.set(&[("c", Sample::new(9_000, 9_000))]);
+    monitor.poll("db", source).start().unwrap();
+    sleep(secs(60)).await;
+    assert_eq!(within(&monitor.select()), "abc");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_is_excluded_by_either_spelling() {
+    let (_health, monitor, _, _) = polled().await;
+    monitor.follower("16_main").unwrap().push(idle()).unwrap();
+    for name in ["16/main", "16_main"] {
+        assert_eq!(within(&monitor.select().exclude(name)), "ab");
+    }
 }

@@ -57,7 +57,7 @@ fn the_backlog_has_levels_with_hysteresis() {
 fn a_configuration_is_validated() {
     let build = |json| -> Result<_, Box<dyn std::error::Error>> {
         Ok(LagMonitor::builder(&Health::new())
-            .policy(serde_json::from_str(json)?)
+            .configure(&serde_json::from_str(json)?)
             .build()?)
     };
     for (json, prediction) in [
@@ -79,4 +79,19 @@ fn a_configuration_is_validated() {
         let error = build(json).unwrap_err().to_string();
         assert!(error.contains(words), "{error}");
     }
+}
+
+#[cfg(feature = "deserialize")]
+#[test]
+fn a_configuration_overrides_only_its_keys() {
+    let json = r#"{"warning": "2s", "followers": {"16/main": {"critical": "99s"}}}"#;
+    let monitor = LagMonitor::builder(&Health::new())
+        .limits("16/main", Limits::new().warning(secs(70)))
+        .configure(&serde_json::from_str(json).unwrap())
+        .warning(secs(3))
+        .build()
+        .unwrap();
+    assert_eq!(monitor.policy().warning, secs(2));
+    let status = status(&monitor.follower("16_main").unwrap(), 0);
+    assert_eq!((status.warning, status.critical), (secs(70), secs(99)));
 }

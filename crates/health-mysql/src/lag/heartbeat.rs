@@ -11,7 +11,6 @@ use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
 use super::reading::reading;
 use super::topology::{Promotion, Server};
-use super::unit::Unit;
 use crate::connection::ConnectionSource;
 
 /// The lag of one replica, under a name of your choice, measured with a heartbeat: a timestamp that
@@ -24,6 +23,7 @@ use crate::connection::ConnectionSource;
 /// `DATETIME(6)`, in the row with the primary's id in `server_id`. With [`write`](Self::write) this
 /// source writes the time itself in each poll. A heartbeat that stands still for 10 s is an error.
 /// A heartbeat from before the first poll can show a lag, but does not prove its absence.
+/// For routing reads and throttling, the age of the replica's heartbeat counts as lag.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -168,13 +168,21 @@ impl MysqlHeartbeat {
 }
 
 impl Seen {
-    fn sample(self, applied: Option<u64>, reports_distance: bool) -> Result<Sample, SourceError> {
+    fn sample(
+        self,
+        applied: Option<u64>,
+        reports_distance: bool,
+        now: Instant,
+    ) -> Result<Sample, SourceError> {
         let applied = applied.ok_or_else(|| SourceError::new(NOT_REPLICATED))?;
-        let sample =
-            Sample::new(self.last, applied).epoch(Unit::Microseconds.epoch(self.primary_id));
+        let distance = Duration::from_micros(self.last.saturating_sub(applied));
+        // The replica may lack every write after its heartbeat.
+        let sample = Sample::new(self.last, applied)
+            .possible_lag(distance + now.saturating_duration_since(self.since))
+            .waitable(false)
+            .epoch(self.primary_id);
         if applied < self.first {
-            Ok(sample
-                .reported_lag(reports_distance.then(|| Duration::from_micros(sample.behind()))))
+            Ok(sample.reported_lag(reports_distance.then_some(distance)))
         } else if self.last == self.first {
             Err(SourceError::new(
                 "the last heartbeat may be old; wait for the next one",
@@ -215,13 +223,32 @@ impl LagSource for MysqlHeartbeat {
         // the replica gets one interval to apply, and the server's own value takes precedence.
         let server_reports_lag = channel.is_some_and(|it| it.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
-        let sample = seen.sample(applied, reports_distance);
+        let sample = seen.sample(applied, reports_distance, server::now());
         let reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),
         };
-        Ok(Readings::new()
-            .follower(reading)
-            .leader(newest, Unit::Microseconds.epoch(primary.id)))
+        Ok(Readings::new().follower(reading).leader(newest, primary.id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_heartbeat_proves_nothing_about_later_writes() {
+        let seen = Seen {
+            primary_id: 1,
+            first: 0,
+            last: 5_000_000,
+            since: server::now(),
+        };
+        let now = seen.since + Duration::from_secs(3);
+        for (applied, seconds) in [(5_000_000, 3), (0, 8)] {
+            let sample = seen.sample(Some(applied), true, now).unwrap();
+            assert_eq!(sample.possible_lag, Duration::from_secs(seconds));
+            assert!(!sample.waitable);
+        }
     }
 }

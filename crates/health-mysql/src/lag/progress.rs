@@ -17,6 +17,8 @@ const MAX_SNAPSHOTS: usize = 256;
 pub(super) struct Progress {
     /// Snapshots of the leader that the replica has not applied completely, oldest first.
     pending: VecDeque<GtidSet>,
+    /// The newest snapshot that it has applied completely.
+    complete: GtidSet,
 }
 
 impl Progress {
@@ -24,14 +26,20 @@ impl Progress {
         self.record(leader);
         let applied = &replica.applied;
         while self.pending.front().is_some_and(|it| applied.contains(it)) {
-            self.pending.pop_front();
+            self.complete = self.pending.pop_front().unwrap_or_default();
+        }
+        // Either server may have been reset.
+        if !(applied.contains(&self.complete) && leader.contains(&self.complete)) {
+            self.complete = GtidSet::default();
         }
         let oldest = self.pending.front().unwrap_or(leader);
         let received = replica
             .received
             .as_ref()
             .map(|it| it.union(applied).count_in(leader));
-        Sample::new(leader.count(), applied.count_in(oldest)).received(received)
+        Sample::new(leader.count(), applied.count_in(oldest))
+            .received(received)
+            .contiguous(self.complete.count())
     }
 
     fn record(&mut self, leader: &GtidSet) {
@@ -71,5 +79,27 @@ mod tests {
         assert_eq!(positions([5, 999], [5, 500]), (1_004, 505));
         // The leader was reset.
         assert_eq!(positions([2, 0], [2, 500]), (2, 2));
+    }
+
+    #[test]
+    fn a_later_commit_does_not_count_for_a_missing_one() {
+        let set = |ranges: &str| {
+            GtidSet::parse(&format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{ranges}")).unwrap()
+        };
+        let mut progress = Progress::default();
+        for (leader, applied, expected) in [
+            ("1-100", "1-100", 100),
+            ("1-102", "1-100:102", 100),
+            ("1-103", "1-102", 102),
+            ("1-103", "1-50", 0),
+        ] {
+            let replica = Transactions {
+                applied: set(applied),
+                received: None,
+                are_from_primary: true,
+            };
+            let sample = progress.sample(&set(leader), &replica);
+            assert_eq!(sample.contiguous, Some(expected), "{applied}");
+        }
     }
 }

@@ -13,7 +13,6 @@ use super::query::{query, unexpected_answer};
 use super::reading::reading;
 use super::topology::{Promotion, Server};
 use super::transactions::{Gtids, Transactions};
-use super::unit::Unit;
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
@@ -120,15 +119,13 @@ impl MysqlReplica {
         })?;
         // With a single origin, the replica counts the same transactions as its primary.
         let all = received.union(&found.applied);
-        let (leader, unit) = if replica.channels.len() == 1 && all.origins() <= 1 {
-            (&all, Unit::Transactions)
-        } else {
-            (received, Unit::ReceivedTransactions)
-        };
+        let counts_all = replica.channels.len() == 1 && all.origins() <= 1;
+        let leader = if counts_all { &all } else { received };
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(progress
             .sample(leader, &found)
-            .epoch(unit.epoch(channel.primary_id))
+            .epoch(channel.primary_id)
+            .waitable(counts_all)
             .unproven(true))
     }
 
@@ -148,7 +145,7 @@ impl MysqlReplica {
         if let Some(binlogs) = &self.binlogs {
             check_follows(channel, primary)?;
             let sample = sample_by_file(channel, source, binlogs).await?;
-            return Ok(sample.epoch(Unit::Bytes.epoch(primary.id)));
+            return Ok(sample.epoch(primary.id).waitable(false));
         }
         let applied = Gtids::query(&self.replica, &replica.version).await?;
         let written = Gtids::query(source, &primary.version).await?;
@@ -160,7 +157,7 @@ impl MysqlReplica {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(progress
             .sample(&written.written(), &found)
-            .epoch(Unit::Transactions.epoch(primary.id)))
+            .epoch(primary.id))
     }
 }
 

@@ -4,7 +4,6 @@ use health_lag::{Position, SourceError};
 
 use super::query::{query, value};
 use super::transactions::Gtids;
-use super::unit::Unit;
 use crate::connection::{ConnectionSource, is_off};
 
 /// Returns a position that covers all transactions committed on `primary` so far, for
@@ -14,8 +13,7 @@ use crate::connection::{ConnectionSource, is_off};
 ///
 /// The position is a number of transactions, so the follower's source must be
 /// [`MysqlReplica::by_gtid`](super::MysqlReplica::by_gtid). That source needs the primary if the
-/// replica has several UUIDs or domains, or is in a cascade. Other sources have other epochs, and never
-/// reach the position. The replica must commit in the primary's order, which is the default.
+/// replica has several UUIDs or domains, or is in a cascade. With other sources the wait fails.
 ///
 /// # Errors
 ///
@@ -51,8 +49,5 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
         ));
     }
     let gtids = Gtids::query(&primary, &value::<String>(&row, 2)?).await?;
-    Ok(Position::new(
-        gtids.written().count(),
-        Unit::Transactions.epoch(value(&row, 1)?),
-    ))
+    Ok(Position::new(gtids.written().count(), value(&row, 1)?))
 }

@@ -15,10 +15,6 @@ pub(super) fn root(server: &Server) -> ConnectionSource {
     ConnectionSource::connect(&format!("mysql://root@127.0.0.1:{}", server.port)).unwrap()
 }
 
-fn primary_id(sample: &Sample) -> u64 {
-    sample.epoch % (1 << 32)
-}
-
 fn user(server: &Server, name: &str) -> ConnectionSource {
     ConnectionSource::connect(&address(name, server.port)).unwrap()
 }
@@ -71,7 +67,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     let all = [gtid, alone, file];
     for (source, unproven) in all.into_iter().zip([false, true, false]) {
         let sample = source.caught_up().await;
-        assert_eq!((primary_id(&sample), sample.unproven), (1, unproven));
+        assert_eq!((sample.epoch, sample.unproven), (1, unproven));
     }
     let pool = sqlx(&address("watcher", replica.port), 1);
     Polled::new("r", MysqlReplica::by_gtid("r", pool))
@@ -207,7 +203,7 @@ async fn a_failover_begins_another_epoch() {
         run(&mut on_first, sql).await;
     }
     for source in [by_gtid(&first, &second), by_file(&first, &second)] {
-        assert_eq!(primary_id(&source.caught_up().await), 2);
+        assert_eq!(source.caught_up().await.epoch, 2);
     }
     end(first);
     end(second);
@@ -227,7 +223,7 @@ async fn a_heartbeat_that_the_source_writes() {
 
     let writer = Polled::new("r", heartbeat(&replica, &primary).write());
     let first = writer.caught_up().await;
-    assert_eq!(primary_id(&first), 1);
+    assert_eq!(first.epoch, 1);
     writer
         .sample("progress", |sample| sample.applied > first.leader)
         .await;
@@ -295,7 +291,7 @@ async fn a_heartbeat_of_another_writer() {
         )
         .await;
         let sample = source.caught_up().await;
-        assert_eq!((sample.leader, primary_id(&sample)), (expected, 1));
+        assert_eq!((sample.leader, sample.epoch), (expected, 1));
     }
     run(&mut on_primary, "UPDATE service.heartbeat SET ts = NULL").await;
     source().unknown("the heartbeat is not a timestamp").await;

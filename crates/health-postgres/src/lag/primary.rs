@@ -136,6 +136,7 @@ impl PostgresPrimary {
                 .reported_lag(duration(row, 10)?)
                 .partial_entry(received == Some(end) && history.flush.is_partial(applied))
                 .epoch(timeline));
+            let mut replied = None;
             if let (Some(reply_time), Some(sender)) = (text(row, 8)?, text(row, 9)?) {
                 let earlier = earlier_replies.remove(sender);
                 let reply = earlier
@@ -147,9 +148,12 @@ impl PostgresPrimary {
                         self.silence
                     )));
                 }
+                replied = Some(reply.1);
                 history.replies.insert(sender.to_owned(), reply);
             }
-            let mut reading = FollowerReading::new(name, sample).detail("state", state);
+            let mut reading = FollowerReading::new(name, sample)
+                .replied(replied)
+                .detail("state", state);
             if let Some(sync_state) = text(row, 7)? {
                 reading = reading.detail("sync_state", sync_state);
             }
@@ -158,7 +162,10 @@ impl PostgresPrimary {
         }
         let configured = self.name(text(primary, 3)?, text(primary, 4)?, text(primary, 5)?);
         Ok(
-            match history.promotion.observe(timeline, configured, names) {
+            match history
+                .promotion
+                .observe(timeline, configured, text(primary, 6)?, names)
+            {
                 Some(name) => readings.promoted(name),
                 None => readings,
             },

@@ -19,10 +19,13 @@ impl Promotion {
     ///
     /// `configured` is that name according to its settings. Failover tools may remove them; the promoted standby
     /// is then the only one that does not connect to the new primary.
+    ///
+    /// Servers often share the default name or a `cluster_name`. Such a name counts only if the promotion was observed.
     pub(super) fn observe(
         &mut self,
         timeline: u64,
         configured: Option<&str>,
+        cluster_name: Option<&str>,
         standbys: Vec<String>,
     ) -> Option<&str> {
         if timeline != self.timeline {
@@ -34,8 +37,9 @@ impl Promotion {
             self.timeline = timeline;
         }
         if self.promoted.is_none() && timeline > 1 {
+            let is_shared = |name: &str| name == DEFAULT_NAME || Some(name) == cluster_name;
             self.promoted = match configured {
-                Some(DEFAULT_NAME) if self.candidates.is_empty() => None,
+                Some(name) if is_shared(name) && self.candidates.is_empty() => None,
                 Some(name) => Some(name.to_owned()),
                 None => only_missing(self.candidates.clone(), &standbys),
             };
@@ -77,10 +81,13 @@ mod tests {
             (5, None, "a", None),
             (5, None, "", None),
             (3, None, "", None),
+            (6, Some("16/main"), "", None),
+            (6, Some("16/main"), "16/main", None),
+            (7, Some("16/main"), "", Some("16/main")),
         ] {
             let standbys = standbys.split_whitespace().map(str::to_owned).collect();
             assert_eq!(
-                promotion.observe(timeline, configured, standbys),
+                promotion.observe(timeline, configured, Some("16/main"), standbys),
                 expected,
                 "{timeline}"
             );

@@ -14,12 +14,15 @@ use super::{boolean, duration, leader, number, position, query, text, unexpected
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
-/// table. Columns that not every version has are read as JSON.
+/// table. The last column is true during such a copy.
+/// Columns that not every version has are read as JSON.
 const SQL: &str = concat!(
     "SELECT s.slot_name, s.slot_type, s.active, s.restart_lsn, \
      s.confirmed_flush_lsn, pg_catalog.to_jsonb(s) ->> 'wal_status', \
      pg_catalog.to_jsonb(s) ->> 'safe_wal_size', s.plugin, \
-     extract(epoch FROM r.flush_lag)::float8 \
+     extract(epoch FROM r.flush_lag)::float8, \
+     EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots c WHERE c.datoid = s.datoid \
+     AND c.plugin = s.plugin AND c.slot_name::text ~ '_[0-9]+_sync_[0-9]+(_[0-9]+)?$') \
      FROM pg_catalog.pg_replication_slots s \
      LEFT JOIN pg_catalog.pg_stat_replication r ON r.pid = s.active_pid \
      WHERE NOT s.temporary AND s.slot_name::text !~ '^pg_[0-9]+_sync_[0-9]+_[0-9]+$'; ",
@@ -33,6 +36,9 @@ const SQL: &str = concat!(
 /// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
 /// so only their lag counts. [Limits on the backlog](health_lag::LagPolicy::warning_backlog) apply to the
 /// retained bytes.
+///
+/// While a subscriber copies a table, no subscriber of that database is proven: the primary does not know which
+/// subscription a copy belongs to.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has
 /// lost its log has no data. A dropped slot is retired, but one that a failover loses is not.
@@ -100,7 +106,7 @@ impl PostgresSlots {
             }
         }
         Ok(
-            match promotion.observe(timeline, text(primary, 4)?, physical) {
+            match promotion.observe(timeline, text(primary, 4)?, None, physical) {
                 Some(name) => readings.promoted(name),
                 None => readings,
             },
@@ -120,6 +126,7 @@ struct Slot<'a> {
     name: &'a str,
     is_logical: bool,
     is_active: bool,
+    is_copying: bool,
     restart: Option<u64>,
     confirmed: Option<u64>,
     wal_status: Option<&'a str>,
@@ -134,6 +141,7 @@ impl<'a> Slot<'a> {
             name: text(row, 0)?.ok_or_else(unexpected_answer)?,
             is_logical: text(row, 1)? == Some("logical"),
             is_active: boolean(row, 2)?,
+            is_copying: boolean(row, 9)?,
             restart: position(row, 3)?,
             confirmed: position(row, 4)?,
             wal_status: text(row, 5)?,
@@ -169,6 +177,9 @@ impl<'a> Slot<'a> {
             (_, false, Some(bytes)) => reading.remark(format!(
                 "the slot has no consumer, and {bytes} bytes of the log are kept for it; start its consumer, or drop the slot"
             )),
+            _ if self.is_copying => reading.remark(
+                "a subscriber of its database copies a table; wait, or drop an abandoned pg_*_sync_* slot",
+            ),
             _ => reading,
         }
     }
@@ -200,6 +211,7 @@ impl<'a> Slot<'a> {
         let reported_lag = self.reported_lag.filter(|_| confirmed < end);
         Ok(Sample::new(end, confirmed)
             .retained(self.retained(end))
+            .copying(self.is_copying)
             .reported_lag(reported_lag)
             .stopped(is_streamed && !self.is_active)
             .unproven(!self.is_logical)
@@ -220,7 +232,7 @@ mod tests {
 
     fn read(columns: Columns) -> Result<Readings, SourceError> {
         let source = PostgresSlots::connect("host=db01").unwrap();
-        source.readings(&[[row(&columns), row(&["", ""])].concat(), primary_row()])
+        source.readings(&[[row(&columns), row(&["", "", "f"])].concat(), primary_row()])
     }
 
     #[test]
@@ -304,5 +316,15 @@ mod tests {
             let error = read(columns).unwrap_err();
             assert!(error.message().contains("correct its address"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_copy_of_a_table_is_reported() {
+        let slot = row(&[
+            "a", "logical", "t", "0/80", "0/100", "", "", "pgoutput", "", "t",
+        ]);
+        let source = PostgresSlots::connect("host=db01").unwrap();
+        let readings = source.readings(&[slot, primary_row()]).unwrap();
+        assert!(readings.followers()[0].sample.as_ref().unwrap().copying);
     }
 }
