@@ -80,6 +80,8 @@ pub fn gauge<R: Reading>(
 
 /// The same as [`gauge()`] for a number that an async closure returns.
 ///
+/// # Examples
+///
 /// ```
 /// use std::sync::Arc;
 /// use health_checks::gauge_async;
@@ -281,6 +283,10 @@ pub trait Reading {
     type Number: Number;
 
     /// The number, `None` if there is none, or why it cannot be read.
+    ///
+    /// # Errors
+    ///
+    /// The error of the measurement, which fails the check.
     fn into_result(self) -> Result<Option<Self::Number>, CheckError>;
 }
 

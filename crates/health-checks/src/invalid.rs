@@ -8,6 +8,8 @@ const MAX_PROBLEM_BYTES: usize = 512;
 /// Why the options of a check are invalid, and the remedy. It contains no credentials, and is one line of
 /// bounded length.
 ///
+/// # Examples
+///
 /// ```
 /// # #[cfg(feature = "system")] {
 /// use health_checks::system::DiskCheck;

@@ -43,6 +43,10 @@ impl StatusLimits {
     }
 
     /// Replaces the limits, if they are within `range` and in the right order.
+    ///
+    /// # Errors
+    ///
+    /// The error names `check` and the valid limits.
     pub fn set(
         self,
         check: &'static str,

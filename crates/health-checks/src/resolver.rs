@@ -22,6 +22,10 @@ struct Resolution {
 impl Resolver {
     /// The addresses in the system's order of preference, without duplicates. Cancel safe: the next
     /// run waits for a lookup that hangs, and starts no other.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name cannot be resolved.
     pub async fn addresses(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(address, port)]);

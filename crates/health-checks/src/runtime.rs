@@ -60,6 +60,8 @@ const MAX_LIMIT: f64 = 3_600_000.0;
 /// Degraded from 250 ms, unhealthy from 3 s. Registered as `runtime-stall`, every 15 s, with a
 /// timeout of 10 s. Its detail is `max_delay_ms`.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::runtime::RuntimeStallCheck;
@@ -101,6 +103,10 @@ impl RuntimeStallCheck {
     }
 
     /// Degraded and unhealthy from these delays, instead of 250 ms and 3 s. At least 1 ms.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 1 ms ≤ `degraded` ≤ `unhealthy` ≤ 1 h.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
         let (first, second) = (milliseconds(degraded), milliseconds(unhealthy));
         self.limits = self.limits.set(NAME, first, second, 1.0..=MAX_LIMIT)?;

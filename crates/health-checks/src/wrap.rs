@@ -35,6 +35,8 @@ use crate::invalid::InvalidCheck;
 /// To repeat a check before its failure counts, use
 /// [`Registration::thresholds`](health_core::Registration::thresholds).
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::wrap::Wrap;
 /// use health_core::{Status, check_fn};
@@ -118,6 +120,12 @@ impl<F: Fn(Outcome, Duration) -> Outcome + Send + Sync + 'static> Check for Mapp
 /// It runs every 10 s. Its details are `parts`, `healthy_parts`, `needed_parts`, and `part:NAME`
 /// with `status`, `cause` and `message` of each.
 ///
+/// # Errors
+///
+/// Fails if there are no parts, or two have the same name.
+///
+/// # Examples
+///
 /// ```
 /// use health_checks::wrap::all_of;
 /// use health_core::check_fn;
@@ -137,6 +145,10 @@ pub fn all_of(
 }
 
 /// A check with the status of its best part; otherwise like [`all_of`].
+///
+/// # Errors
+///
+/// Fails if there are no parts, or two have the same name.
 pub fn any_of(
     name: impl Into<String>,
     parts: impl IntoIterator<Item: Into<Registration>>,
@@ -146,6 +158,12 @@ pub fn any_of(
 
 /// A check that is healthy if `needed` of its parts are healthy, degraded if `needed` of them are healthy or
 /// degraded, and otherwise unhealthy. Apart from that it is like [`all_of`].
+///
+/// # Errors
+///
+/// Fails unless `needed` is from 1 to the number of parts, and their names differ.
+///
+/// # Examples
 ///
 /// ```
 /// use health_checks::wrap::quorum;

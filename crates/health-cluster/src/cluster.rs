@@ -22,6 +22,17 @@ const MAX_FIGURES: usize = 8;
 ///
 /// The check `cluster` is unhealthy while the store fails or no member leads. It is degraded while a peer is
 /// unreachable, a job keeps failing, or the leader keeps changing. The check is not critical.
+///
+/// # Examples
+///
+/// ```
+/// # use health_cluster::{Cluster, MemoryStore};
+/// # async fn example(health: health_core::Health, store: MemoryStore) -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::join(&health, store).await?;
+/// cluster.while_leader(|epoch| async move { println!("leading in epoch {epoch}") });
+/// health.start()?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Cluster {
     pub(crate) health: Health,
@@ -35,6 +46,8 @@ impl Cluster {
     ///
     /// The future is dropped at an await before the lease ends, so it must not block its thread. If it returns
     /// an error or panics, another member takes over after about a lease. If it succeeds, the member keeps leading.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # async fn example(cluster: health_cluster::Cluster) {
@@ -148,14 +161,6 @@ impl Cluster {
     /// if at most this share (0 to 1) of the members fails the same check. The share is rounded up, and one member always
     /// stays ready.
     ///
-    /// ```
-    /// # use health_cluster::Cluster;
-    /// # use health_core::{Health, check_fn};
-    /// # fn example(health: &Health, cluster: &Cluster) -> Result<(), health_core::Error> {
-    /// health.register(check_fn("db", |_| async {}).critical().within(cluster.budget(0.3)))?;
-    /// # Ok(()) }
-    /// ```
-    ///
     /// When the check fails, the member publishes the failure and waits while the others run the same check: for 1.5
     /// [intervals](crate::ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
     /// unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance are
@@ -172,6 +177,16 @@ impl Cluster {
     ///
     /// Without the store a member queries 12 peers. In a larger cluster the budget then applies to each such sample of 13,
     /// rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit some failing members stay ready.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use health_cluster::Cluster;
+    /// # use health_core::{Health, check_fn};
+    /// # fn example(health: &Health, cluster: &Cluster) -> Result<(), health_core::Error> {
+    /// health.register(check_fn("db", |_| async {}).critical().within(cluster.budget(0.3)))?;
+    /// # Ok(()) }
+    /// ```
     pub fn budget(&self, share: f64) -> Budget {
         Budget::new(share)
     }

@@ -25,22 +25,6 @@ impl Cluster {
     /// Uses the shared JSON document `name`. The receiver holds its active version, or `T::default()` until an operator
     /// sets one with `health config set`.
     ///
-    /// ```
-    /// # use health_cluster::{Cluster, MemoryStore};
-    /// #[derive(Default, serde::Deserialize)]
-    /// #[serde(deny_unknown_fields)]
-    /// struct Limits { max_queue: Option<u32> }
-    ///
-    /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = Cluster::join(&health_core::Health::new(), MemoryStore::new()).await?;
-    /// let limits = cluster.config::<Limits>("limits", |limits| match limits.max_queue {
-    ///     Some(0) => Err("max_queue must be at least 1".into()),
-    ///     _ => Ok(()),
-    /// }).await?;
-    /// assert_eq!(limits.borrow().max_queue, None);
-    /// # Ok(()) }
-    /// ```
-    ///
     /// A change becomes active only if `validate` accepts it on every live member that uses the document. It runs on a
     /// dedicated thread. A panic is a refusal, and so is a call that takes more than 2 s.
     ///
@@ -65,6 +49,24 @@ impl Cluster {
     /// # Errors
     ///
     /// This member uses the document already, or `config:NAME` is not a valid name for a check.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use health_cluster::{Cluster, MemoryStore};
+    /// #[derive(Default, serde::Deserialize)]
+    /// #[serde(deny_unknown_fields)]
+    /// struct Limits { max_queue: Option<u32> }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = Cluster::join(&health_core::Health::new(), MemoryStore::new()).await?;
+    /// let limits = cluster.config::<Limits>("limits", |limits| match limits.max_queue {
+    ///     Some(0) => Err("max_queue must be at least 1".into()),
+    ///     _ => Ok(()),
+    /// }).await?;
+    /// assert_eq!(limits.borrow().max_queue, None);
+    /// # Ok(()) }
+    /// ```
     pub async fn config<T>(
         &self,
         name: &str,

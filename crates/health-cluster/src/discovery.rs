@@ -54,6 +54,8 @@ impl Cluster {
     /// Looks up the expected members in the background: now, and every 10 [intervals](crate::ClusterBuilder::interval).
     /// An expected member that has not joined is listed as `unknown`. Replaces the former source.
     ///
+    /// # Examples
+    ///
     /// ```
     /// # fn example(cluster: &health_cluster::Cluster) {
     /// cluster.expect_members(["shop-0", "shop-1", "shop-2"]);

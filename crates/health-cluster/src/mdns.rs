@@ -18,6 +18,8 @@ type Instances = BTreeMap<String, String>;
 
 /// Announces this node on the local network, and discovers the nodes that announce the same service.
 ///
+/// # Examples
+///
 /// ```no_run
 /// # use health_cluster::{Cluster, DiscoveryError, Mdns};
 /// # fn example(health: &health_core::Health, cluster: &Cluster) -> Result<(), DiscoveryError> {

@@ -12,6 +12,8 @@ use crate::discovery::{Discovery, DiscoveryError};
 /// The name of a member is the first label of its host: for a `StatefulSet` of Kubernetes that of the pod, such as
 /// `shop-0`. Set `publishNotReadyAddresses` on its service, or a pod that does not start has no record.
 ///
+/// # Examples
+///
 /// ```
 /// # use health_cluster::{Cluster, DnsSrv};
 /// # fn example(cluster: &Cluster) {

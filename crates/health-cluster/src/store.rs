@@ -105,13 +105,25 @@ impl Default for Timings {
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Reads the record of `key`.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`] or [`StoreError::Refused`].
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError>;
 
     /// Reads the records whose keys begin with `prefix`, as they were at one moment during the call. A cluster only
     /// uses prefixes that end with `/`.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`] or [`StoreError::Refused`].
     async fn list(&self, prefix: &str) -> Result<Records, StoreError>;
 
     /// Sets the record of `key` if it has the `expected` version; with `None`, if there is no such record.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Conflict`] for another version; otherwise as for [`get`](Self::get).
     async fn put(
         &self,
         key: &str,
@@ -120,6 +132,10 @@ pub trait Store: Send + Sync + 'static {
     ) -> Result<Version, StoreError>;
 
     /// Deletes the record of `key` if it has the `expected` version. A missing record is a conflict.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Conflict`] for another version; otherwise as for [`get`](Self::get).
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError>;
 
     /// The default timings of a cluster in this store.

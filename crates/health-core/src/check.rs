@@ -22,6 +22,8 @@ use crate::model::outcome::Outcome;
 /// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and reported. Code
 /// that blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
 ///
+/// # Examples
+///
 /// ```
 /// use async_trait::async_trait;
 /// use health_core::{Check, CheckContext, Outcome, Registration};
@@ -63,6 +65,8 @@ impl CheckContext {
 
     /// A context for the unit test of a check, with `timeout` left.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use std::time::Duration;
     /// use health_core::{Check, CheckContext, Status, check_fn};
@@ -100,6 +104,8 @@ impl CheckContext {
 ///
 /// For checks that are made of checks: a panic in one part does not end the others. It has no timeout. Cancel
 /// safe if `check` is.
+///
+/// # Examples
 ///
 /// ```
 /// use health_core::{Check, CheckContext, Outcome, check_fn, model::Cause, integration::run_isolated};

@@ -35,6 +35,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Cheap to clone; all clones are the same node. When the last one is dropped,
 /// its tasks end. Works before [`start`](Self::start) and after [`stop`](Self::stop).
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{Health, Probe, check_fn};
 ///
@@ -114,6 +116,10 @@ impl Health {
     }
 
     /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn register(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check, .. } = registration.into().apply_configs();
         self.check_budget(&spec)?;
@@ -127,6 +133,10 @@ impl Health {
 
     /// Replaces the check of the same name, and drops its results. If the old check had failed, the new one
     /// counts as unknown until its first result.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no check has this name, or an option is invalid.
     pub fn replace(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check, .. } = registration.into().apply_configs();
         self.check_budget(&spec)?;
@@ -141,6 +151,10 @@ impl Health {
     }
 
     /// Removes a check or reporter. A run in progress is dropped.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UnknownCheck`] if no check has this name.
     pub fn unregister(&self, name: &str) -> Result<(), Error> {
         let mut tasks = self.tasks();
         let key = self
@@ -152,12 +166,20 @@ impl Health {
     }
 
     /// Enables a check. In a running node it counts once its first result arrives or is overdue.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UnknownCheck`] if no check has this name.
     pub fn enable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, true, now))
     }
 
     /// Disables a check: it is shown, but it does not run and does not count.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UnknownCheck`] if no check has this name.
     pub fn disable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, false, now))
@@ -167,6 +189,11 @@ impl Health {
     ///
     /// If a run is in progress, this waits for it; callers share one run. For a reporter this returns the
     /// latest state. Waits at most the check's timeout plus 1 s. Cancel safe: the run continues.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the check is unknown or disabled, the node is not running, or no result arrives in time. A failing
+    /// check is not an error.
     pub async fn run_now(&self, name: &str) -> Result<Arc<CheckState>, Error> {
         let next = self.shared().update(|engine, _| engine.run_now(name))?;
         let Some(next) = next else {
@@ -180,6 +207,10 @@ impl Health {
     }
 
     /// Adds a reporter, and returns its handle.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
         self.check_budget(&spec.spec)?;
         let key = self
@@ -189,11 +220,17 @@ impl Health {
     }
 
     /// Adds a group. Before [`start`](Self::start) it may list checks that are not registered yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
     pub fn group(&self, group: Group) -> Result<(), Error> {
         self.shared().update(|engine, now| engine.group(group, now))
     }
 
     /// A stream of the events from now on.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_core::{EventKind, Health};
@@ -222,6 +259,10 @@ impl Health {
     ///
     /// If a shutdown has begun already, for example by a signal during the initialisation, no check runs.
     /// That is not an error, so that the service continues to its shutdown.
+    ///
+    /// # Errors
+    ///
+    /// Fails outside a tokio runtime, on a second call, and if a group lists an unknown check.
     pub fn start(&self) -> Result<(), Error> {
         let runtime = Handle::try_current().map_err(|_| Error::NoRuntime)?;
         let mut tasks = self.tasks();
@@ -328,6 +369,8 @@ impl Health {
 
     /// Removes credentials from `text`, puts it on one line, and cuts it to 2 KiB. Redaction is best effort: see
     /// [`HealthBuilder::secret_key`](crate::HealthBuilder::secret_key).
+    ///
+    /// # Examples
     ///
     /// ```
     /// let health = health_core::Health::new();

@@ -12,6 +12,12 @@ use std::task::Poll;
 /// For user code that is not a check, such as a source that is polled. While it runs,
 /// [`is_isolated`](crate::integration::is_isolated) is true. It has no timeout. Cancel safe if the future is.
 ///
+/// # Errors
+///
+/// The message of the panic.
+///
+/// # Examples
+///
 /// ```
 /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 /// assert_eq!(health_core::integration::catch_panic(|| async { 7 }).await, Ok(7));
@@ -47,6 +53,8 @@ thread_local! {
 }
 
 /// Whether this thread runs code whose panics are caught, such as a check. For panic hooks.
+///
+/// # Examples
 ///
 /// ```
 /// assert!(!health_core::integration::is_isolated());

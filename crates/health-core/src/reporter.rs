@@ -49,6 +49,8 @@ impl ReporterSpec {
 /// Dropping it shows the reporter as `stopped`, or as `panicked` if a panic is
 /// what drops it; the name can then be registered again by a restarted task.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{CheckStatus, Health, ReporterSpec};
 ///

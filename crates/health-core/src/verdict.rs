@@ -8,6 +8,8 @@ use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe};
 
 /// The answer of a probe.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{Health, NodeStatus, Probe};
 /// let health = Health::new();

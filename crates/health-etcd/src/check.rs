@@ -32,6 +32,8 @@ const KEY: &str = "health";
 /// With several endpoints, the check passes while any of them has a quorum.
 /// To check each member, register a check for each.
 ///
+/// # Examples
+///
 /// ```no_run
 /// use health_etcd::EtcdCheck;
 ///
@@ -60,6 +62,10 @@ impl EtcdCheck {
     }
 
     /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
     pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(endpoints).map(Self::new)
     }

@@ -80,12 +80,20 @@ impl From<Client> for ConnectionSource {
 impl ConnectionSource {
     /// A client of its own, to `[http[s]://][user:password@]host:port`, or to any of several endpoints
     /// separated by commas. Special characters in a password are written as `%XX`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
     pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
         Self::connect_with(endpoints, ConnectOptions::new())
     }
 
     /// Like [`connect`](Self::connect), with options such as TLS. Credentials in the endpoints
     /// replace those in the options.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
     pub fn connect_with(endpoints: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
         let endpoints = Endpoints::parse(endpoints)?;
         let options = match endpoints.credentials {

@@ -67,6 +67,10 @@ impl EtcdStore {
     }
 
     /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
     pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(endpoints).map(Self::new)
     }

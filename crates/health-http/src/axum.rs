@@ -72,6 +72,8 @@ const PATHS: [&str; 28] = [
 /// [`Router::nest`] needs [`nested`]: with `router(&health).into()`, which the compiler suggests, the report
 /// would be at `/PREFIX/health` instead of `/PREFIX`.
 ///
+/// # Examples
+///
 /// ```
 /// # use axum::Router;
 /// # use health_core::Health;
@@ -83,6 +85,8 @@ pub fn router(health: &Health) -> HealthService {
 }
 
 /// Like [`router`], but for [`Router::nest`]: the report is at the prefix, the probes are below it.
+///
+/// # Examples
 ///
 /// ```
 /// # use axum::Router;
@@ -120,6 +124,8 @@ where
 /// Without it a client may send a request on a connection that the server is closing, and lose it.
 /// Responses on HTTP/2 stay as they are: that protocol uses `GOAWAY` instead. So do upgrades, such as
 /// that of a WebSocket, and `CONNECT` tunnels.
+///
+/// # Examples
 ///
 /// ```
 /// # use axum::{Router, routing::get};

@@ -45,6 +45,8 @@ use validation::validate;
 /// Extensions are read at each scrape, so they may be attached later. An invalid or duplicate series of an
 /// extension is left out, with one warning.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::Health;
 /// use health_http::HealthCollector;

@@ -93,6 +93,10 @@ where
     }
 
     /// Serves on the caller's runtime.
+    ///
+    /// # Errors
+    ///
+    /// Fails outside a tokio runtime, or if the listener cannot start.
     #[expect(clippy::disallowed_methods, reason = "the handle ends this task")]
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
         if runtime::Handle::try_current().is_err() {
@@ -104,6 +108,10 @@ where
     }
 
     /// Serves on a thread and runtime of its own, where a stalled application cannot stop it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the thread, its runtime or the listener cannot start.
     pub fn serve_on_own_thread(self) -> Result<ServerHandle, ServeError> {
         self.serve_on_own_thread_with(pending())
     }

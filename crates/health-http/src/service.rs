@@ -38,6 +38,8 @@ pub use token::{MAX_TOKEN, Token, TokenError};
 ///
 /// Cheap to clone; clones share their state.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::Health;
 /// use health_http::HealthService;

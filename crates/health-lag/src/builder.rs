@@ -59,6 +59,8 @@ impl LagMonitorBuilder {
     /// Sets options of the monitor's [check](crate#the-check), such as `critical`, `tag` or `within`. To opt out,
     /// use `informational` or `disabled`. Several calls add up.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use health_core::Health;
     /// use health_lag::LagMonitor;

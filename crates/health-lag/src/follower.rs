@@ -20,6 +20,8 @@ const MAX_NAME: usize = 60;
 
 /// The names of a follower and its leader.
 ///
+/// # Examples
+///
 /// ```
 /// use health_lag::{FollowerSpec, LagMonitor};
 ///
@@ -216,6 +218,8 @@ impl Follower {
 
     /// Reports why there is no sample now. Until its next sample the follower is at least degraded.
     /// Credentials are removed, and the first 256 bytes of the message are kept.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_lag::{LagMonitor, SourceError};

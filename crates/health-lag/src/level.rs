@@ -101,6 +101,8 @@ impl Condition {
 
 /// A set of conditions.
 ///
+/// # Examples
+///
 /// ```
 /// use health_lag::{Condition, Conditions};
 ///

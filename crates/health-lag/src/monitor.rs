@@ -25,6 +25,8 @@ const MAX_FOLLOWERS: usize = 100_000;
 /// created. They are for replaying a recording on a node that is never started; do not mix them with the
 /// others.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_lag::{FollowerSpec, LagMonitor, Level, Sample};

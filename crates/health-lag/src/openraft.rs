@@ -27,6 +27,8 @@ use crate::source::{FollowerReading, LagSource, Readings};
 /// `openraft` 0.9 does not report when a follower last answered. So
 /// a follower that fails while nothing is written is noticed at the next entry. Detail: `leader`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_lag::{LagSource, openraft::OpenraftLeader};
 /// use openraft::{BasicNode, RaftMetrics};

@@ -38,6 +38,8 @@ impl LagMonitor {
     /// status shows the reason. In names, characters that the monitor does not allow become `_`.
     /// A source may have 10,000 followers. Further ones, and those whose name is taken, degrade the check.
     ///
+    /// # Examples
+    ///
     /// ```
     /// # use async_trait::async_trait;
     /// # use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};

@@ -9,6 +9,8 @@ use crate::convert::seconds;
 /// The positions of a leader and its follower at one moment. Positions are whole numbers that grow:
 /// bytes of a log, entries, transactions.
 ///
+/// # Examples
+///
 /// ```
 /// use health_lag::Sample;
 ///

@@ -24,6 +24,8 @@ const MAX_SHORT_MESSAGE: usize = 256;
 /// known is an error: after an error, a timeout or a panic the followers have no data, never a lag of
 /// zero.
 ///
+/// # Examples
+///
 /// ```
 /// use async_trait::async_trait;
 /// use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
@@ -46,6 +48,10 @@ const MAX_SHORT_MESSAGE: usize = 256;
 pub trait LagSource: Send + Sync + 'static {
     /// Reads the positions. Unless all are read at once, read those of the followers first: otherwise a
     /// follower may seem to be ahead.
+    ///
+    /// # Errors
+    ///
+    /// Return an error if nothing could be read. The error of a single follower belongs in its reading.
     async fn poll(&self) -> Result<Readings, SourceError>;
 }
 
@@ -195,6 +201,8 @@ impl FollowerReading {
 }
 
 /// Why the positions are not known: a public message, and an error for the log.
+///
+/// # Examples
 ///
 /// ```
 /// use health_lag::SourceError;

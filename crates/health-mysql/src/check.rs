@@ -30,6 +30,8 @@ use crate::replication::Channel;
 /// `SELECT 1` alone; absent if that was not answered), and, if requested, `writable`, `role`,
 /// `replicating` (of a replica), `connections_used`, `connections_limit` and `connections_used_percent`.
 ///
+/// # Examples
+///
 /// ```
 /// # #[cfg(feature = "sqlx")] {
 /// use health_mysql::MysqlCheck;
@@ -63,6 +65,12 @@ impl MysqlCheck {
     }
 
     /// Queries through a connection of its own: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_mysql::{DatabaseRole, MysqlCheck};
@@ -106,6 +114,10 @@ impl MysqlCheck {
     }
 
     /// Degraded and unhealthy when these fractions of `max_connections` are in use.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.expectations
             .limit_connections(NAME, degraded, unhealthy)?;

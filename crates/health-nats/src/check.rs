@@ -24,6 +24,8 @@ use crate::jetstream;
 /// successes. Its details are `latency_ms` (until the message arrived; absent if it did not),
 /// `version` and `lame_duck`.
 ///
+/// # Examples
+///
 /// ```no_run
 /// use health_nats::NatsCheck;
 ///
@@ -54,6 +56,10 @@ impl NatsCheck {
     }
 
     /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(urls).map(Self::new)
     }

@@ -75,12 +75,20 @@ impl ConnectionSource {
     /// URLs separated by commas, the first server that accepts the connection is used; each has a head start
     /// of 250 ms over the next. Special characters in a password are written as `%XX`.
     /// Other servers that a server announces are not used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
         Self::connect_with(urls, ConnectOptions::new())
     }
 
     /// Like [`connect`](Self::connect), with options such as TLS. Credentials in a URL replace
     /// those in the options. The options for reconnecting and for events have no effect.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
         // The error must not repeat the URL, which may contain a password.
         let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();

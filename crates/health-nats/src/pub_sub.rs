@@ -25,6 +25,10 @@ impl NatsPubSub {
     }
 
     /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(urls).map(Self::new)
     }

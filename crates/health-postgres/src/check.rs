@@ -32,6 +32,8 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 /// readiness at once, and the load balancer has nowhere to send requests. Make it critical only if
 /// the service cannot answer anything useful without the database.
 ///
+/// # Examples
+///
 /// ```
 /// # #[cfg(feature = "sqlx")] {
 /// use health_core::Health;
@@ -64,6 +66,12 @@ impl PostgresCheck {
     }
 
     /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_postgres::{DatabaseRole, PostgresCheck};
@@ -108,6 +116,10 @@ impl PostgresCheck {
     /// Degraded and unhealthy when these fractions of the connections are in use. 100 % is where
     /// the server refuses the service: `max_connections` without the reserved ones. No privilege is
     /// needed; without `pg_monitor`, parallel workers of other users count as connections.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.expectations
             .limit_connections(NAME, degraded, unhealthy)?;

@@ -36,6 +36,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
 /// `max_memory_bytes`, `used_memory_percent` and `eviction_policy`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_redis::RedisCheck;
 /// use health_core::Health;
@@ -65,6 +67,10 @@ impl RedisCheck {
 
     /// Connects to `redis://[[user]:password@]host[:port][/database]` in the first run, and keeps one
     /// connection.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(url).map(Self::new)
     }
@@ -87,6 +93,10 @@ impl RedisCheck {
 
     /// Degraded and unhealthy when these fractions of `maxmemory` are in use. Implies
     /// [`memory`](Self::memory).
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.memory = Some(LIMITS.set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?);
         Ok(self)

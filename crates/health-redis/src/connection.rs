@@ -82,6 +82,10 @@ impl From<Client> for ConnectionSource {
 
 impl ConnectionSource {
     /// A connection of its own, to `redis://[[user]:password@]host[:port][/database]`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         client(url).map(Self::from)
     }

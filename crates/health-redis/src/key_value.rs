@@ -25,6 +25,10 @@ impl RedisKeyValue {
     }
 
     /// Connects to a URL as [`RedisCheck::connect`](crate::RedisCheck::connect) does.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(url).map(Self::new)
     }

@@ -78,6 +78,10 @@ impl RedisPrimary {
     }
 
     /// Connects to a URL: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(url).map(Self::new)
     }
@@ -90,6 +94,8 @@ impl RedisPrimary {
 ///
 /// Without its primary, the replica is compared with what it has received. That is only a lower bound:
 /// it misses a slow link, and a silent one until `repl-timeout`.
+///
+/// # Examples
 ///
 /// ```
 /// use health_redis::ConnectionSource;
@@ -120,6 +126,10 @@ impl RedisReplica {
     }
 
     /// Connects to the URL of the replica: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(name: impl Into<String>, url: &str) -> Result<Self, InvalidCheck> {
         Ok(Self::new(name, ConnectionSource::connect(url)?))
     }

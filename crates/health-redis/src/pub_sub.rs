@@ -34,6 +34,10 @@ impl RedisPubSub {
     }
 
     /// Connects to a URL as [`RedisCheck::connect`](crate::RedisCheck::connect) does.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         Ok(Self::new(client(url)?))
     }

@@ -19,6 +19,17 @@ use crate::worker::Worker;
 ///
 /// End `main` with [`serve`](Self::serve) or [`run`](Self::run). When the last handle is dropped, the servers and
 /// workers are aborted, and a stop signal ends the process at once.
+///
+/// # Examples
+///
+/// ```
+/// # use health_shutdown::Shutdown;
+/// # async fn example(health: health_core::Health) -> Result<(), Box<dyn std::error::Error>> {
+/// let shutdown = Shutdown::new(&health)?;
+/// // Returns after SIGTERM and the last step.
+/// let report = shutdown.run().await;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "call `serve` or `run`; without a handle a stop signal ends the process at once"]
 pub struct Shutdown {
@@ -87,6 +98,8 @@ impl Shutdown {
     ///
     /// The name is invalid or taken, `timeout` is zero, the phase has begun, there is no tokio runtime, or the
     /// thread did not start.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use std::time::Duration;

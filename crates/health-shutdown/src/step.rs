@@ -26,6 +26,15 @@ type StepFuture = Pin<Box<dyn Future<Output = Result<(), StepError>> + Send>>;
 ///
 /// By default a step has priority 0 and 5 s to end. In [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) it has
 /// as long as a [server](crate::Shutdown::spawn_server).
+///
+/// # Examples
+///
+/// ```
+/// # use health_shutdown::{Phase, Shutdown, Step};
+/// # async fn example(shutdown: Shutdown, journal: std::fs::File) -> Result<(), Box<dyn std::error::Error>> {
+/// shutdown.add_step(Phase::Flush, Step::thread("journal", move |_| Ok(journal.sync_all()?)))?;
+/// # Ok(()) }
+/// ```
 #[must_use = "pass it to `Shutdown::add_step`"]
 pub struct Step {
     pub(crate) name: String,
@@ -42,6 +51,8 @@ impl Step {
     /// Runs an async closure, which returns `()` or `Ok(())`; `?` works with any error.
     ///
     /// The future is dropped if it does not end in time. A panic in it is caught and reported.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_shutdown::Step;
@@ -138,6 +149,8 @@ impl fmt::Debug for Step {
 }
 
 /// The context of a step that runs: its deadline, and where it reports progress.
+///
+/// # Examples
 ///
 /// ```
 /// use health_shutdown::{Step, StepContext};

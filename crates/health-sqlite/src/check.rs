@@ -24,6 +24,8 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// Whether the disk has space left is checked by `DiskCheck` of `health-checks`.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 ///

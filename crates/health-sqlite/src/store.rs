@@ -40,15 +40,6 @@ const DELETE: &str = "DELETE FROM health_cluster \
 
 /// The records of a cluster in a SQLite file, for several processes on one machine.
 ///
-/// ```
-/// # async fn open() -> Result<(), health_cluster::StoreError> {
-/// use health_sqlite::SqliteStore;
-///
-/// let store = SqliteStore::open("/var/lib/shop/cluster.db").await?;
-/// # Ok(())
-/// # }
-/// ```
-///
 /// - The store has two dedicated connections, with one thread each. It creates its table `health_cluster`
 ///   whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file system,
@@ -62,6 +53,17 @@ const DELETE: &str = "DELETE FROM health_cluster \
 ///   until it continues or ends.
 ///
 /// [cannot coordinate processes]: https://www.sqlite.org/wal.html
+///
+/// # Examples
+///
+/// ```
+/// # async fn open() -> Result<(), health_cluster::StoreError> {
+/// use health_sqlite::SqliteStore;
+///
+/// let store = SqliteStore::open("/var/lib/shop/cluster.db").await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct SqliteStore {
     reader: Mutex<SqliteConnection>,

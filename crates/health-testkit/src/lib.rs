@@ -1,5 +1,9 @@
 //! Test support for this workspace: starts real servers, waits for conditions, and detects leaks.
-#![allow(missing_docs, reason = "the crate is not published")]
+#![allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    reason = "the crate is not published"
+)]
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,

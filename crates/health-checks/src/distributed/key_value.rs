@@ -33,12 +33,24 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 #[async_trait]
 pub trait KeyValue: Send + Sync + 'static {
     /// Sets `key` to `value`, whether or not the key exists.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError>;
 
     /// The value of `key`; `None` if the key does not exist.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError>;
 
     /// Deletes `key`. Deleting a key that does not exist succeeds.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn delete(&self, key: &str) -> Result<(), AdapterError>;
 }
 
@@ -113,6 +125,10 @@ impl KeyValueCheck {
     }
 
     /// The prefix of the keys, instead of `health-probe`: 1 to 128 visible ASCII characters.
+    ///
+    /// # Errors
+    ///
+    /// Fails for any other prefix.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Result<Self, InvalidCheck> {
         self.prefix = prefix.into();
         let visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
@@ -133,6 +149,10 @@ impl KeyValueCheck {
     }
 
     /// Degraded from this latency on, instead of 1 s.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the duration is zero, or over 100 years.
     pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
         self.degraded_after = validate_duration(
             NAME,

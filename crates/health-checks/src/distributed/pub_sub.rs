@@ -35,9 +35,17 @@ const YIELD_AFTER: u64 = 32;
 pub trait PubSub: Send + Sync + 'static {
     /// Subscribes to `topic`. All messages that are published after this has returned must arrive.
     /// Dropping the subscription ends it.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError>;
 
     /// Publishes `message` on `topic`.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError>;
 }
 
@@ -46,10 +54,18 @@ pub trait PubSub: Send + Sync + 'static {
 pub trait Messages: Send {
     /// The next message; `Ok(None)` if the subscription has ended. Must be cancel safe: no message is
     /// lost.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError>;
 
     /// Ends the subscription, and waits until the server has removed it. Dropping it must end it too, as
     /// far as possible.
+    ///
+    /// # Errors
+    ///
+    /// The client's error.
     async fn close(self: Box<Self>) -> Result<(), AdapterError>;
 }
 
@@ -82,6 +98,8 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 /// `result` (`ok`, `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other messages),
 /// and those of the [module](super). `latency_ms` is the time from publishing to arrival.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::distributed::{PubSub, PubSubCheck};
@@ -113,6 +131,10 @@ impl PubSubCheck {
     }
 
     /// The topic, instead of `health-probe`: 1 to 256 bytes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the topic is empty or too long.
     pub fn topic(mut self, topic: impl Into<String>) -> Result<Self, InvalidCheck> {
         self.topic = topic.into();
         if self.topic.is_empty() || self.topic.len() > MAX_TOPIC {
@@ -127,12 +149,20 @@ impl PubSubCheck {
 
     /// How long subscribing, publishing and the arrival may take together, instead of 10 s. At most three
     /// quarters of the timeout of the check are used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the duration is zero, or over 100 years.
     pub fn wait(mut self, wait: Duration) -> Result<Self, InvalidCheck> {
         self.wait = validate_duration(NAME, "a wait", wait, MIN_DURATION..=MAX_DURATION)?;
         Ok(self)
     }
 
     /// Degraded from this latency on, instead of 1 s.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the duration is zero, or over 100 years.
     pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
         self.degraded_after = validate_duration(
             NAME,

@@ -41,6 +41,8 @@ const MAX_DAYS: f64 = 3650.0;
 /// `latency_ms`, and `expires_first`: the subject of the certificate to which `days_left` and
 /// `not_after` belong.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::http::CertificateCheck;
 ///
@@ -59,6 +61,10 @@ pub struct CertificateCheck {
 
 impl CertificateCheck {
     /// Watches the certificate at `endpoint`, as in `example.com:443`.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `endpoint` is `host:port`.
     pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
         let endpoint = Endpoint::parse(NAME, endpoint)?;
         Ok(Self {
@@ -71,6 +77,10 @@ impl CertificateCheck {
     }
 
     /// Requests the certificate for `name`, instead of the host of the endpoint.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `name` is a host name.
     pub fn server_name(mut self, name: &str) -> Result<Self, InvalidCheck> {
         if !is_name(name) {
             let problem = format!("{} is not a host name; give one", Quoted(name));
@@ -87,6 +97,10 @@ impl CertificateCheck {
     }
 
     /// Sets the remaining days below which the check is degraded and unhealthy; 21 and 3 by default.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.limits = self.limits.set(NAME, degraded, unhealthy, 0.0..=MAX_DAYS)?;
         Ok(self)

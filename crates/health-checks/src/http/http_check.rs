@@ -43,6 +43,8 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`),
 /// `body_bytes`, and `body_truncated` and `redirects` if they apply.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::http::HttpCheck;
 ///
@@ -62,6 +64,10 @@ pub struct HttpCheck {
 
 impl HttpCheck {
     /// Sends a `GET` request to `url`, `http` or `https`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed, or has another scheme.
     pub fn new(url: &str) -> Result<Self, InvalidCheck> {
         let (url, credentials) =
             Url::parse(url).map_err(|error| InvalidCheck::new(NAME, error.to_string()))?;
@@ -76,6 +82,10 @@ impl HttpCheck {
     }
 
     /// Sets the method; `GET` by default. `CONNECT` is not allowed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the method is malformed or not allowed.
     pub fn method(mut self, method: &str) -> Result<Self, InvalidCheck> {
         self.request.set_method(method)?;
         Ok(self)
@@ -83,6 +93,10 @@ impl HttpCheck {
 
     /// Sends a header, instead of an earlier one of that name. Its value is shown nowhere. The
     /// headers that frame the message cannot be set.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the header is malformed or not allowed.
     pub fn header(mut self, name: &str, value: &str) -> Result<Self, InvalidCheck> {
         self.request.set_header(name, value)?;
         Ok(self)
@@ -101,6 +115,8 @@ impl HttpCheck {
 
     /// Expects one of these statuses, instead of 200 to 299.
     ///
+    /// # Examples
+    ///
     /// ```
     /// # use health_checks::http::HttpCheck;
     /// let check = HttpCheck::new("http://localhost/")?.expect_statuses([200, 401]);
@@ -113,6 +129,10 @@ impl HttpCheck {
     }
 
     /// Expects a header whose value contains `part`, which may be empty.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed.
     pub fn header_contains(mut self, name: &str, part: &str) -> Result<Self, InvalidCheck> {
         self.expectation.expect_header(name, part)?;
         Ok(self)
@@ -126,6 +146,10 @@ impl HttpCheck {
 
     /// Reads at most `bytes` of the body, instead of 65,536; at most 64 MiB. With 0, the check does
     /// not wait for the end of the response, such as an endless stream.
+    ///
+    /// # Errors
+    ///
+    /// Fails above that maximum.
     pub fn max_body_bytes(mut self, bytes: usize) -> Result<Self, InvalidCheck> {
         if bytes > MAX_BODY_BYTES {
             let problem =
@@ -137,6 +161,10 @@ impl HttpCheck {
     }
 
     /// Follows up to `max` redirects, instead of none; at most 20.
+    ///
+    /// # Errors
+    ///
+    /// Fails above that maximum.
     pub fn redirects(mut self, max: u8) -> Result<Self, InvalidCheck> {
         if max > MAX_REDIRECTS {
             let problem = format!("cannot follow {max} redirects; give at most {MAX_REDIRECTS}");

@@ -31,6 +31,8 @@ const NAME: &str = "tls";
 /// Clones share them, so use clones for several checks. Sessions are never resumed, because a
 /// resumed session proves nothing about the certificate.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::http::{HttpCheck, Tls};
 ///
@@ -95,6 +97,10 @@ impl Default for Tls {
 impl Tls {
     /// Trusts the root certificates in `pem`, and no others. The certificate of the server itself will
     /// do as well.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `pem` has no certificate, or a malformed one.
     pub fn with_roots_pem(pem: impl AsRef<[u8]>) -> Result<Self, InvalidCheck> {
         let refused = || {
             let problem = "the root certificates cannot be read; give PEM with `BEGIN CERTIFICATE`";
@@ -125,6 +131,12 @@ impl Tls {
     /// Presents a certificate to servers that request one. `certificate` is PEM: the client's own
     /// certificate first, then the intermediate ones. `key` is the private key in PEM. Both may be in
     /// one file.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the certificate or the key is unusable.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// use health_checks::http::Tls;

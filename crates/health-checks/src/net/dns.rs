@@ -28,6 +28,8 @@ const MAX_SHOWN: usize = 10;
 /// Registered as `dns`, every 60 s, with a timeout of 5 s. Its details are
 /// `answers` (the first ten), `answer_count` and `latency_ms`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::net::DnsCheck;
 ///
@@ -45,6 +47,10 @@ pub struct DnsCheck {
 
 impl DnsCheck {
     /// Resolves `name`. An international name is given in its ASCII form (`xn--…`).
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `name` is a host name. An IP address is refused.
     pub fn new(name: &str) -> Result<Self, InvalidCheck> {
         if !is_name(name) || name.parse::<IpAddr>().is_ok() {
             let problem = format!("{} is not a host name; give one in ASCII", Quoted(name));

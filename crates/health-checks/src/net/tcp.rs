@@ -44,6 +44,10 @@ pub struct TcpCheck {
 
 impl TcpCheck {
     /// Connects to `endpoint`, as in `db.example.com:5432`, `10.0.0.1:80`, `[::1]:80`.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `endpoint` is `host:port`.
     pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
         Ok(Self {
             endpoint: Endpoint::parse(NAME, endpoint)?,

@@ -27,6 +27,8 @@ const NAME: &str = "unix-socket";
 ///
 /// Registered as `unix-socket`, every 10 s, with a timeout of 5 s. Its detail is `latency_ms`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::net::UnixSocketCheck;
 ///
@@ -42,6 +44,10 @@ pub struct UnixSocketCheck {
 impl UnixSocketCheck {
     /// Connects to the socket at `path`, which need not exist yet. The kernel limits the path to about 100
     /// bytes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is empty, too long, or has a zero byte.
     pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let path = path.into();
         if path.as_os_str().is_empty()

@@ -119,6 +119,10 @@ impl RateCheck {
     }
 
     /// Sets the minimum number of samples for a verdict; 20 by default.
+    ///
+    /// # Errors
+    ///
+    /// Fails for 0.
     pub fn minimum(mut self, samples: u32) -> Result<Self, InvalidCheck> {
         if samples == 0 {
             return Err(InvalidCheck::new(
@@ -131,6 +135,10 @@ impl RateCheck {
     }
 
     /// Sets the error rates from which the check is degraded and unhealthy; 0.01 and 0.05 by default.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn error_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=1.0;
         self.errors = self.errors.set(NAME, degraded, unhealthy, range)?;
@@ -139,6 +147,10 @@ impl RateCheck {
 
     /// Sets the quantile of the latency, and the values from which it is degraded and unhealthy;
     /// 0.95, 1 s and 5 s by default. Latencies are accurate to 1 %, up to an hour.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `quantile` ≤ 1, and 0 < `degraded` ≤ `unhealthy` ≤ 1 h.
     pub fn latency_limits(
         mut self,
         quantile: f64,
@@ -297,6 +309,8 @@ impl Extension for RequestsExtension {
 /// [HTTP requests](super::RateService).
 ///
 /// Recording takes less than a microsecond and needs no runtime. It uses at most 150 KB.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::{Duration, Instant};

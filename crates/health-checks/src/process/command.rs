@@ -55,6 +55,10 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 /// Registered as `command`, every 60 s (at least 1 s), with a timeout of 10 s, the default of the
 /// guidelines. Give each command its own name.
 ///
+/// [Monitoring Plugins Development Guidelines]: https://www.monitoring-plugins.org/doc/guidelines.html
+///
+/// # Examples
+///
 /// ```
 /// use health_checks::process::CommandCheck;
 ///
@@ -63,8 +67,6 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 ///     .named("plugin-disks");
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
-///
-/// [Monitoring Plugins Development Guidelines]: https://www.monitoring-plugins.org/doc/guidelines.html
 #[derive(Clone)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CommandCheck {
@@ -77,6 +79,10 @@ pub struct CommandCheck {
 impl CommandCheck {
     /// Runs `program`: a name to be found in `PATH`, or a path. A relative path starts from the
     /// current working directory. The program need not exist yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `program` has no file name, or has a zero byte.
     pub fn new(program: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let program = program.into();
         let bytes = program.as_os_str().as_bytes();
@@ -100,6 +106,10 @@ impl CommandCheck {
     }
 
     /// Adds arguments.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an argument has a zero byte.
     pub fn args<A: Into<OsString>>(
         mut self,
         args: impl IntoIterator<Item = A>,
@@ -116,6 +126,10 @@ impl CommandCheck {
 
     /// Sets an environment variable. The name consists of letters, digits and `_`, because shells do not pass
     /// on other names.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed, or the value has a zero byte.
     pub fn env(
         mut self,
         key: impl Into<OsString>,
@@ -135,6 +149,10 @@ impl CommandCheck {
     }
 
     /// Copies a variable of the service, if it is set.
+    ///
+    /// # Errors
+    ///
+    /// As for [`env`](Self::env).
     pub fn inherit_env(self, key: impl Into<OsString>) -> Result<Self, InvalidCheck> {
         let key = key.into();
         match std::env::var_os(&key) {
@@ -144,6 +162,10 @@ impl CommandCheck {
     }
 
     /// Sets the working directory of the command; by default that of the service.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is relative, or has a zero byte.
     pub fn current_dir(mut self, directory: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         let directory = directory.into();
         if !directory.is_absolute() || has_nul(directory.as_os_str()) {

@@ -232,6 +232,10 @@ pub enum Stage {
 }
 
 /// Awaits `work` until `deadline`, and then drops it.
+///
+/// # Errors
+///
+/// [`ErrorKind::TimedOut`] at the deadline.
 pub async fn within<F: Future>(
     deadline: Instant,
     stage: Stage,
@@ -243,6 +247,10 @@ pub async fn within<F: Future>(
 }
 
 /// Awaits `work`, and measures how many milliseconds it takes.
+///
+/// # Errors
+///
+/// The error of `work`.
 pub async fn timed<T, E>(work: impl Future<Output = Result<T, E>>) -> Result<(T, f64), E> {
     let begin = clock::instant();
     let done = work.await?;

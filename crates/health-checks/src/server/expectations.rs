@@ -28,6 +28,10 @@ impl Expectations {
     }
 
     /// Limits the connections in use to these fractions; `name` is the check that an error names.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limit_connections(
         &mut self,
         name: &'static str,

@@ -23,14 +23,16 @@ const MAX_LIMIT: f64 = 100_000.0;
 /// Registered as `cpu-load`, every 60 s, with a timeout of 5 s. Its details are `load_per_core`,
 /// `cores`, `load_1m`, `load_5m` and `load_15m`.
 ///
+/// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
+///
+/// # Examples
+///
 /// ```
 /// use health_checks::system::CpuLoadCheck;
 ///
 /// let check = CpuLoadCheck::new().limits(1.0, 3.0)?;
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
-///
-/// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CpuLoadCheck {
@@ -50,6 +52,10 @@ impl CpuLoadCheck {
     }
 
     /// Degraded and unhealthy from these loads for each core, instead of 2 and 4.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 100,000.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=MAX_LIMIT;
         self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;

@@ -18,6 +18,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// as `descriptors`, every 60 s, with a timeout of 5 s. Its details are `open`, `limit` and
 /// `used_percent`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::system::DescriptorCheck;
 ///
@@ -50,6 +52,10 @@ impl DescriptorCheck {
     }
 
     /// Degraded and unhealthy from these fractions of the limit, instead of 0.8 and 0.95.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=1.0;
         self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;

@@ -49,6 +49,8 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 ///
 /// [`nodefs.inodesFree<5%`]: https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#hard-eviction-thresholds
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::system::DiskCheck;
 ///
@@ -86,6 +88,10 @@ enum DiskError {
 impl DiskCheck {
     /// Watches the file system that holds `path`. A relative path starts from the current working
     /// directory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is malformed. It need not exist yet.
     pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
         Ok(Self::from_path(WatchedPath::new(NAME, path)?))
     }
@@ -109,6 +115,10 @@ impl DiskCheck {
     }
 
     /// Degraded and unhealthy from these used fractions, instead of 0.85 and 0.95.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.limits = self
             .limits
@@ -117,6 +127,10 @@ impl DiskCheck {
     }
 
     /// Degraded and unhealthy from these used fractions of the inodes, instead of 0.9 and 0.95.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn inode_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let limits = INODE_LIMITS.set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?;
         self.inode_limits = Some(limits);

@@ -29,6 +29,8 @@ const MAX_ENTRIES: usize = 10_000;
 /// `max_age_seconds`, `size_bytes`, and for a directory `file` (the name of the newest) and
 /// `files`.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::system::FileAgeCheck;
@@ -74,12 +76,20 @@ enum FileError {
 impl FileAgeCheck {
     /// Watches one file, which may be no older than `max_age`. Links are followed. A relative path
     /// starts from the current working directory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is malformed, or `max_age` is zero or over 100 years.
     pub fn new(path: impl Into<PathBuf>, max_age: Duration) -> Result<Self, InvalidCheck> {
         Self::from_parts(path.into(), max_age, false)
     }
 
     /// Watches a directory, whose newest file may be no older than `max_age`. Files in directories
     /// below it do not count. It may have up to 10,000 entries.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is malformed, or `max_age` is zero or over 100 years.
     pub fn newest_in(
         directory: impl Into<PathBuf>,
         max_age: Duration,
@@ -105,6 +115,10 @@ impl FileAgeCheck {
     }
 
     /// Degraded above `age`, which is at most the maximum age.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `age` is zero, or above the maximum age.
     pub fn degraded_above(mut self, age: Duration) -> Result<Self, InvalidCheck> {
         let range = MIN_DURATION..=self.unhealthy_above;
         self.degraded_above = validate_duration(NAME, "the age of a degraded file", age, range)?;

@@ -25,6 +25,10 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// Registered as `machine-memory`, every 60 s, with a timeout of 5 s. Its details are
 /// `used_percent`, `total_bytes`, `available_bytes`, `swap_total_bytes` and `swap_used_bytes`.
 ///
+/// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
+///
+/// # Examples
+///
 /// ```
 /// use health_checks::system::MachineMemoryCheck;
 ///
@@ -32,8 +36,6 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// let registration = check.informational();
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
-///
-/// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct MachineMemoryCheck {
@@ -53,6 +55,10 @@ impl MachineMemoryCheck {
     }
 
     /// Degraded and unhealthy from these used fractions, instead of 0.9 and 0.95.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.limits = self
             .limits

@@ -33,6 +33,8 @@ const FRACTION: f64 = 0.9;
 /// 60 s, with a timeout of 5 s. Its details are `used_bytes`, `limit_bytes`, `used_mb`, and for a
 /// fraction `limit_of` (`cgroup` or `machine`).
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::system::MemoryCheck;
@@ -75,6 +77,10 @@ impl Default for MemoryCheck {
 
 impl MemoryCheck {
     /// Watches a limit in megabytes of 1,000,000 bytes.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the limit is from 1 to `u64::MAX` bytes.
     pub fn new(limit_mb: f64) -> Result<Self, InvalidCheck> {
         let bytes = (limit_mb * MEGABYTE).round();
         if !(1.0..to_f64(u64::MAX)).contains(&bytes) {
@@ -95,6 +101,10 @@ impl MemoryCheck {
     }
 
     /// Watches a limit in bytes: `of_bytes(512 << 20)`.
+    ///
+    /// # Errors
+    ///
+    /// Fails for 0.
     pub fn of_bytes(limit_bytes: u64) -> Result<Self, InvalidCheck> {
         if limit_bytes == 0 {
             return Err(InvalidCheck::new(
@@ -117,6 +127,10 @@ impl MemoryCheck {
     ///
     /// If no group has a limit, or the system has no cgroups, the process's own memory is compared
     /// with the memory of the machine.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `fraction` ≤ 1.
     pub fn of_cgroup(fraction: f64) -> Result<Self, InvalidCheck> {
         if !(fraction > 0.0 && fraction <= 1.0) {
             return Err(InvalidCheck::new(
@@ -138,6 +152,10 @@ impl MemoryCheck {
     }
 
     /// Degraded above this fraction of the limit, instead of 0.9. With 1 the check is never degraded.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `fraction` ≤ 1.
     pub fn degraded_above(mut self, fraction: f64) -> Result<Self, InvalidCheck> {
         if !(fraction > 0.0 && fraction <= 1.0) {
             return Err(InvalidCheck::new(

@@ -38,6 +38,8 @@ use writable::is_mounted_read_only;
 /// `readOnlyRootFilesystem: true`. Register a [`DiskCheck`] for a volume there. Pressures that the
 /// kernel does not measure are left out too.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::Health;
 ///

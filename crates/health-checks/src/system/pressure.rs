@@ -31,6 +31,10 @@ const NAME: &str = "pressure";
 /// `some_60s_percent`, `some_300s_percent`, and the same for `full` (all tasks) where the kernel
 /// reports it.
 ///
+/// [oomd.conf(5)]: https://www.freedesktop.org/software/systemd/man/latest/oomd.conf.html
+///
+/// # Examples
+///
 /// ```
 /// use health_checks::system::PressureCheck;
 /// # use health_core::Health;
@@ -41,8 +45,6 @@ const NAME: &str = "pressure";
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-///
-/// [oomd.conf(5)]: https://www.freedesktop.org/software/systemd/man/latest/oomd.conf.html
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct PressureCheck {
@@ -102,6 +104,10 @@ impl PressureCheck {
     }
 
     /// Degraded and unhealthy from these fractions of the time, instead of those in the table.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         let range = f64::MIN_POSITIVE..=1.0;
         self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;

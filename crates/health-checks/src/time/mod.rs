@@ -47,6 +47,8 @@ const RESERVE: Duration = Duration::from_millis(100);
 /// Its details are `drift_ms` (positive if this clock is ahead),
 /// `uncertainty_ms`, `servers`, `answers`, `outvoted` and `failed`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::time::NtpDriftCheck;
 ///
@@ -62,6 +64,10 @@ pub struct NtpDriftCheck {
 
 impl NtpDriftCheck {
     /// Queries these servers: names or addresses, with a port if it is not 123.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there is no server, or one is not `host` or `host:port`.
     pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Result<Self, InvalidCheck> {
         let mut parsed = Vec::new();
         for (number, server) in (1..).zip(servers) {
@@ -83,6 +89,10 @@ impl NtpDriftCheck {
 
     /// Degraded and unhealthy from these drifts, instead of 100 ms and 500 ms. Servers agree if
     /// they are not further apart than the first limit.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
         let ms = |limit: Duration| limit.as_secs_f64() * 1000.0;
         let range = 0.001..=MAX_LIMIT;

@@ -17,6 +17,8 @@ use crate::model::outcome::{IntoOutcome, Outcome};
 
 /// Limits how many blocking checks run at once.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::BlockingPool;
 /// let pool = BlockingPool::new(2);
@@ -63,6 +65,8 @@ impl Default for BlockingPool {
 /// A check from a closure that may block its thread. Each run has a thread of its own.
 ///
 /// To limit how many such checks run at once, use a [`BlockingPool`].
+///
+/// # Examples
 ///
 /// ```
 /// use health_core::blocking_fn;

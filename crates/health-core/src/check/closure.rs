@@ -27,6 +27,8 @@ where
 /// For a closure that uses something of the service, such as a connection pool, see
 /// [`check_fn_with_state`].
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::check_fn;
 /// let port = check_fn("port-file", |_| async {
@@ -45,6 +47,8 @@ where
 
 /// A check from an async closure that gets a clone of `state` for each run: a connection pool,
 /// a client, or anything in an `Arc`. What it returns is as for [`check_fn`].
+///
+/// # Examples
 ///
 /// ```
 /// use std::sync::Arc;

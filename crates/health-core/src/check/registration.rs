@@ -13,6 +13,8 @@ use crate::model::status::Kind;
 
 /// A check with its options. Ready-made checks convert into it, each with its own defaults.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_core::{Health, Outcome, check_fn};
@@ -57,6 +59,8 @@ impl Registration {
 
     /// Replaces the check by one that `wrap` makes from it, with the same options.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use async_trait::async_trait;
     /// use health_core::{Check, CheckContext, Outcome, Registration, Status, check_fn};
@@ -99,6 +103,8 @@ impl Registration {
     /// The shortest interval; a shorter one is raised to `min`. For a check that must not run
     /// more often, such as one that queries a public server. It applies to the schedule alone:
     /// [`Health::run_now`](crate::Health::run_now) still runs the check.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use std::time::Duration;

@@ -53,6 +53,8 @@ type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send
 /// A command that the admin service of `health-http` offers. The service authenticates the operator, checks the role,
 /// and writes the audit log.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::extension::{Command, Role};
 ///

@@ -11,6 +11,8 @@ use thiserror::Error;
 /// A timeout, a panic and an error are vetoes too. After a veto the node stays up but is not ready, and the
 /// guard is asked again later.
 ///
+/// # Examples
+///
 /// ```
 /// use std::sync::atomic::{AtomicBool, Ordering};
 /// use async_trait::async_trait;
@@ -32,6 +34,10 @@ use thiserror::Error;
 #[async_trait]
 pub trait Guard: Send + Sync + 'static {
     /// Permits the shutdown, or vetoes it. Dropped at a timeout.
+    ///
+    /// # Errors
+    ///
+    /// The veto, with its reason.
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto>;
 }
 

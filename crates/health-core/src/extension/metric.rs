@@ -2,6 +2,8 @@
 
 /// A metric family in the data model of Prometheus.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::extension::Metric;
 ///

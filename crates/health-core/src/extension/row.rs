@@ -6,6 +6,8 @@ use crate::model::status::CheckStatus;
 
 /// One row of a section: a name, with a status, a message and fields if wanted.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{CheckStatus, extension::{Field, Row}};
 ///

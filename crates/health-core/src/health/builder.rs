@@ -74,6 +74,8 @@ impl HealthBuilder {
     /// Redaction is best effort. It finds the user info of URLs, the values of secret keys, and bearer tokens. It cannot
     /// recognize a secret that appears without any of these.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use health_core::{Health, ReporterSpec};
     ///

@@ -30,6 +30,8 @@ impl Health {
     ///
     /// Only readiness fails. The checks keep running, no shutdown begins, and no budget keeps the node ready.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use health_core::{Health, Probe};
     ///

@@ -10,6 +10,8 @@ use crate::model::spec::Spec;
 /// A group is unhealthy while no check counts in it: none matches, for example because of a
 /// misspelt tag, or all that match are disabled or informational.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{Aggregation, Group, Health};
 /// let health = Health::new();

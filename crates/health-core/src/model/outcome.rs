@@ -17,6 +17,8 @@ pub type CheckError = Box<dyn Error + Send + Sync>;
 /// The message and the details are public: every client that may read the report sees them. Only the log shows
 /// the error.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::{Outcome, Status};
 /// let outcome = Outcome::degraded("disk /var 93 % used, limit 90 %").detail("used_bytes", 93);
@@ -110,6 +112,8 @@ impl Outcome {
 
     /// Adds one public detail if it is known.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use health_core::Outcome;
     /// let outcome = Outcome::healthy()
@@ -127,6 +131,8 @@ impl Outcome {
     /// Replaces all details by the fields of `details`, such as a struct that derives
     /// `Serialize`. A value without fields becomes the one detail `value`; one that cannot be
     /// serialized becomes the detail `details_error`.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use health_core::Outcome;

@@ -36,6 +36,8 @@ macro_rules! wire_names {
 /// A check without a valid result has no `Status`: it is the `None` of an `Option<Status>`,
 /// shown as [`CheckStatus::Unknown`].
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::Status;
 /// assert_eq!(Status::Healthy.max(Status::Degraded), Status::Degraded);
@@ -181,6 +183,8 @@ wire_names!(Impact {
 impl Impact {
     /// The worst node status that a check of this impact causes with `status`; `None` is unknown.
     ///
+    /// # Examples
+    ///
     /// ```
     /// use health_core::{Impact, Status};
     /// assert_eq!(Impact::Critical.node_status(None), Status::Unhealthy);
@@ -224,6 +228,8 @@ wire_names!(Probe { Health => "health", Ready => "ready", Live => "live", Startu
 ///
 /// Add [`Probe::Live`] only for what a restart repairs: a database in liveness means that its
 /// outage restarts every replica, again and again.
+///
+/// # Examples
 ///
 /// ```
 /// use health_core::{Probe, Probes};

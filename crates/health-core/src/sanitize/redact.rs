@@ -54,6 +54,8 @@ const MAX_PASSWORD: usize = 128;
 
 /// Removes credentials from text, as far as they can be recognized.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::integration::Redaction;
 /// let redaction = Redaction::default().secret_key("ssn");

@@ -9,6 +9,8 @@ use super::bind_error::BindError;
 
 /// An address to bind: `HOST:PORT`, `[IPV6]:PORT`, or `unix:PATH`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_http::server::Address;
 ///

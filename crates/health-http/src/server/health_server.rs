@@ -23,6 +23,8 @@ pub struct HealthServerBuilder {
 ///
 /// Bind and serve it before a slow initialization: it answers `starting` meanwhile.
 ///
+/// # Examples
+///
 /// ```
 /// use health_core::Health;
 /// use health_http::HealthServer;
@@ -71,6 +73,10 @@ impl HealthServer {
     /// Starts serving; must be called within the application's tokio runtime.
     ///
     /// The server of the internal address is [`ServerHandle::internal`], and closes with the other.
+    ///
+    /// # Errors
+    ///
+    /// Fails outside a tokio runtime, or if the listener or its thread cannot start.
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
         let has_own_thread = self.stall.is_some();
         let handle = match self.stall {
@@ -119,6 +125,8 @@ impl HealthServerBuilder {
 
     /// Sets the options of the [`HealthService`].
     ///
+    /// # Examples
+    ///
     /// ```
     /// # use health_core::Health;
     /// # use health_http::HealthServer;
@@ -156,6 +164,12 @@ impl HealthServerBuilder {
     /// [`status_only`](HealthServiceBuilder::status_only) and
     /// [`probes_only`](HealthServiceBuilder::probes_only) apply to the first only. With
     /// [`own_thread`](Self::own_thread), each has a thread of its own.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an address is malformed, in use or not permitted.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use health_core::Health;

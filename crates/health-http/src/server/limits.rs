@@ -10,6 +10,8 @@ const MIN_HEADER_SIZE: usize = 8 * 1024;
 
 /// The limits of a server. The defaults suit probes.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_http::server::Limits;

@@ -40,6 +40,10 @@ impl Listener {
     /// - Any other host name listens on each of its addresses that the machine has.
     /// - `[::]:PORT` listens on all addresses of IPv6 and IPv4, and works without IPv6 too.
     ///   `0.0.0.0:PORT` listens on all addresses of IPv4.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an address is malformed, in use or not permitted.
     pub fn bind<A>(address: A, limits: &Limits) -> Result<Self, BindError>
     where
         A: TryInto<Address>,
@@ -82,6 +86,10 @@ impl Listener {
     }
 
     /// Adopts a listening TCP socket, such as one that a supervisor has passed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the socket cannot accept connections.
     pub fn adopt_tcp(socket: std::net::TcpListener, limits: &Limits) -> Result<Self, BindError> {
         let adopt = |socket: std::net::TcpListener| {
             let reference = SockRef::from(&socket);
@@ -93,6 +101,10 @@ impl Listener {
     }
 
     /// Adopts a listening Unix socket. Its file is not removed at the end.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the socket cannot accept connections.
     #[cfg(unix)]
     pub fn adopt_unix(
         socket: std::os::unix::net::UnixListener,

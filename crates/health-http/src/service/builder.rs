@@ -70,6 +70,8 @@ impl HealthServiceBuilder {
     /// `?format=` and `Accept` still choose another format, but `application/json` means this one if
     /// it is JSON.
     ///
+    /// # Examples
+    ///
     /// ```
     /// # use health_core::Health;
     /// use health_http::{Format, HealthService};
@@ -116,6 +118,8 @@ impl HealthServiceBuilder {
     /// Together with [`status_only`](Self::status_only) the status of the node and of groups stays
     /// public as well. Each call adds a valid token, so that clients can change to a new one at any time.
     ///
+    /// # Examples
+    ///
     /// ```
     /// # use health_core::Health;
     /// # use health_http::{HealthService, Token};
@@ -137,6 +141,8 @@ impl HealthServiceBuilder {
     }
 
     /// Serves the application's `registry` at `/metrics` too. A metric whose name is taken is left out.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use health_core::Health;

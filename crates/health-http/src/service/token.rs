@@ -14,6 +14,8 @@ pub const MAX_TOKEN: usize = 256;
 /// The secret appears in no `Debug` output, error or log line. To replace a token, set the old and
 /// the new one: each is valid.
 ///
+/// # Examples
+///
 /// ```
 /// use health_http::Token;
 /// let token = Token::new("Zm9vYmFy0123456789").unwrap();
@@ -44,6 +46,10 @@ pub enum TokenError {
 impl Token {
     /// A token of the characters that RFC 6750 (section 2.1) allows. White space around it is removed, such
     /// as the line break at the end of a file.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the token is empty, longer than 256 bytes, or has another character.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
         let secret = secret.trim().as_bytes();
         match secret.len() {

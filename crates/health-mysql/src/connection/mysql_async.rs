@@ -41,6 +41,10 @@ impl ConnectionSource {
     /// next query makes a new one. Host names are resolved on a thread of its own, so that a name
     /// server that hangs blocks neither the runtime nor its shutdown. The addresses of a name are
     /// tried in order; a silent one delays the next by 250 ms.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         // The client's error is discarded, because it may contain the password.
         let opts = Opts::from_url(url).map_err(|_| {

@@ -31,6 +31,8 @@ use crate::connection::ConnectionSource;
 /// On both servers the user needs `SELECT` on the table, and `REPLICATION CLIENT` (on MariaDB
 /// `SLAVE MONITOR`). A server waits at most 1 s for a lock on the table; no setting outlasts the query.
 ///
+/// # Examples
+///
 /// ```
 /// # #[cfg(feature = "mysql_async")] {
 /// use health_mysql::ConnectionSource;

@@ -21,6 +21,10 @@ use crate::NAME;
 impl ConnectionSource {
     /// A connection of its own without TLS, to `postgres://user:password@host:port/database` or
     /// `host=… user=… dbname=…`. Otherwise like [`connect_with`](Self::connect_with).
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         Self::connect_with(parse(address)?, NoTls)
     }
@@ -38,6 +42,10 @@ impl ConnectionSource {
     /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
     /// next by 250 ms. The first that accepts, and has the role that the check or lag source expects,
     /// is used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `config` has no host, or its hosts, addresses and ports differ in number.
     pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidCheck>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,

@@ -55,6 +55,15 @@ pub enum NamedBy {
 /// paused: such a standby is stalled once it has been behind for 10 s by default.
 ///
 /// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails.
+///
+/// # Examples
+///
+/// ```
+/// # use health_postgres::{ConnectionSource, lag::PostgresPrimary};
+/// # async fn example(monitor: health_lag::LagMonitor, pool: ConnectionSource) -> Result<(), Box<dyn std::error::Error>> {
+/// monitor.poll("db1", PostgresPrimary::new(pool)).min_followers(2).start()?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct PostgresPrimary {
     source: ConnectionSource,
@@ -85,6 +94,10 @@ impl PostgresPrimary {
     }
 
     /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(address).map(Self::new)

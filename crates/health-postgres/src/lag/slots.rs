@@ -47,6 +47,8 @@ const SQL: &str = concat!(
 /// with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot loses its
 /// log; negative if it can lose it at any time).
 ///
+/// # Examples
+///
 /// ```no_run
 /// # #[cfg(feature = "tokio-postgres")]
 /// # async fn service() -> Result<(), Box<dyn std::error::Error>> {
@@ -78,6 +80,10 @@ impl PostgresSlots {
     }
 
     /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(address).map(Self::new)

@@ -73,6 +73,10 @@ impl PostgresStandby {
     }
 
     /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed or requires TLS.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(name: impl Into<String>, address: &str) -> Result<Self, InvalidCheck> {
         Ok(Self::new(name, ConnectionSource::connect(address)?))

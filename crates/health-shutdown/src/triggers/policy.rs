@@ -20,6 +20,8 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// a check out with [`except`](Self::except), or join a cluster of `health-cluster`: its restart guard limits how
 /// many replicas restart at a time.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_shutdown::CriticalPolicy;
