@@ -83,6 +83,7 @@ impl AlertEvent {
 
 /// An alert that is pending or firing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct ActiveAlert {
     /// The name of the follower.
     pub follower: Arc<str>,
@@ -99,6 +100,7 @@ pub struct ActiveAlert {
 
 /// An entry of the log of alerts.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Alert {
     /// The number of the entry. Numbers are consecutive, from 1.
     pub sequence: u64,

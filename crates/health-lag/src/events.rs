@@ -16,6 +16,7 @@ pub(crate) const CAPACITY: usize = 256;
 
 /// A follower changed its state.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Transition {
     /// The name of the follower.
     pub follower: Arc<str>,

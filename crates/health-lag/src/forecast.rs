@@ -36,6 +36,7 @@ const SHORT_PAUSE: f64 = 4.0;
 
 /// The lag at a future time, if the current pace continues.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Forecast {
     /// How far ahead, from the last sample on.
     #[serde(serialize_with = "seconds", rename = "horizon_seconds")]

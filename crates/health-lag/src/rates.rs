@@ -16,6 +16,7 @@ const MAX_GAP: f64 = 4.0;
 
 /// How fast leader and follower move, in positions per second.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Rates {
     /// How fast the leader writes.
     pub leader_per_second: f64,

@@ -131,6 +131,7 @@ pub struct PollState {
 
 /// The position of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct LeaderReading {
     /// How far the leader has written.
     pub position: u64,

@@ -87,6 +87,7 @@ impl Serialize for Reason {
 
 /// How a step ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum StepResult {
     /// The step ended before its deadline.
     Done,

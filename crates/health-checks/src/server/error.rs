@@ -14,6 +14,7 @@ use crate::clock;
 
 /// What went wrong. There is one kind for each remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ErrorKind {
     /// The connection was refused.
     Refused,
@@ -220,6 +221,7 @@ struct NamedError {
 
 /// What a run waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Stage {
     /// A connection from a pool.
     Pool,

@@ -10,6 +10,7 @@ pub(super) const DEGRADED_SCORE: f64 = 0.75;
 ///
 /// The node itself always has the worst status of its checks, so a failing critical check always counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
 pub enum Aggregation {
     /// The worst of what each check contributes (see [`Impact::node_status`](crate::Impact::node_status)).
     #[default]

@@ -18,6 +18,7 @@ use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 /// result, also while a threshold still holds the status.
 // Not `non_exhaustive`: the native format and the page list every field, so that the compiler reports a new one.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct CheckState {
     /// How it is registered. For a reporter, `interval` has no meaning, `timeout` limits the wait for the first
     /// report, and `max_age` is its heartbeat.

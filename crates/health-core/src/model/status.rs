@@ -140,6 +140,7 @@ wire_names!(Lifecycle {
 
 /// Why a status is what it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Cause {
     /// The check or reporter reported it.
     Reported,

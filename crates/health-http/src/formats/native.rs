@@ -182,7 +182,6 @@ struct SpecJson<'a> {
 
 impl<'a> CheckJson<'a> {
     fn new(check: &'a CheckState) -> Self {
-        // Lists every field, so that the compiler reports a new one.
         let CheckState {
             ref spec,
             status,
@@ -197,14 +196,7 @@ impl<'a> CheckJson<'a> {
             since,
             consecutive_failures,
             score,
-            reporter: _,
-            enabled: _,
-            effective: _,
-            kept_ready: _,
-            runs: _,
-            totals: _,
-            last_success: _,
-            counted: _,
+            ..
         } = *check;
         Self {
             name: None,

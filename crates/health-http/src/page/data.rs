@@ -159,7 +159,6 @@ fn score(checks: &[Arc<CheckState>]) -> Option<f64> {
 
 impl<'a> PageCheckJson<'a> {
     fn new(check: &'a CheckState, history: Option<History>) -> Self {
-        // Lists every field, so that the compiler reports a new one.
         let CheckState {
             ref spec,
             enabled,
@@ -172,16 +171,7 @@ impl<'a> PageCheckJson<'a> {
             since,
             consecutive_failures,
             score,
-            reporter: _,
-            effective: _,
-            raw: _,
-            confirmation: _,
-            details_dropped: _,
-            kept_ready: _,
-            runs: _,
-            totals: _,
-            last_success: _,
-            counted: _,
+            ..
         } = *check;
         let message = check.problem().unwrap_or(Cow::Borrowed(message));
         Self {

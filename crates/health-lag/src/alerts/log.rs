@@ -9,6 +9,7 @@ use super::{Alert, AlertEvent, AlertKind};
 
 /// A part of the log of alerts; see [`Alerts::since`](crate::Alerts::since).
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct AlertPage {
     /// The entries, the oldest first.
     pub alerts: Vec<Arc<Alert>>,
