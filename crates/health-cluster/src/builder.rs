@@ -9,6 +9,7 @@ use std::{fmt, io};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use health_core::integration::TaskOutput;
 use health_core::integration::{WeakHealth, redaction};
 use health_core::{Health, ReporterSpec};
 use thiserror::Error;
@@ -21,7 +22,7 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
-use crate::leadership::{JobOutput, TermPublisher};
+use crate::leadership::TermPublisher;
 use crate::member::MemberId;
 use crate::peers::{self, PeerTls};
 use crate::shared::{ElectionCommand, NAME, Shared, State};
@@ -52,7 +53,7 @@ pub struct ClusterBuilder {
     on_acquired: Box<dyn FnMut(u64) -> Preparation + Send>,
 }
 
-type Preparation = BoxFuture<'static, Result<(), String>>;
+type Preparation = BoxFuture<'static, Result<(), Box<dyn std::error::Error + Send + Sync>>>;
 
 /// Why a node cannot join.
 #[derive(Debug, Error)]
@@ -147,10 +148,10 @@ impl ClusterBuilder {
     /// it fails, like any other job.
     pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
     where
-        P: Future<Output: JobOutput> + Send + 'static,
+        P: Future<Output: TaskOutput> + Send + 'static,
     {
         self.on_acquired =
-            Box::new(move |epoch| prepare(epoch).map(JobOutput::into_result).boxed());
+            Box::new(move |epoch| prepare(epoch).map(TaskOutput::into_result).boxed());
         self
     }
 

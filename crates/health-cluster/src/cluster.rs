@@ -4,11 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use health_core::Health;
+use health_core::integration::TaskOutput;
 use health_core::model::Budget;
 use tokio::sync::{broadcast, watch};
 
 use crate::event::ClusterEvent;
-use crate::leadership::{JobOutput, Leadership};
+use crate::leadership::Leadership;
 use crate::member::Member;
 use crate::shared::{ClusterState, ElectionCommand, Shared};
 
@@ -61,7 +62,7 @@ impl Cluster {
     /// ```
     pub fn while_leader<W>(&self, work: impl FnMut(u64) -> W + Send + 'static)
     where
-        W: Future<Output: JobOutput> + Send + 'static,
+        W: Future<Output: TaskOutput> + Send + 'static,
     {
         self.health.spawn(self.lead(work));
     }
@@ -70,7 +71,7 @@ impl Cluster {
     pub(crate) fn lead<F, W>(&self, work: F) -> impl Future<Output = ()> + Send + use<F, W>
     where
         F: FnMut(u64) -> W + Send + 'static,
-        W: Future<Output: JobOutput> + Send + 'static,
+        W: Future<Output: TaskOutput> + Send + 'static,
     {
         let shared = Arc::clone(&self.shared);
         self.leadership

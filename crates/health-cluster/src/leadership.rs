@@ -1,54 +1,17 @@
 //! Runs work while this member leads, and stops it before the lease ends.
 
-use std::error::Error;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use health_core::integration::{catch_panic, error_chain};
+use health_core::integration::{TaskOutput, catch_panic, error_chain};
 use tokio::sync::{RwLock, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::clock::Clock;
 use crate::election::Term;
-
-/// What the job of a leader returns: `()`, or a `Result` with any error.
-pub trait JobOutput {
-    #[doc(hidden)]
-    fn into_result(self) -> Result<(), String>;
-}
-
-impl JobOutput for () {
-    fn into_result(self) -> Result<(), String> {
-        Ok(())
-    }
-}
-
-impl<T, E: Into<Box<dyn Error + Send + Sync>>> JobOutput for Result<T, E> {
-    fn into_result(self) -> Result<(), String> {
-        self.map(drop).map_err(|error| error_chain(&*error.into()))
-    }
-}
-
-impl JobOutput for Never {
-    fn into_result(self) -> Result<(), String> {
-        self
-    }
-}
-
-/// The type of an endless loop, which stable Rust can name only as a return type.
-type Never = <fn() -> ! as Function>::Output;
-
-#[allow(unreachable_pub, reason = "a public impl names it")]
-pub trait Function {
-    type Output;
-}
-
-impl<T> Function for fn() -> T {
-    type Output = T;
-}
 
 /// What happened to a job.
 pub(crate) enum JobEvent {
@@ -126,7 +89,7 @@ impl TermPublisher {
     ) -> (Leadership, impl Future<Output = ()> + use<F, P, D>)
     where
         F: FnMut(u64) -> P,
-        P: Future<Output = Result<(), String>>,
+        P: Future<Output: TaskOutput>,
         D: Fn(JobEvent),
     {
         let (sender, epoch) = watch::channel(None);
@@ -135,10 +98,10 @@ impl TermPublisher {
             move |epoch| {
                 let (prepare, sender) = (prepare(epoch), sender.clone());
                 async move {
-                    prepare.await?;
+                    prepare.await.into_result()?;
                     sender.send_replace(Some(epoch));
                     let _end = TermGuard(sender);
-                    pending::<Result<(), String>>().await
+                    pending::<Result<(), Box<dyn std::error::Error + Send + Sync>>>().await
                 }
             },
             notify,
@@ -191,12 +154,17 @@ impl Leadership {
     /// Runs `work` once in each term, and drops it before the term ends.
     pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, notify: impl Fn(JobEvent))
     where
-        W: Future<Output: JobOutput>,
+        W: Future<Output: TaskOutput>,
     {
         while let Some(epoch) = self.next_term().await {
             let working = self.lease.working.read().await;
             let ended = self.clone().ended(epoch);
-            let work = async { work(epoch).await.into_result() };
+            let work = async {
+                work(epoch)
+                    .await
+                    .into_result()
+                    .map_err(|error| error_chain(&*error))
+            };
             // Within `catch_panic`, as dropping the work may panic too.
             let result = catch_panic(|| async {
                 tokio::select! {

@@ -117,8 +117,8 @@ pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
 pub use discovery::{Discovery, DiscoveryError};
 pub use event::ClusterEvent;
+pub use health_core::integration::TaskOutput;
 pub use incident::Incident;
-pub use leadership::JobOutput;
 #[cfg(feature = "mdns")]
 pub use mdns::Mdns;
 pub use member::Member;

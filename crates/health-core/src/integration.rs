@@ -6,6 +6,7 @@
 pub mod duration;
 mod exclusion;
 mod requests;
+mod task;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -20,6 +21,7 @@ pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::integration::requests::{RequestGuard, requests_finished};
+pub use crate::integration::task::TaskOutput;
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};

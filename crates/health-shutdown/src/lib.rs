@@ -98,6 +98,7 @@ pub use builder::ShutdownBuilder;
 #[cfg(feature = "deserialize")]
 pub use config::ShutdownConfig;
 pub use error::Error;
+pub use health_core::integration::TaskOutput;
 pub use health_core::model::Phase;
 #[cfg(feature = "process")]
 pub use process::ChildProcess;
@@ -106,7 +107,7 @@ pub use report::{
 };
 pub use server::StopSignal;
 pub use shutdown::Shutdown;
-pub use step::{Step, StepContext, StepOutput, TaskOutput};
+pub use step::{Step, StepContext, StepOutput};
 pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;
 pub use worker::Worker;

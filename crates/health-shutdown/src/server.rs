@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use health_core::integration::TaskOutput;
 use health_core::integration::catch_panic;
 use health_core::model::Phase;
 use tokio::runtime::Handle;
@@ -13,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::report::Reason;
 use crate::state::Inner;
-use crate::step::{Step, TaskOutput};
+use crate::step::Step;
 
 const SIGNAL_IGNORED: &str = "a server ignores `stop`, so a shutdown will lose requests; \
                               pass `stop` to its graceful shutdown, or use `serve_actix` for actix-web";

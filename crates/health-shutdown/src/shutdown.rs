@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::TaskOutput;
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 
@@ -11,7 +12,7 @@ use crate::report::{Reason, ShutdownReport};
 use crate::run;
 use crate::server::{self, StopSignal};
 use crate::state::Inner;
-use crate::step::{Step, TaskOutput};
+use crate::step::Step;
 use crate::triggers::supervisor;
 use crate::worker::Worker;
 

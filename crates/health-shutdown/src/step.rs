@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use health_core::integration::TaskOutput;
 use health_core::integration::truncate;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
@@ -213,41 +214,5 @@ impl StepOutput for () {
 impl StepOutput for Result<(), StepError> {
     fn into_result(self) -> Result<(), StepError> {
         self
-    }
-}
-
-/// What a task, a server or a worker returns: `()`, or a `Result` whose error, of any type, is reported.
-pub trait TaskOutput {
-    #[doc(hidden)]
-    fn into_result(self) -> Result<(), StepError>;
-}
-
-impl TaskOutput for () {
-    fn into_result(self) -> Result<(), StepError> {
-        Ok(())
-    }
-}
-
-impl<T, E: Into<StepError>> TaskOutput for Result<T, E> {
-    fn into_result(self) -> Result<(), StepError> {
-        self.map(drop).map_err(Into::into)
-    }
-}
-
-/// An endless `loop` has the type `!`.
-impl TaskOutput for <fn() -> ! as never::Function>::Output {
-    fn into_result(self) -> Result<(), StepError> {
-        self
-    }
-}
-
-/// Stable Rust can name `!` only as the return type of a function.
-mod never {
-    pub trait Function {
-        type Output;
-    }
-
-    impl<T> Function for fn() -> T {
-        type Output = T;
     }
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, Builder};
 use std::time::Duration;
 
+use health_core::integration::TaskOutput;
 use health_core::integration::{catch_panic, error_chain};
 use health_core::model::Phase;
 use health_core::{Reporter, ReporterSpec};
@@ -21,7 +22,7 @@ use super::critical::await_permission;
 use crate::error::Error;
 use crate::report::Reason;
 use crate::state::{Inner, Workers};
-use crate::step::{Step, TaskOutput};
+use crate::step::Step;
 use crate::worker::{HangDetector, Worker};
 
 /// Requests in flight may still need the workers, and later steps flush what the workers wrote.
