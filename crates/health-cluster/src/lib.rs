@@ -76,6 +76,7 @@
 //! - `mdns`: `Mdns`, which finds them by multicast DNS.
 //! - `recovery`: `Cluster::recover` and `Cluster::serve_agent`, which respond to errors, exhausted resources and slow
 //!   responses.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "admin")]
 mod admin;

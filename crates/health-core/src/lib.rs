@@ -50,6 +50,7 @@
 //!
 //! The feature `testing` adds a check whose result a test sets. The feature `deserialize` reads a [`CheckConfig`] from
 //! the service's configuration.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
 mod clock;

@@ -5,6 +5,7 @@
 //! Building `etcd-client` needs `protoc` and its standard imports (Debian: `protobuf-compiler` and
 //! `libprotobuf-dev`). For TLS enable `tls-ring` or `tls-aws-lc` of the crate `etcd-client` in the
 //! service.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod channel;
 mod check;

@@ -64,6 +64,7 @@
 //! readinessProbe: { grpc: { port: 50052 } }
 //! livenessProbe: { grpc: { port: 50052, service: liveness } } # without `service` it would be readiness
 //! ```
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod messages;
 mod methods;

@@ -98,6 +98,7 @@
 //! | `server` | [`HealthServer`]: a dedicated port or Unix socket, without a web framework | `hyper` (http1, server), `hyper-util`, `socket2` |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "actix")]
 pub mod actix;

@@ -30,6 +30,7 @@
 //!
 //! - `latest` (default): selects the latest API version of `k8s-openapi`, which needs exactly one. Disable it if the
 //!   service selects another one. This crate sends the same requests with each version.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod client;
 mod discovery;

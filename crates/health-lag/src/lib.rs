@@ -117,6 +117,7 @@
 //! - After the process was suspended, followers have no data until their next sample.
 //! - If a source reads the position of the leader before that of the follower, the follower may seem to
 //!   be ahead.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod alerts;
 mod breach;

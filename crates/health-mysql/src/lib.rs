@@ -19,6 +19,7 @@
 //! service.
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;
 mod check;

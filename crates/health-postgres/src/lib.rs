@@ -23,6 +23,7 @@
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`. The store of a
 //! cluster is `PostgresStore`, behind the feature `cluster`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
 mod connection;

@@ -22,6 +22,7 @@
 //! Connections of its own resolve names on a separate thread, at most one at a time: a name server that
 //! hangs delays neither the runtime nor its end. With TLS, the subscriptions of `RedisPubSub` are
 //! resolved a second time by `redis` itself.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;
 mod check;

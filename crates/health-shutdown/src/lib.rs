@@ -64,6 +64,7 @@
 //! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
 //! - `process`: `Step::process`, which stops a child process
 //! - `systemd`: `ShutdownBuilder::systemd`
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "actix")]
 mod actix;

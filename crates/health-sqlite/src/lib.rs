@@ -13,6 +13,7 @@
 //! Files are read and written on threads of `sqlx`, one for each connection, so a disk that hangs
 //! does not block the runtime. SQLite itself is compiled with this crate. If the service also uses
 //! `rusqlite`, both must depend on the same version of `libsqlite3-sys`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
 mod error;

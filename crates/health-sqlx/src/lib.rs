@@ -2,6 +2,7 @@
 //! `health-postgres` and `health-sqlite`.
 //!
 //! A service uses those crates. This one is separate from `health-checks` so that only they build `sqlx`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(clippy::duplicate_mod, reason = "one source for two versions of sqlx")]
 
 #[cfg(feature = "v08")]
