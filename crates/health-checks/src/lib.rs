@@ -56,7 +56,6 @@
 //!
 //! Percentages are rounded down, so that 99.99 % does not read as 100 %.
 #![cfg_attr(docsrs, feature(doc_cfg))]
-
 // With only some of the features, parts of the shared modules are unused.
 #![cfg_attr(
     not(all(

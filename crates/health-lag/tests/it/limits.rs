@@ -71,7 +71,7 @@ fn a_configuration_is_validated() {
         );
     }
     for (json, words) in [
-        (r#"{"warnign": "5s"}"#, "unknown field"),
+        (r#"{"warn": "5s"}"#, "unknown field"),
         (r#"{"followers": {"a": {"delay": "5s"}}}"#, "unknown field"),
         (r#"{"warning": 5}"#, "with a unit"),
         (r#"{"warning": "1m"}"#, "not below"),
