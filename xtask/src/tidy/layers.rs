@@ -69,7 +69,9 @@ fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
     let allowed = match (package.name.as_str(), on) {
         (TESTKIT, on) => layer(on) < 2,
         (_, TESTKIT) => dependency.kind == "dev",
-        (name, on) => layer(on) < layer(name),
+        // Enables a feature for the tests of the crate.
+(name, on) if name == on => dependency.kind == "dev",
+(name, on) => layer(on) < layer(name),
     };
     (!allowed).then_some("a crate depends on lower layers only; see docs/ARCHITECTURE.md")
 }
