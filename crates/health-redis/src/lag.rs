@@ -237,7 +237,7 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
 async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
     let info = info(source, "replication");
     let info = within(server::now() + TIMEOUT, Stage::Query, info).await;
-    info.flatten().map_err(source_error)
+    info.map_err(source_error)?.map_err(source_error)
 }
 
 /// Whether the server continues the stream of another replication id, as a promoted replica does.

@@ -70,8 +70,8 @@ fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
         (TESTKIT, on) => layer(on) < 2,
         (_, TESTKIT) => dependency.kind == "dev",
         // Enables a feature for the tests of the crate.
-(name, on) if name == on => dependency.kind == "dev",
-(name, on) => layer(on) < layer(name),
+        (name, on) if name == on => dependency.kind == "dev",
+        (name, on) => layer(on) < layer(name),
     };
     (!allowed).then_some("a crate depends on lower layers only; see docs/ARCHITECTURE.md")
 }
