@@ -1,4 +1,5 @@
 //! Flags and output of the programs `node` and `lag_replay`.
+#![allow(clippy::missing_errors_doc, reason = "the crate is not published")]
 
 pub mod shutdown_flags;
 

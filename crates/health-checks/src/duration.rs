@@ -86,7 +86,7 @@ mod tests {
             ),
             (
                 Duration::MAX,
-                Duration::ZERO..=Duration::from_mins(1),
+                Duration::ZERO..=Duration::from_secs(60),
                 Some(
                     "x: a latency cannot be more than a century; give at least 0 ms, at most 60 s",
                 ),

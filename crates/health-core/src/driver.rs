@@ -199,8 +199,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn displayed_times_follow_a_clock_that_is_set_back() {
-        const AHEAD: Duration = Duration::from_hours(1);
-        const MINUTE: Duration = Duration::from_mins(1);
+        const AHEAD: Duration = Duration::from_secs(3_600);
+        const MINUTE: Duration = Duration::from_secs(60);
         let health = Health::new();
         for (name, interval) in [("quick", 1), ("slow", 86_400)] {
             let check = check_fn(name, |_| async {}).interval(Duration::from_secs(interval));

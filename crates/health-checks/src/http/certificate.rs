@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn days_are_rounded_down() {
-        let now = SystemTime::UNIX_EPOCH + Duration::from_hours(2400);
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(2400 * 3_600);
         for (seconds, days) in [
             (86_400 * 103, 3.0),
             (86_400 * 103 - 1, 2.9),

@@ -275,7 +275,7 @@ mod tests {
             assert_eq!(outcome.details()["not_after"], "2031-02-03T00:00:00Z");
         }
         let (certificate, now) = certificate_for(0);
-        let outcome = check.outcome(&certificate, now + Duration::from_hours(36));
+        let outcome = check.outcome(&certificate, now + Duration::from_secs(36 * 3_600));
         assert_eq!(
             outcome.message(),
             "certificate x.example:443 expired 1.5 days ago; renew it"

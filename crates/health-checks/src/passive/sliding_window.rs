@@ -125,7 +125,7 @@ fn within(bucket: u64, now: u64) -> bool {
 mod tests {
     use super::*;
 
-    const WINDOW: Duration = Duration::from_mins(1);
+    const WINDOW: Duration = Duration::from_secs(60);
 
     fn counts(window: &SlidingWindow, at: u64) -> (u64, u64) {
         let counts = window.counts(Duration::from_secs(at));

@@ -281,10 +281,10 @@ health_core::registration_options!(FileAgeCheck);
 mod tests {
     use super::*;
 
-    const HOUR: Duration = Duration::from_hours(1);
+    const HOUR: Duration = Duration::from_secs(3_600);
 
     fn now() -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_hours(500_000)
+        SystemTime::UNIX_EPOCH + Duration::from_secs(500_000 * 3_600)
     }
 
     fn file(modified: SystemTime, size_bytes: u64) -> FileInfo {

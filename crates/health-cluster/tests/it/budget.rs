@@ -122,7 +122,7 @@ async fn an_isolated_replica_stays_ready() {
     let [a, ..] = &replicas;
     store.set(Fault::Unavailable);
     a.set_fails(true);
-    sleep(Duration::from_mins(2)).await;
+    sleep(Duration::from_secs(2 * 60)).await;
     assert_eq!(ready(&replicas), [true, true, true]);
     let reason = a.health.check("db").unwrap().reason().into_owned();
     assert!(
@@ -134,7 +134,7 @@ async fn an_isolated_replica_stays_ready() {
     assert_eq!(ready(&replicas), [false, true, true]);
     // An outage of the store does not make an unready replica ready.
     store.set(Fault::Unavailable);
-    sleep(Duration::from_mins(11)).await;
+    sleep(Duration::from_secs(11 * 60)).await;
     assert_eq!(ready(&replicas), [false, true, true]);
 }
 

@@ -168,7 +168,7 @@ async fn members_show_their_health_until_they_are_gone() {
 
     // `b` crashes.
     crate::crash(&failing).await;
-    sleep(Duration::from_mins(1)).await;
+    sleep(Duration::from_secs(60)).await;
     let healthy = ("a".to_owned(), CheckStatus::Healthy, true);
     let silent = ("b".to_owned(), CheckStatus::Unknown, false);
     assert_eq!(list(&cluster), [healthy.clone(), silent]);

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{join, wait_for_leadership};
 
-const MINUTE: Duration = Duration::from_mins(1);
+const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::test(start_paused = true)]
 async fn the_leader_acts_once_per_cooldown_across_a_failover() {

@@ -31,7 +31,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         store.set(fault);
         crate::crash(crashed).await;
         // After this time the leader deletes the record of the crashed member.
-        sleep(Duration::from_mins(11)).await;
+        sleep(Duration::from_secs(11 * 60)).await;
         db.set_unhealthy("no route");
         sleep(Duration::from_secs(5)).await;
         assert_eq!(leader.check("db").unwrap().reason(), reason);
@@ -43,7 +43,7 @@ async fn a_refusal_is_named_and_the_member_backs_off() {
     let (store, health) = (FaultyStore::default(), node("a"));
     store.set(Fault::RefusesWrites);
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
-    sleep(Duration::from_mins(1)).await;
+    sleep(Duration::from_secs(60)).await;
     assert_eq!(
         health.check("cluster").unwrap().message,
         "the store fails: permission denied"

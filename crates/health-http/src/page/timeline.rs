@@ -189,7 +189,7 @@ mod tests {
         let timeline = Timeline::default();
         let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
         for (ahead, outcome) in [
-            (Duration::from_hours(1), Outcome::degraded("before")),
+            (Duration::from_secs(3_600), Outcome::degraded("before")),
             (Duration::ZERO, Outcome::unhealthy("after")),
         ] {
             queue.report(outcome);

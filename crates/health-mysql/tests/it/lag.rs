@@ -1,6 +1,6 @@
 //! The lag of a replica: by GTID with its primary and without, by files, and by a heartbeat.
 
-use health_lag::{LagSource, Sample};
+use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
 use health_testkit::lag::{HANGS, Polled};

@@ -90,7 +90,7 @@ impl DedicatedConnection {
         let mut session = slot.acquire(&self.connector, Target::Writable).await?;
         slot.busy.spawn(async move {
             let response = within(server::now() + limit, Stage::Query, session.send(&sql)).await;
-            (session, response.flatten())
+            (session, response.and_then(|result| result))
         });
         let (session, response) = joined(slot.busy.join_next().await)?;
         slot.release(session, Target::Writable, &response);

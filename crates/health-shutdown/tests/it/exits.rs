@@ -12,7 +12,7 @@ use crate::secs;
 
 const CHILD: &str = "SHUTDOWN_TEST_CHILD";
 /// Longer than any test.
-const LONG: Duration = Duration::from_hours(1);
+const LONG: Duration = Duration::from_secs(3_600);
 
 /// Runs `main` in a child process. Checks its exit code, and that stderr and the termination log contain `text`.
 fn assert_exit(

@@ -78,7 +78,7 @@ async fn a_critical_failure_is_logged_with_what_follows_from_it() {
         db.set_unhealthy("refused");
         tokio::time::sleep(secs(8)).await;
         let line = loop {
-            let line = lines.recv_timeout(Duration::from_mins(1)).unwrap();
+            let line = lines.recv_timeout(Duration::from_secs(60)).unwrap();
             if line.contains(start) {
                 break line;
             }
@@ -139,7 +139,7 @@ async fn a_subscriber_that_blocks_delays_nothing() {
 fn read_until(lines: &Receiver<String>, last: &str) -> String {
     let mut log = String::new();
     while !log.contains(last) {
-        log += &lines.recv_timeout(Duration::from_mins(1)).unwrap();
+        log += &lines.recv_timeout(Duration::from_secs(60)).unwrap();
     }
     log
 }

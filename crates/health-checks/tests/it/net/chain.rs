@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use super::{assert_healthy, assert_unhealthy, detail, nginx, run_once};
 use crate::authority::Identity;
 
-const DAY: Duration = Duration::from_hours(24);
+const DAY: Duration = Duration::from_secs(24 * 3_600);
 const OK: &str = "location / { return 200 ok; }";
 
 /// The subject or the issuer of certificates.
@@ -38,7 +38,7 @@ impl Party {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         }
         // An hour more, so that the days stay whole during a test.
-        let now = SystemTime::now() + Duration::from_hours(1);
+        let now = SystemTime::now() + Duration::from_secs(3_600);
         let at = |days: i32| match u32::try_from(days) {
             Ok(days) => now + DAY * days,
             Err(_) => now - DAY * days.unsigned_abs(),

@@ -130,7 +130,7 @@ fn defaults_can_be_overridden() {
     let registration: Registration = script("true").into();
     let spec = registration.spec();
     assert_eq!(spec.name, "command");
-    assert_eq!(spec.interval, Duration::from_mins(1));
+    assert_eq!(spec.interval, Duration::from_secs(60));
     assert_eq!(spec.timeout, Duration::from_secs(10));
     let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval, Duration::from_secs(1));

@@ -10,7 +10,7 @@ use health_core::CheckStatus;
 use crate::harness::Monitored;
 use crate::support::detail;
 
-const HOUR: Duration = Duration::from_hours(1);
+const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Writes a file with this time of modification.
 fn write(path: &Path, modified: SystemTime) {

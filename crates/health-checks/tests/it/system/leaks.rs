@@ -18,7 +18,7 @@ fn all() -> Vec<Registration> {
         DiskCheck::new("/dev/shm").unwrap().into(),
         CpuLoadCheck::new().limits(1e5, 1e5).unwrap().into(),
         DescriptorCheck::new().into(),
-        FileAgeCheck::newest_in("/etc", Duration::from_hours(100_000))
+        FileAgeCheck::newest_in("/etc", Duration::from_secs(100_000 * 3_600))
             .unwrap()
             .into(),
     ];

@@ -22,7 +22,7 @@ fn defaults_can_be_overridden() {
     for (registration, name) in [(&memory, "memory"), (&disk, "disk-root")] {
         let spec = registration.spec();
         assert_eq!(spec.name, name);
-        assert_eq!(spec.interval, Duration::from_mins(1));
+        assert_eq!(spec.interval, Duration::from_secs(60));
         assert_eq!(spec.timeout, Duration::from_secs(5));
     }
 }

@@ -14,8 +14,8 @@ use crate::support::block_on;
 /// answer.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Far more than a busy machine takes to answer.
-const DEGRADED: Duration = Duration::from_mins(1);
-const UNHEALTHY: Duration = Duration::from_mins(30);
+const DEGRADED: Duration = Duration::from_secs(60);
+const UNHEALTHY: Duration = Duration::from_secs(30 * 60);
 
 fn drift(servers: &[FakeNtpServer]) -> Registration {
     NtpDriftCheck::new(servers.iter().map(|server| server.address.to_string()))
@@ -155,11 +155,14 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
 async fn after_a_kiss_of_death_the_server_is_not_queried() {
     let servers = start(&[Reply::Kiss(*b"RATE")]);
     let check = drift(&servers)
-        .interval(Duration::from_hours(1000))
+        .interval(Duration::from_secs(1000 * 3_600))
         .jitter(Duration::ZERO);
     let monitored = Monitored::start(check);
     monitored.run_now().await;
-    for (after, requests) in [(Duration::from_mins(59), 1), (Duration::from_mins(1), 2)] {
+    for (after, requests) in [
+        (Duration::from_secs(59 * 60), 1),
+        (Duration::from_secs(60), 2),
+    ] {
         pass(after).await;
         let state = monitored.run_now().await;
         assert_eq!(servers[0].requests(), requests, "{state:?}");
@@ -184,7 +187,7 @@ fn defaults_can_be_overridden() {
     let registration: Registration = NtpDriftCheck::new(["a"]).unwrap().into();
     let spec = registration.spec();
     assert_eq!(spec.name, "ntp-drift");
-    assert_eq!(spec.interval, Duration::from_mins(5));
+    assert_eq!(spec.interval, Duration::from_secs(5 * 60));
     assert_eq!(spec.timeout, Duration::from_secs(5));
     let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval, Duration::from_secs(15));

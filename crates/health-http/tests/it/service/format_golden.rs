@@ -14,7 +14,7 @@ use super::{format_names, get};
 use crate::stack::golden::{compare, laid_out, timeless};
 
 /// No check is due again within the test.
-const LONG: Duration = Duration::from_hours(1);
+const LONG: Duration = Duration::from_secs(3_600);
 
 /// A node with a check in every state, and with text that needs escaping.
 pub(super) struct Node {

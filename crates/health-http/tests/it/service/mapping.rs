@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::get;
 
 const PAGE: &str = include_str!("../../../../../docs/formats.md");
-const LONG: Duration = Duration::from_hours(100);
+const LONG: Duration = Duration::from_secs(100 * 3_600);
 
 /// The cells of each row of the table under that line, without their marks.
 fn rows(title: &str) -> Vec<Vec<String>> {
@@ -68,7 +68,7 @@ async fn node() -> (Health, Vec<Reporter>) {
     ] {
         health.run_now(name).await.unwrap();
     }
-    tokio::time::advance(Duration::from_mins(1)).await;
+    tokio::time::advance(Duration::from_secs(60)).await;
     (health, vec![silent, leaving, beating])
 }
 

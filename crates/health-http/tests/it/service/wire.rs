@@ -73,7 +73,7 @@ async fn the_native_report_has_every_field_with_its_type() {
         }))
         .unwrap();
     health
-        .register(check_fn("later", |_| async { true }).initial_delay(Duration::from_mins(1)))
+        .register(check_fn("later", |_| async { true }).initial_delay(Duration::from_secs(60)))
         .unwrap();
     health.start().unwrap();
     health.run_now("db").await.unwrap();

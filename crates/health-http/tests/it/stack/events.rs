@@ -23,7 +23,7 @@ impl Reader {
 
     fn new(mut socket: TcpStream) -> Self {
         socket
-            .set_read_timeout(Some(Duration::from_mins(1)))
+            .set_read_timeout(Some(Duration::from_secs(60)))
             .unwrap();
         socket
             .write_all(b"GET /health/events HTTP/1.1\r\nhost: node\r\n\r\n")
@@ -62,7 +62,7 @@ fn closing_ends_the_streams_cleanly_and_at_once() {
         let runtime = runtime(1);
         let health = Health::new();
         // If the streams ended only at this deadline, the test would hang.
-        let limits = Limits::default().close_deadline(Duration::from_hours(1));
+        let limits = Limits::default().close_deadline(Duration::from_secs(3_600));
         let (server, address) = serve(&runtime, &health, placement, limits);
         let mut readers: Vec<_> = (0..20).map(|_| Reader::open(address)).collect();
         for reader in &mut readers {

@@ -13,7 +13,7 @@ use super::node::{Placement, runtime, serve};
 use crate::client::get;
 
 /// No check is due again within the test.
-const LONG: Duration = Duration::from_hours(1);
+const LONG: Duration = Duration::from_secs(3_600);
 
 #[test]
 fn native_responses_match_the_golden_files() {

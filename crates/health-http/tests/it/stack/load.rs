@@ -18,7 +18,7 @@ const CLIENTS: usize = 4;
 const KEEP_ALIVE: usize = 80;
 const FRESH: usize = 24;
 /// No check is due again within the test.
-const LONG: Duration = Duration::from_hours(1);
+const LONG: Duration = Duration::from_secs(3_600);
 
 const PATHS: [&str; 8] = [
     "/ready",

@@ -128,7 +128,7 @@ fn a_stall_is_reported_while_the_log_blocks() {
 /// The stall detector runs on, but does not renew the results of checks.
 #[test]
 fn results_of_checks_expire_while_the_runtime_is_blocked() {
-    let long = Duration::from_hours(1);
+    let long = Duration::from_secs(3_600);
     let stall = StallLimits::default().readiness(long).liveness(long);
     let runtime = runtime(WORKERS);
     let health = Health::new();

@@ -19,7 +19,7 @@ use crate::client::Client;
 /// A timeout that is long enough for a well-behaved client on a busy machine.
 pub(crate) const SHORT: Duration = Duration::from_millis(300);
 /// A timeout that no test reaches.
-pub(crate) const LONG: Duration = Duration::from_hours(1);
+pub(crate) const LONG: Duration = Duration::from_secs(3_600);
 
 /// Larger than what the sockets of both ends buffer.
 pub(crate) const BIG: usize = 16 << 20;
