@@ -1,6 +1,5 @@
 # Prometheus in Kubernetes: scrapes the pods of kubernetes.yaml. Use it instead of the job `health` in prometheus.yml.
-# The service account of Prometheus needs permission to get, list and watch pods.
-# Not tested in a cluster: the tests use static targets with the documented labels of the service discovery.
+# Prometheus needs the ClusterRole in prometheus.rbac.yaml. Debian's build lacks this service discovery.
 
 global:
   scrape_interval: 15s

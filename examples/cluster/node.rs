@@ -10,7 +10,7 @@ use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, JoinError};
 use health_core::{Health, Registration, check_fn, check_fn_with_state, model::Budget};
 use health_http::{HealthService, admin::AdminServer, axum::ConnectionCloseLayer};
-use health_postgres::PostgresStore;
+use health_postgres::{PostgresCheck, PostgresStore};
 use health_shutdown::{CriticalPolicy, Shutdown};
 use health_sqlite::SqliteStore;
 use tokio::net::TcpListener;
@@ -61,6 +61,9 @@ pub(crate) struct Flags {
     /// A check that fails while PATH is missing; may be repeated
     #[arg(long, value_name = "NAME=PATH[:critical[:budget]]")]
     file_check: Vec<String>,
+    /// Check the PostgreSQL server of the variable `DATABASE_URL`: critical, with the budget
+    #[arg(long)]
+    check_database: bool,
     /// End when a critical check has failed for this long, one replica after the other
     #[arg(long, value_parser = humantime::parse_duration)]
     restart_after: Option<Duration>,
@@ -142,6 +145,11 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     }
     for text in &flags.file_check {
         health.register(file_check(text, cluster.budget(flags.budget))?)?;
+    }
+    if flags.check_database {
+        let url = std::env::var("DATABASE_URL").or(Err("--check-database: set DATABASE_URL"))?;
+        let check = PostgresCheck::connect(&url)?.critical();
+        health.register(check.within(cluster.budget(flags.budget)))?;
     }
     if let Some((address, operators)) = flags.admin.zip(flags.operators) {
         let mut admin = AdminServer::new(&health, operators);

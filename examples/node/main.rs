@@ -79,6 +79,9 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     }
     let server = bind(flags, &health)?.serve()?;
     worker::start(&health)?;
+    if let Some(time) = flags.job_time {
+        shutdown.spawn_worker("ingest", worker::JOB_TIMEOUT, |it| worker::ingest(it, time))?;
+    }
     print(addresses(&server));
     shutdown.add_step(
         Phase::Final,

@@ -1,10 +1,12 @@
-//! A part of the node that reports its own health. Its work is simulated.
+//! Simulated work: a task that reports its own health, and a supervised worker.
 
 use std::time::Duration;
 
 use health_core::{Error, Health, ReporterSpec};
+use health_shutdown::Worker;
 
 const INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the worker until the node stops.
 pub(crate) fn start(health: &Health) -> Result<(), Error> {
@@ -17,4 +19,11 @@ pub(crate) fn start(health: &Health) -> Result<(), Error> {
         }
     });
     Ok(())
+}
+
+/// Runs one job after the other.
+pub(crate) async fn ingest(mut worker: Worker, job_time: Duration) {
+    while worker.idle(tokio::task::yield_now()).await.is_some() {
+        tokio::time::sleep(job_time).await;
+    }
 }

@@ -58,12 +58,15 @@ pub(crate) const BUILD: &[&Need] = &[
     },
 ];
 
+/// The PostgreSQL server.
+pub(crate) const POSTGRES: Need = server(
+    "postgresql",
+    &["sh", "-c", "ls /usr/lib/postgresql/*/bin/postgres"],
+);
+
 /// The servers and clients that tests start.
 pub(crate) const PEERS: &[&Need] = &[
-    &server(
-        "postgresql",
-        &["sh", "-c", "ls /usr/lib/postgresql/*/bin/postgres"],
-    ),
+    &POSTGRES,
     &server("pgbouncer", &["pgbouncer", "--version"]),
     &server("redis-server", &["redis-server", "--version"]),
     &server("mariadb-server", &["mariadbd", "--version"]),

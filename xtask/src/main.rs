@@ -11,6 +11,7 @@ mod debian;
 mod fix;
 mod fuzz;
 mod http;
+mod kubernetes;
 mod release;
 mod simulate;
 mod soak;
@@ -40,6 +41,8 @@ enum Task {
         #[arg(allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Test the Kubernetes manifests with real pods; needs root
+    Kubernetes(kubernetes::Options),
     /// Run the long tests: leaks, mutated requests, random schedules, fuzzing
     Soak,
     /// Test the engine with random schedules, or repeat one
@@ -65,6 +68,7 @@ fn run(task: Task) -> Result<()> {
         Task::Bench { arguments } => {
             Ok(cmd!(sh, "cargo run --release -p health-bench -- {arguments...}").run()?)
         }
+        Task::Kubernetes(options) => kubernetes::run(sh, &options),
         Task::Soak => soak::run(sh),
         Task::Simulate(options) => simulate::run(sh, &options),
         Task::ReleaseCheck(options) => release::run(sh, &options),

@@ -1,0 +1,68 @@
+//! Sends requests to a Service, and counts those that are lost.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+
+use crate::http::Client;
+
+/// Stands in for the application's routes: it responds with 200 for as long as the server runs.
+pub(super) const PATH: &str = "/live";
+
+/// The result of each request.
+pub(super) struct Requests(Vec<Result<()>>);
+
+/// Runs `action` under load. Four clients keep their connections alive, and four connect for each request.
+pub(super) fn during(service: SocketAddr, action: impl FnOnce() -> Result<()>) -> Result<Requests> {
+    let (results, received) = mpsc::channel();
+    thread::scope(move |scope| {
+        // Dropping it stops the clients, also in a panic.
+        let running = Arc::new(());
+        for keep_alive in [true, false].repeat(4) {
+            let (results, running) = (results.clone(), Arc::downgrade(&running));
+            scope.spawn(move || {
+                let mut client = Client::new(service);
+                while running.strong_count() > 0 && results.send(client.get(PATH)).is_ok() {
+                    if !keep_alive {
+                        client = Client::new(service);
+                    }
+                    thread::sleep(Duration::from_millis(20));
+                }
+            });
+        }
+        action()
+    })?;
+    Ok(Requests(received.iter().collect()))
+}
+
+impl Requests {
+    pub(super) fn expect_no_loss(&self) -> Result<()> {
+        println!("{self}");
+        ensure!(
+            !self.0.is_empty() && self.0.iter().all(Result::is_ok),
+            "{self}"
+        );
+        Ok(())
+    }
+
+    pub(super) fn expect_loss(&self) -> Result<()> {
+        println!("{self}");
+        ensure!(
+            self.0.iter().any(Result::is_err),
+            "the control lost nothing"
+        );
+        Ok(())
+    }
+}
+
+impl fmt::Display for Requests {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lost: Vec<_> = self.0.iter().filter_map(|it| it.as_ref().err()).collect();
+        write!(f, "lost {} of {} requests", lost.len(), self.0.len())?;
+        lost.first().map_or(Ok(()), |it| write!(f, "; first: {it}"))
+    }
+}
