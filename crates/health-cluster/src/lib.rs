@@ -1,8 +1,9 @@
 //! The replicas of a service choose a leader, know each other's health, and do not all become unready at once.
-//! They coordinate through a database that the service already has.
+//! They coordinate through a database that the service already has, or through Kubernetes Leases.
 //!
 //! - **One replica does a job**, such as a scheduler or a nightly import: [`Cluster::while_leader`]. If it
 //!   crashes, another one takes over after a lease, usually 3 s; if it shuts down, usually within 100 ms.
+//!   On Kubernetes Leases these times are about 17 s and 2 s.
 //! - **Every replica knows the others**: which are there, which are ready, and what fails:
 //!   [`Cluster::members`], and `/health/cluster` of `health-http`.
 //! - **A shared outage does not make all replicas unready.** If one replica loses its database, it becomes unready.
@@ -60,13 +61,15 @@
 //!
 //! # Metrics
 //!
-//! | gauge | meaning |
+//! | metric | meaning |
 //! |---|---|
 //! | `health_cluster_members{status}` | members by status; `unknown` are silent or have never joined |
 //! | `health_cluster_ready_members` | members that are ready |
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
 //! | `health_cluster_epoch` | the epoch of the leader; 0 without one |
 //! | `health_cluster_incident_members{check}` | how many members an [`Incident`] names |
+//! | `health_cluster_failing_ratio{check}` | the share of the running members that fail a check with a recovery action |
+//! | `health_cluster_recoveries_total{check}` | recovery actions that this member has run |
 //!
 //! # Features
 //!

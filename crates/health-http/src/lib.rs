@@ -1,7 +1,8 @@
 //! Serves health over HTTP to orchestrators, load balancers, Prometheus and people.
 //!
 //! In an axum application, `.merge(health_http::axum::router(&health))` adds it to the application's
-//! own port: see [`axum`](mod@axum). On a dedicated port, with the feature `server`:
+//! own port: see [`axum`](mod@axum). For actix-web, see the module `actix`.
+//! On a dedicated port, with the feature `server`:
 //!
 //! ```
 //! use health_core::{Health, check_fn};

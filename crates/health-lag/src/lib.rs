@@ -1,4 +1,4 @@
-//! Replication lag: levels, conditions, forecasts and alerts.
+//! Replication lag: levels, forecasts, alerts, a write throttle and read routing.
 //!
 //! ```
 //! use std::time::Duration;

@@ -19,8 +19,8 @@ use crate::jetstream;
 /// Unhealthy if the message does not arrive, degraded in lame duck mode. A client of the check's
 /// own notices that mode at once, one of the service only if it connects while the mode is on. The
 /// user must be allowed to publish and subscribe to its inboxes (`_INBOX.>`), as for requests;
-/// otherwise the message does not arrive in time. Registered as `nats`: non-critical, a shared
-/// dependency, every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2
+/// otherwise the message does not arrive in time. Registered as `nats`: non-critical,
+/// every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2
 /// successes. Its details are `latency_ms` (until the message arrived; absent if it did not),
 /// `version` and `lame_duck`.
 ///

@@ -1,6 +1,6 @@
 //! Health checks of NATS: a server delivers a message, and is not about to shut down.
 //!
-//! Streams and consumers of `JetStream` are not checked.
+//! [`NatsCheck::expect_jetstream`] also requires JetStream. Single streams and consumers are not checked.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

@@ -30,8 +30,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
 /// the server refuses is skipped, unless an option needs it.
 ///
-/// Registered as `redis`: non-critical, a shared
-/// dependency, every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2
+/// Registered as `redis`: non-critical, every 10 s, with a timeout of 10 s,
+/// unhealthy after 3 failures and healthy after 2
 /// successes. Its details are `latency_ms` (of the `PING`; absent if that was not answered), and, as
 /// far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
 /// `max_memory_bytes`, `used_memory_percent` and `eviction_policy`.

@@ -38,8 +38,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
 ///   nowhere. The path is shown, so put secrets into a header.
 ///
-/// Registered as `http`, every 10 s, with a total timeout of 10 s, as a shared
-/// dependency unless it is on loopback. Its details are `status_code`, `latency_ms`,
+/// Registered as `http`, every 10 s, with a total timeout of 10 s. Its details are `status_code`, `latency_ms`,
 /// `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`),
 /// `body_bytes`, and `body_truncated` and `redirects` if they apply.
 ///

@@ -30,7 +30,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// The check is not registered, or has an action already.
+    /// The check is not registered, or has an action already. [`Recovery::on_errors`] also requires that the node
+    /// measures its requests.
     pub fn recover(&self, recovery: Recovery) -> Result<(), RecoveryError> {
         let check = recovery.check.clone();
         if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {

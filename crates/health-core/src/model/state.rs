@@ -16,7 +16,6 @@ use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 ///
 /// `status` and `since` are those that are shown. `raw`, `cause`, `message`, `latency` and `at` belong to the latest
 /// result, also while a threshold still holds the status.
-// Not `non_exhaustive`: the native format and the page list every field, so that the compiler reports a new one.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct CheckState {
