@@ -173,8 +173,7 @@ pub struct StepReport {
     pub name: String,
     /// The phase in which the step runs.
     pub phase: Phase,
-    /// How the step ended; `None` before its end. `ending` in JSON.
-    #[serde(rename = "ending")]
+    /// How the step ended; `None` before its end.
     pub result: Option<StepResult>,
     /// How long the step took, or has taken so far; `None` before it runs.
     #[serde(rename = "elapsed_ms", serialize_with = "optional_millis")]
@@ -467,8 +466,8 @@ mod tests {
             concat!(
                 r#"{"reason":{"kind":"signal","detail":"SIGTERM"},"began":"1970-01-01T00:00:00.000Z","#,
                 r#""elapsed_ms":6240,"phase":"final","overran":false,"steps":["#,
-                r#"{"name":"queue","phase":"flush","ending":"done","elapsed_ms":340,"note":"9 of 9\nwritten","error":null},"#,
-                r#"{"name":"queue","phase":"flush","ending":null,"elapsed_ms":null,"note":null,"error":null}]}"#
+                r#"{"name":"queue","phase":"flush","result":"done","elapsed_ms":340,"note":"9 of 9\nwritten","error":null},"#,
+                r#"{"name":"queue","phase":"flush","result":null,"elapsed_ms":null,"note":null,"error":null}]}"#
             )
         );
     }

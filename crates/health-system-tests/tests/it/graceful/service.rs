@@ -246,6 +246,6 @@ impl End {
         let report = self.json();
         let steps = report["steps"].as_array().unwrap();
         let found = steps.iter().find(|step| step["name"] == name);
-        found.unwrap_or_else(|| panic!("{name}: {self:?}"))["ending"].to_string()
+        found.unwrap_or_else(|| panic!("{name}: {self:?}"))["result"].to_string()
     }
 }
