@@ -58,8 +58,8 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     build::run(
         build::cargo()
             .args(["build", "--release"])
-// A compiler cache would hide the cost.
-.env("RUSTC_WRAPPER", "")
+            // A compiler cache would hide the cost.
+            .env("RUSTC_WRAPPER", "")
             .env("CARGO_PROFILE_RELEASE_STRIP", "true")
             .env("CARGO_TARGET_DIR", "target")
             .current_dir(project),
