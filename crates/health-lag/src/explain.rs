@@ -181,6 +181,7 @@ pub(crate) fn alert(
         AlertKind::PredictedBreach => format!("will reach {}", DisplayDuration(status.critical)),
     };
     let over = match event {
+        AlertEvent::Resolved if kind == AlertKind::PredictedBreach => ", no longer a forecast",
         AlertEvent::Resolved => ", over",
         AlertEvent::Pending => ", not confirmed yet",
         AlertEvent::Firing | AlertEvent::Escalated => "",

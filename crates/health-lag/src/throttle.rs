@@ -191,7 +191,8 @@ impl Gate {
         let _turn = self.queue.lock().await;
         let monitor = &self.selection.monitor;
         let mut now = monitor.now();
-        let mut log_at = self.limit.checked_add(now + LOG_AFTER);
+        let log_at = self.limit.saturating_add(now + LOG_AFTER);
+        let mut has_logged = false;
         let interval = SLOWEST_POLL.min(self.limit / 20);
         wait_until(&monitor.shared, |lifecycle| {
             if matches!(lifecycle, Lifecycle::Stopping | Lifecycle::Stopped) {
@@ -201,13 +202,17 @@ impl Gate {
             now = monitor.now();
             let reason = self.try_admit(now)?;
             if let Some(reason) = &reason
-                && log_at.take_if(|at| *at <= now).is_some()
+                && now >= log_at
+                && !mem::replace(&mut has_logged, true)
             {
                 tracing::warn!(%reason, "writes are waiting for replication");
             }
             Ok(reason.is_none())
         })
         .await?;
+        if has_logged {
+            tracing::info!("writes are no longer waiting for replication");
+        }
         Ok(now)
     }
 

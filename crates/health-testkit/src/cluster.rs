@@ -1,6 +1,8 @@
 //! Conformance tests for the stores of `health-cluster`. Each server crate runs them against its
 //! store.
 
+#![cfg_attr(not(unix), allow(unused_imports, reason = "faults need signals"))]
+
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::sync::Arc;

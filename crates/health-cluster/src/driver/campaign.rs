@@ -29,6 +29,7 @@ pub(super) async fn run(
     let mut event = ElectionEvent::Due;
     let mut is_leaving = false;
     let mut audited_epoch = None;
+    let mut renewal_error: Option<String> = None;
     loop {
         let fitness = fitness(shared);
         let now = shared.clock.now();
@@ -49,6 +50,12 @@ pub(super) async fn run(
         let term = election.term(now);
         publish_leader(shared, election.leader(now), now);
         terms.publish(term);
+        if let Some(error) = renewal_error.take_if(|_| term.is_none()) {
+            tracing::warn!(
+                error,
+                "the lease could not be renewed; check the cluster's store"
+            );
+        }
         if let Some(term) = term
             && audited_epoch.replace(term.epoch) != Some(term.epoch)
         {
@@ -94,10 +101,15 @@ pub(super) async fn run(
             }
         };
         event = match result {
+            Ok(event @ ElectionEvent::Written(_)) => {
+                renewal_error = None;
+                event
+            }
             Ok(event) => event,
             Err(StoreError::Conflict) => ElectionEvent::Conflict,
             Err(error) => {
                 check.observe_failure(&error);
+                renewal_error = term.map(|_| shared.redaction.line(&error.to_string()));
                 ElectionEvent::Failed
             }
         };

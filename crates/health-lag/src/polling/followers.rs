@@ -180,7 +180,10 @@ impl PolledFollowers {
             && let Some((name, _)) = &promoted
             && let Some(known) = self.known.get_mut(name)
         {
-            tracing::info!(follower = known.follower.name(), "a follower was promoted");
+            tracing::warn!(
+                follower = known.follower.name(),
+                "a follower was promoted, and is no longer expected"
+            );
             match known.group.size {
                 0 | 1 => known.follower.unregister(),
                 _ => known.group.size -= 1,
