@@ -71,7 +71,9 @@ fn every_alert_has_its_series_and_labels() {
         directory.check("cache", ""),
     );
     let checks = ["--file-check", &critical, "--file-check", &other];
-    let node = Node::start(&checks);
+    // Only a polled source has `health_lag_source_up`.
+    let source = format!("--check=queue=redis://{}", free_address());
+    let node = Node::start(&[&checks[..], &[&source, "--apply-time=1s"]].concat());
     let store = format!("sqlite:{}", directory.path("cluster.db").display());
     let replicas = Replicas::start(&store, "5s");
     // A check that fails on several members is an incident.
