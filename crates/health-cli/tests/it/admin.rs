@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::{Health, Probe};
@@ -85,9 +84,9 @@ impl Node {
 
 async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
     let nodes = ["a", "b"].map(Node::new);
+    let mut clusters = Vec::new();
     for node in &nodes {
-        let builder = Cluster::builder(&node.health).interval(Duration::from_millis(400));
-        let cluster = builder
+        let cluster = Cluster::builder(&node.health)
             .audit_key([7; 16])
             .join(store().await)
             .await
@@ -96,7 +95,13 @@ async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
         cluster.config("limit", validate).await.unwrap();
         node.write("document", "7");
         until("a leader", || cluster.state().leader.is_some());
+        clusters.push(cluster);
     }
+    until("a leader and two ready members", || {
+        clusters.iter().map(Cluster::state).all(|state| {
+            state.leader.is_some() && state.members.iter().filter(|it| it.ready).count() == 2
+        })
+    });
     nodes
 }
 

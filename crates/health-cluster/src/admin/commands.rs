@@ -151,7 +151,8 @@ async fn find(shared: &Shared, name: &str) -> Result<MemberId, CommandError> {
     }
 }
 
-/// Reads the store, because the member list may not show the effect of the latest command yet.
+/// Reads the store, because the member list may not show the effect of the latest command yet. This member counts
+/// with its current state, which may be newer than its heartbeat.
 async fn live_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
     let heartbeats = shared
         .store
@@ -160,7 +161,9 @@ async fn live_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
         .map_err(store_failed)?;
     let members = heartbeats.into_iter().map(|it| it.member);
     Ok(members
+        .filter(|it| it.member_id() != shared.me)
         .filter(|it| !shared.lock().member_list.is_overdue(&it.member_id()))
+        .chain([shared.member()])
         .collect())
 }
 

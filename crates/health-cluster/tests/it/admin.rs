@@ -114,6 +114,18 @@ async fn simultaneous_maintenance_leaves_one_ready_member() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_receiver_counts_with_its_current_readiness() {
+    let (nodes, _) = cluster(2).await;
+    nodes[0].begin_maintenance("");
+    let error = take_out(&nodes[0], 1).await.unwrap_err();
+    assert!(error.contains("no ready member"), "{error}");
+
+    sleep(LEASE).await;
+    nodes[0].end_maintenance();
+    take_out(&nodes[0], 1).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn maintenance_expires_unless_it_was_replaced() {
     let (nodes, _) = cluster(2).await;
     for is_replaced in [false, true] {
