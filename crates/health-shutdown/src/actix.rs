@@ -28,8 +28,11 @@ impl Shutdown {
     /// use actix_web::{App, HttpServer};
     ///
     /// # async fn example(shutdown: health_shutdown::Shutdown) -> std::io::Result<()> {
-    /// let server = HttpServer::new(App::new).bind("127.0.0.1:8080")?;
-    /// let report = shutdown.serve_actix(server).await;
+    /// # struct HealthMiddleware;
+    /// # impl HealthMiddleware { fn new(_: &()) -> actix_web::middleware::Identity { Default::default() } }
+    /// # let health = ();
+    /// let server = HttpServer::new(move || App::new().wrap(HealthMiddleware::new(&health)));
+    /// let report = shutdown.serve_actix(server.bind("127.0.0.1:8080")?).await;
     /// # Ok(()) }
     /// ```
     pub async fn serve_actix(&self, server: impl ActixServer) -> ShutdownReport {
@@ -59,8 +62,8 @@ async fn run(mut server: Server, stop: StopSignal, health: Health) -> io::Result
     let drain = async {
         stop.await;
         // actix ends a worker's runtime as soon as that worker is idle. This breaks the pooled connections that
-        // the worker opened, which requests on other workers may be using. So all requests finish first.
-        handle.pause().await;
+        // the worker opened, which requests on other workers may be using. So those requests finish first.
+        // Late connections are served meanwhile: `pause` would leave them in the backlog, to be reset.
         requests_finished(&health).await;
         handle.stop(true).await;
     };

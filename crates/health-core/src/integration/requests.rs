@@ -8,19 +8,22 @@ use crate::health::Health;
 #[derive(Debug)]
 #[must_use = "dropping the guard finishes the request"]
 pub struct RequestGuard {
-    _receiver: watch::Receiver<()>,
+    _receiver: Option<watch::Receiver<()>>,
 }
 
 impl RequestGuard {
-    /// Begins a request on this node.
+    /// Begins a request on this node. After [`Health::close_streams`] it is not counted, so that overlapping requests
+    /// cannot prolong the wait.
     pub fn new(health: &Health) -> Self {
+        let shared = health.shared();
+        let is_late = *shared.streams_closed.borrow();
         Self {
-            _receiver: health.shared().requests.subscribe(),
+            _receiver: (!is_late).then(|| shared.requests.subscribe()),
         }
     }
 }
 
-/// Waits until the node has no [`RequestGuard`]. Cancel safe.
+/// Waits until each counted [`RequestGuard`] is dropped. Cancel safe.
 pub async fn requests_finished(health: &Health) {
     health.shared().requests.closed().await;
 }

@@ -12,7 +12,7 @@ use health_shutdown::{Shutdown, ShutdownBuilder};
 use health_testkit::harness::WAIT_LIMIT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 const TOKEN: &str = "authorization: Bearer secret\r\n";
@@ -158,6 +158,43 @@ async fn a_request_may_depend_on_the_runtime_of_an_idle_worker() {
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 0);
     expect(in_flight, "Ok(())").await;
+}
+
+#[tokio::test]
+async fn a_late_request_is_served_and_does_not_keep_the_port_open() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let (sender, mut requests) = mpsc::unbounded_channel();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let sender = sender.clone();
+        let handler = move || {
+            let (respond, response) = oneshot::channel::<&'static str>();
+            sender.send(respond).unwrap();
+            async { response.await.unwrap() }
+        };
+        app.route("/", web::to(handler));
+    });
+    let mut begin = async || {
+        let stream = send(address, "GET /", "").await;
+        let respond = timeout(WAIT_LIMIT, requests.recv()).await.unwrap().unwrap();
+        async move || {
+            respond.send("done").unwrap();
+            expect(stream, "done").await;
+        }
+    };
+    let clients = async {
+        let finish_early = begin().await;
+        shutdown.request("a test");
+        health.streams_closed().await;
+        let finish_late = begin().await;
+        finish_early().await;
+        while TcpStream::connect(address).await.is_ok() {
+            sleep(Duration::from_millis(10)).await;
+        }
+        finish_late().await;
+    };
+    let (report, ()) = tokio::join!(shutdown.run(), clients);
+    assert_eq!(report.exit_code(), 0);
 }
 
 #[tokio::test]
