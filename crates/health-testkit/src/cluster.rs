@@ -301,6 +301,8 @@ async fn increment(store: &dyn Store) -> bool {
     {
         Ok(_) => true,
         Err(StoreError::Conflict) => false,
+        // SQLite's lock is not fair, so a writer can time out. It has not written then.
+        Err(error) if error.to_string().contains("is locked") => false,
         Err(error) => panic!("{error:?}"),
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::harness::WAIT_LIMIT;
 
-/// How long a poll may take while a test waits. A slow poll on a busy machine is repeated.
+/// After this time a poll hangs, for a test that waits for [`HANGS`].
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -58,8 +58,14 @@ impl Polled {
         expected: impl Fn(&Result<Sample, SourceError>) -> bool,
     ) -> Result<Sample, SourceError> {
         let begin = Instant::now();
+        // A source may lose state if its poll is cancelled.
+        let limit = if what == HANGS {
+            POLL_TIMEOUT
+        } else {
+            WAIT_LIMIT / 4
+        };
         loop {
-            let reading = timeout(POLL_TIMEOUT, self.reading()).await;
+            let reading = timeout(limit, self.reading()).await;
             let sample = reading
                 .unwrap_or_else(|_| Err(SourceError::new(HANGS)))
                 .and_then(|reading| reading.sample);

@@ -137,7 +137,7 @@ fn serve(data: &Path, port: u16) -> Command {
         .arg("-D")
         .arg(data)
         .args(["-p", &port.to_string(), "-h", "127.0.0.1", "-k", ""])
-        .args(["-c", "fsync=off", "-c", "max_connections=10"]);
+        .args(["-c", "fsync=off", "-c", "max_connections=30"]);
     command
 }
 

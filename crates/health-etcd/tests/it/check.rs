@@ -127,7 +127,7 @@ async fn a_member_without_a_quorum_is_unhealthy() {
 
     let monitored =
         Monitored::start(without_hysteresis(connect(&one)).timeout(Duration::from_secs(2)));
-    assert!(monitored.run_now().await.healthy());
+    monitored.run_until("the quorum", CheckState::healthy).await;
     two.kill();
     monitored
         .run_until("the loss of the leader", |state| {

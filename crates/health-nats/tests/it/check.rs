@@ -99,7 +99,9 @@ async fn an_unreachable_server_is_unhealthy() {
 async fn a_server_in_lame_duck_mode_is_degraded() {
     let server = start(&[]);
     let monitored = Monitored::start(without_hysteresis(connect(&server)));
-    assert!(monitored.run_now().await.healthy());
+    monitored
+        .run_until("a response", health_core::CheckState::healthy)
+        .await;
     server.signal(Signal::USR2);
     let state = monitored
         .run_until("the lame duck", |state| {

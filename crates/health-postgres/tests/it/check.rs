@@ -87,8 +87,8 @@ async fn connections_run_out(server: &Server) {
     let monitored = Monitored::start(connect(port).limits(0.5, 0.9).unwrap());
     let state = monitored.run_now().await;
     assert!(state.healthy(), "{state:?}");
-    // Ten, minus three that are reserved for superusers.
-    assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 7);
+    // Thirty, minus three that are reserved for superusers.
+    assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 27);
 
     let mut clients = Vec::new();
     let state = loop {
@@ -106,12 +106,12 @@ async fn connections_run_out(server: &Server) {
         .run_until("no connection left", |state| {
             let details = state.details.as_ref();
             let used = details.map(|details| &details["connections_used"]);
-            failed_with(state, "raise max_connections") && used.is_some_and(|used| *used == 7)
+            failed_with(state, "raise max_connections") && used.is_some_and(|used| *used == 27)
         })
         .await;
     assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
 
-    clients.truncate(3);
+    clients.truncate(16);
     let state = monitored
         .run_until("few free connections", |state| {
             state.status == CheckStatus::Degraded

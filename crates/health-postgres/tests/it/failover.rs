@@ -14,6 +14,7 @@ use health_testkit::postgres::{self, address};
 use health_testkit::raw;
 use health_testkit::server::PASSWORD;
 
+use crate::lag::wait_until_true;
 use crate::proxy::Proxy;
 use crate::{LOGINS, SHORT, pools, retry, run, stores};
 
@@ -76,6 +77,11 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     };
     all_work().await;
     let version = store.put(LEADER, None, b"a").await.unwrap();
+    let service = postgres::client(primary.port).await;
+    let row = service.query_one("SELECT pg_current_wal_flush_lsn()::text", &[]);
+    let position: String = row.await.unwrap().get(0);
+    let is_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
+    wait_until_true(&admin, &is_replayed).await;
     postgres::end(primary);
     run(&admin, "SELECT pg_promote()").await;
     all_work().await;

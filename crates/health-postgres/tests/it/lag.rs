@@ -182,7 +182,7 @@ async fn primary_and_standby_report_the_same_lag() {
             })
             .await;
     }
-    let state = both[1].until("a poll", |_| true).await;
+    let state = both[1].until("a poll", |state| state.error.is_none()).await;
     let remark = reading(&state, STANDBY).unwrap().remark.as_ref().unwrap();
     assert!(remark.contains("paused"), "{remark}");
     run(&on_standby, "SELECT pg_wal_replay_resume()").await;
@@ -439,7 +439,7 @@ async fn receivers_that_apply_nothing_are_left_out() {
     wait_until_true(&on_primary, is_connected).await;
     let mut polled = WatchedSource::start(primary_source(&primary));
     polled.caught_up(STANDBY).await;
-    let state = polled.until("a poll", |_| true).await;
+    let state = polled.until("a poll", |state| state.error.is_none()).await;
     assert!(state.followers.keys().eq([STANDBY]), "{state:?}");
     drop(polled);
     receiver.kill().unwrap();

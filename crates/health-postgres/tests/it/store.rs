@@ -159,10 +159,11 @@ async fn members_create_the_table_at_the_same_time() {
         for member in 0..5 {
             let store = PostgresStore::connect(&address).unwrap();
             members.spawn(async move {
-                store
-                    .put(&format!("member/{member}"), None, b"")
-                    .await
-                    .unwrap();
+                let key = format!("member/{member}");
+                // A heartbeat waits only briefly for the member that creates the table.
+                while let Err(error) = store.put(&key, None, b"").await {
+                    assert!(error.to_string().contains("waiting for a lock"), "{error}");
+                }
             });
         }
         members.join_all().await;

@@ -28,7 +28,7 @@ fn pool(server: &Server, size: usize) -> deadpool_redis::Pool {
 #[tokio::test]
 async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
     let mut server = start(&[]);
-    let monitored = Monitored::start(without_hysteresis(connect(&server)));
+    let monitored = Monitored::start(connect(&server).thresholds(1, 1));
     assert!(monitored.run_now().await.healthy());
     server.kill();
     server.restart();

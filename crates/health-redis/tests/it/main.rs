@@ -21,9 +21,10 @@ use std::path::Path;
 use std::process::Command;
 
 use health_redis::RedisCheck;
+use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::server::Server;
 use redis::aio::MultiplexedConnection;
-use redis::{Client, FromRedisValue};
+use redis::{AsyncConnectionConfig, Client, FromRedisValue};
 
 fn start(arguments: &'static [&'static str]) -> Server {
     Server::start(move |directory, port| command(directory, port, arguments))
@@ -62,7 +63,11 @@ fn connect(server: &Server) -> RedisCheck {
 
 async fn connection(server: &Server) -> MultiplexedConnection {
     let client = Client::open(url(server)).unwrap();
-    client.get_multiplexed_async_connection().await.unwrap()
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(WAIT_LIMIT))
+        .set_response_timeout(Some(WAIT_LIMIT));
+    let connection = client.get_multiplexed_async_connection_with_config(&config);
+    connection.await.unwrap()
 }
 
 /// Sends a command to the server, separately from what is tested.
