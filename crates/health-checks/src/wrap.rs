@@ -19,7 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::integration::{error_chain, run_isolated};
 use health_core::model::Cause;
-use health_core::{Check, CheckContext, Outcome, Registration, Status};
+use health_core::{Check, CheckConfig, CheckContext, Outcome, Registration, Status};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -122,7 +122,7 @@ impl<F: Fn(Outcome, Duration) -> Outcome + Send + Sync + 'static> Check for Mapp
 ///
 /// # Errors
 ///
-/// Fails if there are no parts, or two have the same name.
+/// Fails if there are no parts, two have the same name, or one is disabled or has a timeout of zero.
 ///
 /// # Examples
 ///
@@ -148,7 +148,7 @@ pub fn all_of(
 ///
 /// # Errors
 ///
-/// Fails if there are no parts, or two have the same name.
+/// Fails if there are no parts, two have the same name, or one is disabled or has a timeout of zero.
 pub fn any_of(
     name: impl Into<String>,
     parts: impl IntoIterator<Item: Into<Registration>>,
@@ -161,7 +161,7 @@ pub fn any_of(
 ///
 /// # Errors
 ///
-/// Fails unless `needed` is from 1 to the number of parts, and their names differ.
+/// Fails unless `needed` is from 1 to the number of parts, their names differ, and each can run.
 ///
 /// # Examples
 ///
@@ -179,7 +179,9 @@ pub fn quorum(
     parts: impl IntoIterator<Item: Into<Registration>>,
 ) -> Result<Registration, InvalidCheck> {
     let name = name.into();
-    let parts: Vec<Registration> = parts.into_iter().map(Into::into).collect();
+    // `configure` applies a part's earlier configurations again, as `Health::register` would.
+    let configured = |part: Registration| part.configure(&CheckConfig::default());
+    let parts: Vec<_> = parts.into_iter().map(Into::into).map(configured).collect();
     let invalid = |problem: String| InvalidCheck::new("check of parts", problem);
     if parts.is_empty() {
         return Err(invalid(format!("`{name}` has no parts; give at least one")));
@@ -198,6 +200,12 @@ pub fn quorum(
         )));
     }
     let specs = || parts.iter().map(Registration::spec);
+    if let Some(part) = specs().find(|spec| !spec.enabled || spec.timeout.is_zero()) {
+        let part = &part.name;
+        return Err(invalid(format!(
+            "the part `{part}` of `{name}` is disabled or has no time to run; leave it out"
+        )));
+    }
     let timeout = specs().map(|spec| spec.timeout).max().unwrap_or_default();
     let min_interval = specs().map(|spec| spec.min_interval).max();
     let registration = Registration::new(name, Quorum { needed, parts })

@@ -9,7 +9,7 @@ use crate::sanitize::redact::Redaction;
 use crate::sanitize::sanitize_line;
 
 impl Spec {
-    pub(crate) fn validate(&self) -> Result<(), Error> {
+    pub(crate) fn validate(&self, is_reporter: bool) -> Result<(), Error> {
         validate_name(&self.name)?;
         self.tags.iter().try_for_each(|tag| validate_name(tag))?;
         let refuse = |problem: String| {
@@ -51,10 +51,10 @@ impl Spec {
                 );
             }
         }
-        if max_age < self.interval {
+        let period = self.interval.saturating_add(self.jitter);
+        if !is_reporter && self.max_age.is_some_and(|it| it <= period) {
             return refuse(format!(
-                "max_age {max_age:?} is shorter than its interval {:?}; raise it",
-                self.interval
+                "max_age {max_age:?} ends between two runs; raise it above interval + jitter, {period:?}"
             ));
         }
         for (what, got, max) in [
@@ -101,7 +101,7 @@ mod tests {
         let refused = |change: fn(&mut Spec)| {
             let mut spec = Spec::new("db");
             change(&mut spec);
-            spec.validate().unwrap_err().to_string()
+            spec.validate(false).unwrap_err().to_string()
         };
         for (text, word) in [
             (refused(|s| s.interval = Duration::ZERO), "interval is zero"),
@@ -126,8 +126,12 @@ mod tests {
                 "no effect",
             ),
             (
-                refused(|s| s.max_age = Some(Duration::from_secs(1))),
-                "shorter than its interval",
+                refused(|s| s.max_age = Some(s.interval)),
+                "between two runs",
+            ),
+            (
+                refused(|s| (s.max_age, s.jitter) = (Some(s.interval * 2), s.interval)),
+                "between two runs",
             ),
             (
                 refused(|s| s.history = 1_000_000),
@@ -141,7 +145,7 @@ mod tests {
         ] {
             assert!(text.contains(word), "{text}");
         }
-        assert_eq!(Spec::new("db").validate(), Ok(()));
+        assert_eq!(Spec::new("db").validate(false), Ok(()));
         assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(40));
     }
 

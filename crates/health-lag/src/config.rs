@@ -1,4 +1,4 @@
-//! The limits of a monitor in the service's configuration.
+//! The options of a monitor and its pollers in the service's configuration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,6 +73,33 @@ impl LagConfig {
         }
         policy
     }
+}
+
+/// Overrides for the options of a [`Poller`](crate::Poller): `interval`, `timeout`, `max_backoff`, `retire_after` and
+/// `min_followers`. A missing key changes nothing, and an unknown key is an error.
+///
+/// # Examples
+///
+/// ```
+/// use health_lag::{LagMonitor, LagSource, PollConfig};
+///
+/// # fn example(monitor: LagMonitor, source: impl LagSource) -> Result<(), Box<dyn std::error::Error>> {
+/// let config: PollConfig = serde_json::from_str(r#"{"interval": "5s", "min_followers": 2}"#)?;
+/// monitor.poll("primary", source).configure(&config).start()?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct PollConfig {
+    #[serde(deserialize_with = "duration")]
+    pub(crate) interval: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) timeout: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) max_backoff: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) retire_after: Option<Duration>,
+    pub(crate) min_followers: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -109,7 +109,7 @@
 //! | feature | brings | crates it adds on Linux |
 //! |---|---|---|
 //! | (none) | everything that is not listed below | none besides those of `health-core` |
-//! | `deserialize` | `LagConfig`: limits from the service's configuration | 1: `humantime` |
+//! | `deserialize` | `LagConfig` and `PollConfig`: options from the service's configuration | 1: `humantime` |
 //! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
 //!
 //! # Known limits
@@ -161,7 +161,7 @@ pub use alerts::log::AlertPage;
 pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind};
 pub use builder::LagMonitorBuilder;
 #[cfg(feature = "deserialize")]
-pub use config::LagConfig;
+pub use config::{LagConfig, PollConfig};
 pub use events::{LagEvent, LagSubscription, Transition};
 pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
 pub use forecast::{Crossing, Forecast};

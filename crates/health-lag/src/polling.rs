@@ -15,6 +15,8 @@ use tokio::time::{sleep_until, timeout, timeout_at};
 
 use self::followers::PolledFollowers;
 use crate::clock;
+#[cfg(feature = "deserialize")]
+use crate::config::PollConfig;
 use crate::follower::RegisterFollowerError;
 use crate::logging::FailureLog;
 use crate::monitor::LagMonitor;
@@ -72,6 +74,8 @@ impl LagMonitor {
             requested: watch::Sender::default(),
             timeout: Duration::from_secs(5),
             max_backoff: None,
+            #[cfg(feature = "deserialize")]
+            configs: Vec::new(),
         }
     }
 }
@@ -87,6 +91,8 @@ pub struct Poller {
     requested: watch::Sender<Duration>,
     timeout: Duration,
     max_backoff: Option<Duration>,
+    #[cfg(feature = "deserialize")]
+    configs: Vec<PollConfig>,
 }
 
 impl Poller {
@@ -136,6 +142,13 @@ impl Poller {
         self
     }
 
+    /// Overrides options with those of the service's configuration, including options that are set after this call.
+    #[cfg(feature = "deserialize")]
+    pub fn configure(mut self, config: &PollConfig) -> Self {
+        self.configs.push(config.clone());
+        self
+    }
+
     /// Polls while the node runs: from [`Health::start`](health_core::Health::start) on, or at once if the node
     /// was started. The returned handle may be dropped.
     ///
@@ -143,6 +156,15 @@ impl Poller {
     ///
     /// A time is out of range, an expected follower cannot be registered, or the node has stopped.
     pub fn start(mut self) -> Result<Polling, PollError> {
+        #[cfg(feature = "deserialize")]
+        for config in &self.configs {
+            self.interval = config.interval.unwrap_or(self.interval);
+            self.timeout = config.timeout.unwrap_or(self.timeout);
+            self.max_backoff = config.max_backoff.or(self.max_backoff);
+            let followers = &mut self.followers;
+            followers.retire_after = config.retire_after.unwrap_or(followers.retire_after);
+            followers.min_followers = config.min_followers.unwrap_or(followers.min_followers);
+        }
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
                 return Err(PollError::Time(what, time));

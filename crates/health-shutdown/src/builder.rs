@@ -186,8 +186,9 @@ impl ShutdownBuilder {
     ///
     /// # Errors
     ///
-    /// The drain delay or the deadline of a phase does not fit into the deadline, the node has a shutdown already,
-    /// a configured policy has no `after`, or the system refuses a thread, a signal handler or the socket for systemd.
+    /// The drain delay or the deadline of a phase does not fit into the deadline, a deadline is zero, the node has a
+    /// shutdown already, a configured policy has no `after`, or the system refuses a thread, a signal handler or the
+    /// socket for systemd.
     #[cfg_attr(
         not(feature = "deserialize"),
         expect(unused_mut, reason = "no configuration")
@@ -213,6 +214,9 @@ impl ShutdownBuilder {
                 deadline: *limit,
                 whole: deadline,
             });
+        }
+        if let Some((phase, _)) = self.phase_deadlines.iter().find(|(_, it)| it.is_zero()) {
+            return Err(Error::ZeroDeadline(*phase));
         }
         let path = self.termination_log;
         let output = Arc::new(Output {
@@ -288,7 +292,8 @@ impl ShutdownBuilder {
             self.termination_log = path;
         }
         for (phase, deadline) in config.phase_deadlines {
-            self.phase_deadlines.insert(phase, deadline.0);
+            self.phase_deadlines
+                .extend(deadline.0.map(|it| (phase, it)));
         }
         let config = config.on_critical_failure;
         if config.enabled == Some(false) {

@@ -54,7 +54,7 @@ pub struct ShutdownConfig {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct PhaseDeadline(#[serde(with = "duration")] pub(crate) Duration);
+pub(crate) struct PhaseDeadline(#[serde(with = "duration")] pub(crate) Option<Duration>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "keys such as `after`")]

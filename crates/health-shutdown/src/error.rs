@@ -33,6 +33,11 @@ pub enum Error {
         /// The deadline of the whole shutdown.
         whole: Duration,
     },
+    /// The deadline of this phase is zero.
+    #[error(
+        "the deadline of phase `{0}` is zero, which would abort its steps; extend or remove it"
+    )]
+    ZeroDeadline(Phase),
     /// The configuration has options of a critical policy, but neither it nor the code gives the policy's time.
     #[cfg(feature = "deserialize")]
     #[error("`on_critical_failure` has no `after`; set how long a check may fail, such as \"30s\"")]

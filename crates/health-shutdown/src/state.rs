@@ -113,10 +113,10 @@ impl Inner {
         });
         // Nothing may stop while readiness still passes.
         let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
-        let deadline = self.deadline;
+        let (deadline, drain_delay) = (self.deadline, self.drain_delay);
         self.log.write(move || {
             transitions.write();
-            tracing::info!(%reason, ?deadline, "shutdown begins");
+            tracing::info!(%reason, ?deadline, ?drain_delay, "shutdown begins");
             if !run_called {
                 tracing::warn!(
                     "no step runs until the program calls `Shutdown::run` or `Shutdown::serve`"

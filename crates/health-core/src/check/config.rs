@@ -15,8 +15,12 @@ use crate::model::status::Impact;
 /// | key | value |
 /// |---|---|
 /// | `impact` | `"critical"`, `"non_critical"` or `"informational"` |
-/// | `interval`, `timeout`, `confirm_interval`, `initial_delay`, `jitter`, `max_age` | a duration, such as `"5s"` |
-/// | `thresholds.down`, `thresholds.up`, `history` | a number of runs |
+/// | `interval`, `timeout` | the time between runs, and the limit of one run, such as `"5s"` |
+/// | `confirm_interval` | the interval while a result disagrees with the status |
+/// | `initial_delay`, `jitter` | the delay of the first run, and the longest random delay of each run |
+/// | `max_age` | the age at which a result is stale |
+/// | `thresholds.down`, `thresholds.up` | how many consecutive failures, or successes, change the status |
+/// | `history` | how many runs are kept |
 /// | `enabled` | `true` or `false` |
 ///
 /// # Examples

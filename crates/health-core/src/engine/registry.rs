@@ -47,7 +47,7 @@ impl Engine {
 
     /// Replaces the check of the same name, and drops its results. Also returns the key of the old check.
     pub(crate) fn replace(&mut self, spec: Spec, now: Now) -> Result<(Key, Added), Error> {
-        spec.validate()?;
+        spec.validate(false)?;
         let old = match self.entry(&spec.name) {
             Some(old) if old.is_reporter() => return Err(Error::Taken(spec.name)),
             Some(old) => old.key,
@@ -81,7 +81,7 @@ impl Engine {
     }
 
     fn validate(&self, spec: &Spec, reporter: bool) -> Result<(), Error> {
-        spec.validate()?;
+        spec.validate(reporter)?;
         let gone = |entry: &Entry| {
             matches!(
                 entry.ending,

@@ -66,7 +66,7 @@ fn an_invalid_configuration_is_an_error() {
         (json!({"timeout": "5M"}), "a duration with a unit"),
         (json!({"timeout": "-5s"}), "a duration with a unit"),
         (json!({"interval": "0s"}), "check `db`: interval is zero"),
-        (json!({"interval": "2m"}), "shorter than its interval"),
+        (json!({"interval": "2m"}), "between two runs"),
     ] {
         let error = register(config).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

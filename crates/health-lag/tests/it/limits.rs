@@ -95,3 +95,28 @@ fn a_configuration_overrides_only_its_keys() {
     let status = status(&monitor.follower("16_main").unwrap(), 0);
     assert_eq!((status.warning, status.critical), (secs(70), secs(99)));
 }
+
+#[cfg(feature = "deserialize")]
+#[tokio::test(start_paused = true)]
+async fn a_configuration_overrides_the_options_of_a_poller() {
+    use health_lag::{LagSource, Readings, SourceError};
+
+    struct NoFollowers;
+
+    #[async_trait::async_trait]
+    impl LagSource for NoFollowers {
+        async fn poll(&self) -> Result<Readings, SourceError> {
+            Ok(Readings::new())
+        }
+    }
+
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    let config = serde_json::from_str(r#"{"interval": "10s", "min_followers": 1}"#).unwrap();
+    let poller = monitor.poll("db", NoFollowers).configure(&config);
+    let polling = poller.interval(secs(1)).start().unwrap();
+    health.start().unwrap();
+    tokio::time::sleep(secs(25)).await;
+    assert_eq!(polling.state().polls, 3);
+    assert!(monitor.get("missing:db").is_some());
+}

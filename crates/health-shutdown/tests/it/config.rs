@@ -18,6 +18,7 @@ async fn the_configuration_changes_only_the_options_of_the_policy_that_it_names(
         (None, json!({}), false),
         (None, json!({"after": "5s"}), true),
         (Some(fast()), json!({}), true),
+        (Some(fast()), json!({"after": null}), true),
         (Some(fast()), json!({"enabled": false}), false),
         (Some(fast()), json!({"grace": "1h"}), false),
         (Some(slow()), json!({"after": "5s"}), true),
@@ -60,6 +61,10 @@ async fn an_invalid_configuration_is_an_error() {
         (
             json!({"phase_deadlines": {"flush": "1m"}}),
             "phase `flush` is 60s",
+        ),
+        (
+            json!({"phase_deadlines": {"flush": "0s"}}),
+            "phase `flush` is zero",
         ),
         (
             json!({"phase_deadlines": {"sync": "1s"}}),

@@ -139,7 +139,11 @@ fn invalid_combinations_are_refused_by_name() {
     let none: Vec<Registration> = Vec::new();
     let twice = || [part("p", healthy()), part("p", healthy())];
     let three: Vec<Registration> = many(3);
-    let refused: [(Result<Registration, _>, &str); 5] = [
+    let refused: [(Result<Registration, _>, &str); 6] = [
+        (
+            all_of("w", [part("p", healthy()).disabled()]),
+            "is disabled",
+        ),
         (any_of("w", none), "`w` has no parts"),
         (all_of("w", Vec::<Registration>::new()), "`w` has no parts"),
         (quorum("w", 0, many(3)), "`w` cannot need 0 of 3 parts"),

@@ -419,7 +419,7 @@ impl Schedule {
         spec.jitter = unit * pick(random, &[0, 0, 1, 3]);
         spec.max_age = random
             .bool()
-            .then(|| spec.interval + unit * random.u32(0..10));
+            .then(|| spec.interval + spec.jitter + unit * random.u32(1..10));
         spec.thresholds = Thresholds {
             down: random.u32(1..=3),
             up: random.u32(1..=3),
