@@ -318,11 +318,11 @@ tests:
           - exp_labels: { severity: warning, instance: a, check: db, impact: critical, status: unknown }
             exp_annotations:
               summary: "check db has no current result on a"
-              description: "The check hangs, or the component that reports this status is silent. Read the log of the node, and check whether its runtime is blocked."
+              description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
           - exp_labels: { severity: warning, instance: a, check: queue, impact: non_critical, status: starting }
             exp_annotations:
               summary: "check queue has no current result on a"
-              description: "The check hangs, or the component that reports this status is silent. Read the log of the node, and check whether its runtime is blocked."
+              description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
 
   - name: a check that flaps, one that keeps failing, and one that keeps passing
     interval: 1m

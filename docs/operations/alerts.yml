@@ -108,7 +108,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "check {{ $labels.check }} has no current result on {{ $labels.instance }}"
-          description: "The check hangs, or the component that reports this status is silent. Read the log of the node, and check whether its runtime is blocked."
+          description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
 
       # Counts results, not changes of the status: thresholds can hide flapping from the status.
       - alert: HealthCheckFlapping

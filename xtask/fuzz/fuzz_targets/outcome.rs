@@ -1,4 +1,4 @@
-//! Any message and details, on their way through a component into the report: what comes out is
+//! Any message and details, on their way through a reporter into the report: what comes out is
 //! one line, bounded, and JSON.
 //!
 //! The wire has targets of its own.

@@ -15,7 +15,7 @@ use http_body_util::BodyExt;
 use hyper::{Request, Version};
 use libfuzzer_sys::fuzz_target;
 
-/// The name and the message of a component that clients without access must not see.
+/// The name and the message of a reporter that clients without access must not see.
 const COVERT: &str = "covert";
 
 /// One service that shows everything, and two that show little without a token.

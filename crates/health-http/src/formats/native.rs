@@ -173,7 +173,7 @@ struct SpecJson<'a> {
     enabled: bool,
     description: &'a str,
     kind: Kind,
-    component: bool,
+    reporter: bool,
     schedule: &'static str,
     interval: i64,
     timeout: i64,
@@ -233,7 +233,7 @@ impl<'a> CheckJson<'a> {
                 enabled: check.enabled,
                 description: &spec.description,
                 kind: spec.kind,
-                component: check.reporter,
+                reporter: check.reporter,
                 schedule: if check.reporter { "pushed" } else { "interval" },
                 interval: nanos(spec.interval),
                 timeout: nanos(spec.timeout),
@@ -280,7 +280,7 @@ struct SummaryJson<C> {
     last_check: Option<Timestamp>,
     total_checks: usize,
     failed_checks: usize,
-    component_scores: C,
+    check_scores: C,
     key_metrics: KeyMetricsJson,
 }
 
@@ -316,7 +316,7 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
             .map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
-        component_scores: check_map(&report.checks, |check| (check.name(), check.score)),
+        check_scores: check_map(&report.checks, |check| (check.name(), check.score)),
         key_metrics: KeyMetricsJson {
             degraded_checks: count(Some(Status::Degraded)),
             disabled_checks: report.checks.len() - enabled().count(),
@@ -458,7 +458,7 @@ mod tests {
         );
         assert_eq!(after["overall_score"], 0.5);
         assert_eq!(after["score_status"], "unhealthy");
-        assert_eq!(after["component_scores"]["b"], 0.5);
+        assert_eq!(after["check_scores"]["b"], 0.5);
         assert!(after["last_check"].is_string());
         let expected = serde_json::json!({
             "healthy_checks": 1, "degraded_checks": 1, "unhealthy_checks": 1, "unknown_checks": 0,
