@@ -77,6 +77,7 @@ pub enum StoreError {
 
 /// The default timings that suit a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Timings {
     /// See [`ClusterBuilder::lease`](crate::ClusterBuilder::lease); 3 s by default.
     pub lease: Duration,

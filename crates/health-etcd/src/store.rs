@@ -172,10 +172,9 @@ impl Store for EtcdStore {
     }
 
     fn timings(&self) -> Timings {
-        Timings {
-            lease: LEASE,
-            ..Timings::default()
-        }
+        let mut timings = Timings::default();
+        timings.lease = LEASE;
+        timings
     }
 }
 

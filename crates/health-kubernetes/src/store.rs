@@ -17,14 +17,6 @@ use crate::client::without_retries;
 use crate::error::Access;
 use crate::object;
 
-/// The lease and the read interval are those of client-go. A single successor sends the most requests a second:
-/// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
-const TIMINGS: Timings = Timings {
-    lease: Duration::from_secs(15),
-    interval: Duration::from_secs(5),
-    min_read_interval: Duration::from_secs(2),
-};
-
 /// The records of a cluster as objects in one namespace. It needs [permissions](crate#permissions).
 ///
 /// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of the cluster
@@ -156,8 +148,14 @@ impl Store for KubernetesStore {
         deleted.map(drop)
     }
 
+    /// The lease and the read interval are those of client-go. A single successor sends the most requests a second:
+    /// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
     fn timings(&self) -> Timings {
-        TIMINGS
+        let mut timings = Timings::default();
+        timings.lease = Duration::from_secs(15);
+        timings.interval = Duration::from_secs(5);
+        timings.min_read_interval = Duration::from_secs(2);
+        timings
     }
 }
 

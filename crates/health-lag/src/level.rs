@@ -155,6 +155,7 @@ impl Serialize for Conditions {
 
 /// The state of a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct FollowerState {
     /// The severity of the lag.
     pub level: Level,

@@ -209,11 +209,11 @@ impl RateCheck {
         let counts = self.recorder.counts();
         let has_enough = counts.samples >= self.min_samples.into();
         let error_rate = has_enough.then(|| to_f64(counts.errors) / to_f64(counts.samples));
-        RequestStats {
-            window: self.window,
-            latency: counts.quantile(0.5).filter(|_| has_enough),
-            errors: error_rate.map(|rate| self.errors.judge(rate).0),
-        }
+        let mut stats = RequestStats::default();
+        stats.window = self.window;
+        stats.latency = counts.quantile(0.5).filter(|_| has_enough);
+        stats.errors = error_rate.map(|rate| self.errors.judge(rate).0);
+        stats
     }
 
     fn outcome(&self, counts: &SampleStats) -> Outcome {

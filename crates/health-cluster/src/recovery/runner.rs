@@ -125,7 +125,7 @@ impl Runner {
                     && shared.usual_latency().is_some()
             }
         };
-        applies.then_some(Symptom { check, members })
+        applies.then_some(Symptom::new(check, members))
     }
 
     /// Starts the cooldown if the action may run. `None` after a veto or a failure of the store.
@@ -152,13 +152,8 @@ impl Runner {
             if stored.is_some_and(|(_, ends)| ends.get(&key) > Some(&now)) {
                 return Some(false);
             }
-            let failure = CriticalFailure {
-                node_id: member.to_owned(),
-                check: symptom.check.clone(),
-                runs: 1,
-                lasted: self.delay(),
-                message: symptom.to_string(),
-            };
+            let mut failure = CriticalFailure::new(member, &symptom.check, &symptom.to_string());
+            failure.lasted = self.delay();
             shared.permit(&failure).await.ok()?;
         }
         let end = add(now, recovery.cooldown);

@@ -210,13 +210,9 @@ async fn the_last_replica_to_notice_a_recovery_stays_ready() {
 }
 
 fn failure(check: &str) -> CriticalFailure {
-    CriticalFailure {
-        node_id: String::new(),
-        check: check.to_owned(),
-        runs: 3,
-        lasted: DECISION_TIME,
-        message: String::new(),
-    }
+    let mut failure = CriticalFailure::new("", check, "");
+    (failure.runs, failure.lasted) = (3, DECISION_TIME);
+    failure
 }
 
 #[tokio::test(start_paused = true)]

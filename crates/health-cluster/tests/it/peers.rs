@@ -66,13 +66,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     .await;
     a.db.set_unhealthy("connection refused");
     wait("`a` to become unready", &|| !a.is_ready()).await;
-    let failure = CriticalFailure {
-        node_id: String::new(),
-        check: "db".to_owned(),
-        runs: 3,
-        lasted: Duration::ZERO,
-        message: String::new(),
-    };
+    let failure = CriticalFailure::new("", "db", "");
     let permitted = a.health.extension_guards()[0].permit(&failure).await;
     assert!(permitted.is_ok(), "{permitted:?}");
     b.db.set_unhealthy("connection refused");

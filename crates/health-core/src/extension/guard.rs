@@ -43,6 +43,7 @@ pub trait Guard: Send + Sync + 'static {
 
 /// A critical check that has failed for as long as the policy requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CriticalFailure {
     /// The node's name.
     pub node_id: String,
@@ -54,6 +55,19 @@ pub struct CriticalFailure {
     pub lasted: Duration,
     /// Its public message.
     pub message: String,
+}
+
+impl CriticalFailure {
+    /// A failure of one run that has just begun.
+    pub fn new(node_id: &str, check: &str, message: &str) -> Self {
+        Self {
+            node_id: node_id.to_owned(),
+            check: check.to_owned(),
+            runs: 1,
+            lasted: Duration::ZERO,
+            message: message.to_owned(),
+        }
+    }
 }
 
 /// Why the node must stay up.

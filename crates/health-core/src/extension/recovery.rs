@@ -34,11 +34,19 @@ where
 
 /// The reason for a [`RecoveryAction`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Symptom {
     /// The name of the failing check.
     pub check: String,
     /// The members on which it fails.
     pub members: Vec<String>,
+}
+
+impl Symptom {
+    /// A failure of `check` on these members.
+    pub fn new(check: String, members: Vec<String>) -> Self {
+        Self { check, members }
+    }
 }
 
 impl fmt::Display for Symptom {
@@ -48,7 +56,8 @@ impl fmt::Display for Symptom {
 }
 
 /// How the node has served its recent requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RequestStats {
     /// How long a request counts.
     pub window: Duration,

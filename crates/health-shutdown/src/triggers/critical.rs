@@ -77,13 +77,7 @@ pub(super) async fn await_permission(shutdown: &Inner, worker: &str, message: &s
         return;
     };
     let since = clock::instant();
-    let mut failure = CriticalFailure {
-        node_id: shutdown.health.report().node_id.to_string(),
-        check: worker.to_owned(),
-        runs: 1,
-        lasted: Duration::ZERO,
-        message: message.to_owned(),
-    };
+    let mut failure = CriticalFailure::new(&shutdown.health.report().node_id, worker, message);
     let permission = async {
         if !policy.guards(&shutdown.health).is_empty() {
             // Lets the supervisor report the failure before a guard reads the node's state.
@@ -126,13 +120,11 @@ fn current_failure(
 ) -> Option<CriticalFailure> {
     let state = shutdown.health.check(check)?;
     CheckObservation::new(&state, policy)?;
-    Some(CriticalFailure {
-        node_id: shutdown.health.report().node_id.to_string(),
-        check: check.to_owned(),
-        runs: state.consecutive_failures,
-        lasted: clock::instant().saturating_duration_since(since),
-        message: state.reason().into_owned(),
-    })
+    let mut failure =
+        CriticalFailure::new(&shutdown.health.report().node_id, check, &state.reason());
+    failure.runs = state.consecutive_failures;
+    failure.lasted = clock::instant().saturating_duration_since(since);
+    Some(failure)
 }
 
 fn describe(failure: &CriticalFailure) -> String {
