@@ -1,7 +1,6 @@
 //! The options of a member.
 
 use std::future::ready;
-use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -80,6 +79,9 @@ pub enum JoinError {
     /// The peer listener cannot start.
     #[error("cannot listen for peers on {0}: {1}")]
     Listen(String, #[source] io::Error),
+    /// The system provides no random number to identify this process.
+    #[error("cannot get a random number from the system: {0}")]
+    Random(#[source] io::Error),
     /// There is a check or an extension named `cluster`, probably because the node has joined already.
     #[error(transparent)]
     Health(#[from] health_core::Error),
@@ -221,8 +223,7 @@ impl ClusterBuilder {
         } else if self.advertise.is_some() {
             return Err(JoinError::NoListener);
         }
-        // The keys of `RandomState` are random in each process.
-        let incarnation = RandomState::new().hash_one(std::process::id());
+        let incarnation = getrandom::u64().map_err(|error| JoinError::Random(error.into()))?;
         let (cluster, mut driver) = self.assemble(store, Clock::new(), incarnation, endpoint)?;
         if let Some((socket, tls)) = listener {
             driver.transport = Some(Box::new(tls.clone()));

@@ -1,7 +1,6 @@
 //! Finds the expected members by multicast DNS.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher, RandomState};
 
 use async_trait::async_trait;
 use health_core::Health;
@@ -51,7 +50,7 @@ impl Mdns {
             format!("_{service}._udp.local."),
             health.report().node_id.clone(),
         );
-        let instance = format!("{:016x}", RandomState::new().hash_one(&id));
+        let instance = format!("{:016x}", getrandom::u64()?);
         let host = format!("{instance}.local.");
         let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;
         let daemon = DaemonGuard(ServiceDaemon::new()?);
