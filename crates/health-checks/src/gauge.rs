@@ -55,6 +55,10 @@ use crate::limits::HumanNumber;
 /// Each run calls `read` on a thread of its own, so it may block. The number is in the detail
 /// `value`, or `value_seconds` for a [`Duration`].
 ///
+/// # Examples
+///
+/// The [module](mod@crate::gauge) has more.
+///
 /// ```
 /// use std::sync::Arc;
 /// use health_checks::gauge;
@@ -66,8 +70,6 @@ use crate::limits::HumanNumber;
 ///     gauge("peers", move || node.peers()).at_least(3) // "2 peers; at least 3 are required"
 /// };
 /// ```
-///
-/// The [module](mod@crate::gauge) has more examples.
 pub fn gauge<R: Reading>(
     name: impl Into<String>,
     read: impl Fn() -> R + Send + Sync + 'static,

@@ -7,6 +7,19 @@ use async_trait::async_trait;
 use crate::store::{Record, Records, Store, StoreError, Version};
 
 /// A store in the memory of this process, for tests of a service. Clones share their records.
+///
+/// # Examples
+///
+/// ```
+/// use health_cluster::{Cluster, MemoryStore};
+///
+/// # async fn example(a: health_core::Health, b: health_core::Health) -> Result<(), health_cluster::JoinError> {
+/// let store = MemoryStore::new();
+/// let first = Cluster::join(&a, store.clone()).await?;
+/// let second = Cluster::join(&b, store).await?;
+/// assert_eq!(second.members().len(), 2);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStore(Arc<Mutex<State>>);
 

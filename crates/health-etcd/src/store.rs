@@ -21,14 +21,8 @@ const LEASE: Duration = Duration::from_secs(8);
 
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
 ///
-/// ```
-/// use health_etcd::EtcdStore;
-///
-/// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379")?.cluster("shop");
-/// # Ok::<(), health_etcd::InvalidCheck>(())
-/// ```
-///
-/// The keys begin with `health-cluster/shop/`. With authentication, the role of the service needs them:
+/// For the cluster `shop`, the keys begin with `health-cluster/shop/`.
+/// With authentication, the role of the service needs them:
 ///
 /// ```sh
 /// etcdctl role grant-permission shop --prefix=true readwrite health-cluster/shop/
@@ -49,6 +43,15 @@ const LEASE: Duration = Duration::from_secs(8);
 ///
 /// After etcd was restored from a snapshot, revisions and epochs can repeat. Stop the
 /// service first, or restore with `--bump-revision` and `--mark-compacted`.
+///
+/// # Examples
+///
+/// ```
+/// use health_etcd::EtcdStore;
+///
+/// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379")?.cluster("shop");
+/// # Ok::<(), health_etcd::InvalidCheck>(())
+/// ```
 #[derive(Debug)]
 pub struct EtcdStore {
     source: ConnectionSource,

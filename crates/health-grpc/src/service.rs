@@ -20,6 +20,13 @@ use crate::methods::{check, list, watch};
 const MAX_REQUEST: usize = 4096;
 
 /// `grpc.health.v1.Health`, for `add_service` of a tonic server.
+///
+/// # Examples
+///
+/// ```
+/// let health = health_core::Health::new();
+/// let router = tonic::transport::Server::builder().add_service(health_grpc::HealthService::new(&health));
+/// ```
 #[derive(Clone, Debug)]
 pub struct HealthService {
     health: Health,

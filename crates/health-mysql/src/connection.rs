@@ -28,7 +28,7 @@ const MARIADB_LOCK_TIMEOUT: &str =
 /// | `mysql_async::Pool` | from the pool | `mysql_async` |
 /// | `mysql_async::Opts` | one of its own, kept for the next query | `mysql_async` |
 ///
-/// Any other client, such as diesel, needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
+/// Any other client needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.

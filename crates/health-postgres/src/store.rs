@@ -44,18 +44,6 @@ const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
 
 /// The records of a cluster in PostgreSQL. Each call is one round trip.
 ///
-/// ```
-/// # #[cfg(feature = "sqlx")]
-/// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
-/// # use health_cluster::Cluster;
-/// # use health_postgres::{PostgresCheck, PostgresStore};
-/// # async fn run_scheduler(_epoch: u64) {}
-/// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
-/// cluster.while_leader(|epoch| run_scheduler(epoch));
-/// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
-/// # Ok(()) }
-/// ```
-///
 /// # Connections
 ///
 /// The store opens two dedicated connections: one for the lease, and one for all other records. It
@@ -133,6 +121,20 @@ const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
 ///
 /// The row is locked until the transaction ends. So the transactions of two leaders never overlap, and
 /// what the new leader reads after its `UPDATE` is not changed by the old one.
+///
+/// # Examples
+///
+/// ```
+/// # #[cfg(feature = "sqlx")]
+/// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+/// # use health_cluster::Cluster;
+/// # use health_postgres::{PostgresCheck, PostgresStore};
+/// # async fn run_scheduler(_epoch: u64) {}
+/// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
+/// cluster.while_leader(|epoch| run_scheduler(epoch));
+/// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
+/// # Ok(()) }
+/// ```
 pub struct PostgresStore {
     lease: DedicatedConnection,
     others: DedicatedConnection,

@@ -64,6 +64,16 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set; wait 
 /// present one. A replica that is not connected is not listed, and has no data. A replica that is
 /// receiving the whole data set has no data until it has received it. To notice a replica that was lost
 /// before the first poll, set [`min_followers`](health_lag::Poller::min_followers).
+///
+/// # Examples
+///
+/// ```
+/// use health_redis::lag::RedisPrimary;
+///
+/// # fn example(monitor: health_lag::LagMonitor) -> Result<(), Box<dyn std::error::Error>> {
+/// monitor.poll("cache", RedisPrimary::connect("redis://cache")?).min_followers(2).start()?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct RedisPrimary {
     source: ConnectionSource,

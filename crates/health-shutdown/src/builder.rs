@@ -34,6 +34,8 @@ const MAX_DEADLINE: Duration = Duration::from_secs(24 * 365 * 3600);
 
 /// The options of a shutdown. Created by [`Shutdown::builder`].
 ///
+/// # Examples
+///
 /// A test that shuts down a service within its own process turns off the signals and the watchdog:
 ///
 /// ```

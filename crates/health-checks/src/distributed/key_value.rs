@@ -94,6 +94,8 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 /// `result` (`ok`, `corrupt`, `timeout`, `failed`), `looks` (how often the value was read), and those of
 /// the [module](super). `latency_ms` is the time from the put until the value was returned.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::distributed::{KeyValue, KeyValueCheck};

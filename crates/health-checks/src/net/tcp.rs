@@ -29,6 +29,8 @@ const NAME: &str = "tcp";
 ///
 /// Registered as `tcp`, every 10 s, with a timeout of 5 s. Its details are `latency_ms` and `remote_address`.
 ///
+/// # Examples
+///
 /// ```
 /// use health_checks::net::TcpCheck;
 ///

@@ -49,6 +49,8 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the
 /// percentiles are missing while there are no samples.
 ///
+/// # Examples
+///
 /// ```
 /// use std::time::Duration;
 /// use health_checks::passive::RateCheck;

@@ -124,8 +124,7 @@ impl CommandCheck {
         }
     }
 
-    /// Sets an environment variable. The name consists of letters, digits and `_`, because shells do not pass
-    /// on other names.
+    /// Sets an environment variable. The name consists of letters, digits and `_`, as POSIX recommends.
     ///
     /// # Errors
     ///

@@ -23,9 +23,11 @@ pub type QueryResult<Row> = Result<Vec<Row>, Box<dyn Error + Send + Sync>>;
 
 /// An SQL client or pool, for `ConnectionSource::new` of `health-postgres` and `health-mysql`.
 ///
-/// An implementation needs no timeout. A query that is late keeps running, so that its connection does not return to
+/// The check enforces its timeout. A query that is late keeps running, so that its connection does not return to
 /// the pool with an unread response. A source has at most two queries in flight, and cancels them only when it is
 /// dropped. A panic counts as an error.
+///
+/// Enable TCP keepalive in the client, so that a query to a vanished host ends.
 pub trait Query: Send + Sync + 'static {
     /// The type of a row, which the server's crate specifies.
     type Row;

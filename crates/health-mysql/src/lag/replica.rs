@@ -23,6 +23,17 @@ use crate::replication::Channel;
 ///
 /// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`, and for
 /// [`by_file`](Self::by_file) also `BINLOG MONITOR` on the primary.
+///
+/// # Examples
+///
+/// ```
+/// use health_mysql::lag::MysqlReplica;
+/// # use health_mysql::ConnectionSource as Pool;
+///
+/// # fn example(monitor: health_lag::LagMonitor, db1: Pool, db2: Pool) -> Result<(), health_lag::PollError> {
+/// monitor.poll("db1", MysqlReplica::by_gtid("db2", db2).primary(db1)).start()?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct MysqlReplica {
     name: String,

@@ -13,7 +13,7 @@ use super::{ConnectionSource, Executor, ResultSet, Target, TextRow};
 
 impl ConnectionSource {
     /// Queries through any client. Each statement is a `SELECT` of one `text` column, which is named `value` and is
-    /// never NULL. `docs/databases.md` shows diesel.
+    /// never NULL.
     ///
     /// The client keeps control of its connections: the source sets no timeouts on them, and never closes them.
     ///
@@ -42,6 +42,17 @@ impl ConnectionSource {
     }
 
     /// Like [`new`](Self::new), with an async closure. It receives a clone of `pool`, and the statement.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # fn example(pool: deadpool_postgres::Pool) {
+    /// let source = health_postgres::ConnectionSource::from_fn(pool, |pool, sql| async move {
+    ///     let rows = pool.get().await?.query(&sql, &[]).await?;
+    ///     Ok(rows.iter().map(|row| row.get(0)).collect())
+    /// });
+    /// # }
+    /// ```
     pub fn from_fn<P, F, Fut>(pool: P, query: F) -> Self
     where
         P: Clone + Send + Sync + 'static,
@@ -53,6 +64,8 @@ impl ConnectionSource {
 
     /// Like [`from_fn`](Self::from_fn), with a closure that blocks. Each call runs on a dedicated thread, so a call
     /// that hangs delays neither the runtime nor the exit of the process.
+    ///
+    /// With diesel, the closure gets a connection and returns `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
     where
         P: Send + Sync + 'static,
