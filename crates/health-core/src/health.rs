@@ -155,6 +155,7 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
+    #[inline]
     pub fn unregister(&self, name: &str) -> Result<(), Error> {
         let mut tasks = self.tasks();
         let key = self
@@ -170,6 +171,7 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
+    #[inline]
     pub fn enable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, true, now))
@@ -180,6 +182,7 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
+    #[inline]
     pub fn disable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, false, now))
@@ -211,6 +214,7 @@ impl Health {
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or an option is invalid.
+    #[inline]
     pub fn reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
         self.check_budget(&spec.spec)?;
         let key = self
@@ -224,6 +228,7 @@ impl Health {
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
+    #[inline]
     pub fn group(&self, group: Group) -> Result<(), Error> {
         self.shared().update(|engine, now| engine.group(group, now))
     }

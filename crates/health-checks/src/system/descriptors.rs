@@ -62,6 +62,7 @@ impl DescriptorCheck {
         Ok(self)
     }
 
+    #[inline]
     fn outcome(&self, counted: io::Result<Descriptors>) -> Outcome {
         let Descriptors { open, limit } = match counted {
             Ok(descriptors) => descriptors,
@@ -92,6 +93,7 @@ impl DescriptorCheck {
 }
 
 impl From<DescriptorCheck> for Registration {
+    #[inline]
     fn from(check: DescriptorCheck) -> Self {
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
         blocking_fn(NAME, move |_| check.outcome(count()))
@@ -114,10 +116,9 @@ fn is_at_the_limit(_: &io::Error) -> bool {
 }
 
 #[cfg(target_os = "linux")]
+#[inline]
 fn count() -> io::Result<Descriptors> {
     use std::os::unix::fs::MetadataExt;
-
-    use rustix::process::{Resource, getrlimit};
 
     const OWN: &str = "/proc/self/fd";
     // The number of descriptors since Linux 6.2, and 0 before.
@@ -128,7 +129,15 @@ fn count() -> io::Result<Descriptors> {
         // Without the descriptor that lists them.
         std::fs::read_dir(OWN)?.count().saturating_sub(1) as u64
     };
-    let limit = getrlimit(Resource::Nofile).current;
+    let limits = std::fs::read_to_string("/proc/self/limits")?;
+    let (_, values) = limits
+        .split_once("Max open files")
+        .ok_or(io::ErrorKind::InvalidData)?;
+    // The soft limit is a number, or `unlimited`.
+    let limit = values
+        .split_whitespace()
+        .next()
+        .and_then(|it| it.parse().ok());
     Ok(Descriptors { open, limit })
 }
 

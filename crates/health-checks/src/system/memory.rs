@@ -170,6 +170,7 @@ impl MemoryCheck {
         Ok(self)
     }
 
+    #[inline]
     fn run(&self, groups: &MemoryGroups) -> Outcome {
         match self.measure(groups) {
             Ok(measured) => self.outcome(measured),
@@ -177,6 +178,7 @@ impl MemoryCheck {
         }
     }
 
+    #[inline]
     fn measure(&self, groups: &MemoryGroups) -> Result<MemoryMeasurement, Outcome> {
         let own_memory = || own_memory::read().map_err(unmeasured("memory of this process"));
         let fraction = match self.limit {
@@ -217,6 +219,7 @@ impl MemoryCheck {
         }
     }
 
+    #[inline]
     fn outcome(&self, measured: MemoryMeasurement) -> Outcome {
         let MemoryMeasurement {
             used_bytes,
@@ -263,6 +266,7 @@ fn part(bytes: u64, fraction: f64) -> u64 {
 }
 
 impl From<MemoryCheck> for Registration {
+    #[inline]
     fn from(check: MemoryCheck) -> Self {
         let groups = MemoryGroups::new("/");
         // The kernel answers from memory, so this does not block. A thread for each run would cost

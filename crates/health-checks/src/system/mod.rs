@@ -1,5 +1,7 @@
 //! Checks of this process and this machine.
 
+// `#[inline]` defers the compilation of a check to the services that use it.
+
 mod cgroup;
 mod cpu_load;
 mod descriptors;
@@ -49,6 +51,7 @@ use writable::is_mounted_read_only;
 /// }
 /// # Ok::<(), health_core::Error>(())
 /// ```
+#[inline]
 pub fn defaults() -> Vec<Registration> {
     let mut checks: Vec<Registration> = vec![
         MemoryCheck::default().into(),
