@@ -65,7 +65,9 @@ impl Extension for LagExtension {
             async move {
                 let lost = follower.filter(|it| it.status().is_some_and(|it| it.is_lost()));
                 let error = || CommandError::new("no lost follower has this name");
-                lost.map(|it| it.unregister()).ok_or_else(error)
+                let lost = lost.ok_or_else(error)?;
+                lost.unregister();
+                Ok(serde_json::json!({ "retired": lost.name() }))
             }
         };
         vec![Command::new("retire-follower", Role::Operator, retire)]

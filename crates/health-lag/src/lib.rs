@@ -79,8 +79,8 @@
 //! Otherwise the check is healthy, also without followers. [`Poller::expect`] and [`Poller::min_followers`]
 //! require followers. [`Limits`] can be set per follower.
 //!
-//! A service retires a lost follower with [`Follower::unregister`] or [`Poller::retire_after`]. An operator sends
-//! `POST /commands/retire-follower` with `{"follower": "standby-1"}` to the admin service of `health-http`.
+//! A service retires a lost follower with [`Follower::unregister`] or [`Poller::retire_after`]. An operator runs
+//! `health retire-follower URL NAME` against the admin service of `health-http`.
 //!
 //! # Metrics
 //!
