@@ -796,7 +796,12 @@ tests:
         values: 7x4 0x36
       - series: health_cluster_epoch{instance="b", job="health"}
         values: 7x4 0x36
+      # Other clusters have a leader.
       - series: health_cluster_epoch{instance="c", job="other"}
+        values: 1x40
+      - series: health_cluster_epoch{instance="d", job="health", namespace="staging"}
+        values: 1x40
+      - series: health_cluster_epoch{instance="e", job="health", app="mail"}
         values: 1x40
     alert_rule_test:
       - { alertname: HealthClusterIncident, eval_time: 1m45s, exp_alerts: [] }

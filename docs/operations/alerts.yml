@@ -268,8 +268,9 @@ groups:
   - name: health-cluster
     rules:
       # Each member exports the metrics of the whole cluster. `max` makes one alert of them.
+      # The labels `job`, `namespace` and `app` identify a cluster; each may be absent.
       - alert: HealthClusterIncident
-        expr: max by (job, check) (health_cluster_incident_members) >= 2
+        expr: max by (job, namespace, app, check) (health_cluster_incident_members) >= 2
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -277,7 +278,7 @@ groups:
           description: "Look for a shared cause, such as a database or the network. /health/cluster on any member lists the affected ones."
 
       - alert: HealthClusterWithoutLeader
-        expr: max by (job) (health_cluster_epoch) == 0
+        expr: max by (job, namespace, app) (health_cluster_epoch) == 0
         for: 1m
         labels: { severity: warning }
         annotations:

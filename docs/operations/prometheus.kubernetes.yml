@@ -26,5 +26,9 @@ scrape_configs:
         target_label: __metrics_path__
       - source_labels: [__meta_kubernetes_namespace]
         target_label: namespace
+      # With the namespace, this tells the alerts which pods form one cluster.
+      - source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_name, __meta_kubernetes_pod_label_app]
+        regex: ;?([^;]+).*
+        target_label: app
       - source_labels: [__meta_kubernetes_pod_name]
         target_label: pod

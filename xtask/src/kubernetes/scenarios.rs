@@ -206,7 +206,7 @@ fn prometheus(sh: &Shell) -> Result<()> {
                 .ignore_stderr()
                 .read()?;
             ensure!(
-                series.contains(&format!(r#""pod":"{pod}""#)),
+                series.contains(&format!(r#""pod":"{pod}""#)) && series.contains(r#""app":"node""#),
                 "{pod} is not in {series}"
             );
             Ok(())
