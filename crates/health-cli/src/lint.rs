@@ -55,6 +55,14 @@ fn read(file: &str) -> io::Result<String> {
     std::fs::read_to_string(file)
 }
 
+/// The objects in a list, or the object itself.
+fn flatten(object: &Value) -> Vec<&Value> {
+    match object["items"].as_array() {
+        Some(items) => items.iter().flat_map(flatten).collect(),
+        None => vec![object],
+    }
+}
+
 impl Review {
     fn add(&mut self, file: &str, text: &str, options: &LintOptions) -> Result<(), String> {
         let yaml = serde_saphyr::options! {
@@ -79,20 +87,18 @@ impl Review {
             };
             format!("{line}{remedy}")
         })?;
-        if !documents.iter().any(|it| it["kind"].is_string()) {
+        // `kubectl get -o yaml` prints a `List`, also an empty one.
+        let objects: Vec<_> = documents.iter().flat_map(flatten).collect();
+        if !objects.iter().any(|it| it["kind"].is_string()) {
             return Err("no Kubernetes object; check the command that wrote this input".into());
         }
-        for document in &documents {
-            self.add_object(file, document, options);
+        for object in objects {
+            self.add_object(file, object, options);
         }
         Ok(())
     }
 
     fn add_object(&mut self, file: &str, object: &Value, options: &LintOptions) {
-        // Kinds such as `List` and `DeploymentList` contain other objects.
-        for item in items(&object["items"]) {
-            self.add_object(file, item, options);
-        }
         let kind = object["kind"].as_str().unwrap_or_default();
         let pod = match kind {
             "Pod" => &object["spec"],

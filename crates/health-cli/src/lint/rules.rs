@@ -53,6 +53,11 @@ fn port_name(handler: &Value) -> Option<&str> {
         .filter(|it| !it.contains(['$', '{', '<', '%']))
 }
 
+/// The value of a numeric field, or its default; `None` for a placeholder.
+fn number_or(field: &Value, default: u64) -> Option<u64> {
+    field.as_u64().or(field.is_null().then_some(default))
+}
+
 fn unknown_port(container: &Container<'_>) -> Vec<String> {
     let findings = container.probes().filter_map(|(field, probe)| {
         let port = port_name(&probe["httpGet"]).or(port_name(&probe["tcpSocket"]))?;
@@ -86,14 +91,14 @@ fn short_grace(container: &Container<'_>) -> Vec<String> {
     let has_probe = container.probes().next().is_some();
     let deadline = container.options.deadline.filter(|_| has_probe);
     let needed = Duration::from_secs(sleep).saturating_add(deadline.unwrap_or_default());
-    let pod = container.pod[GRACE]
-        .as_u64()
-        .unwrap_or(DEFAULT_GRACE_SECONDS);
+    let pod = number_or(&container.pod[GRACE], DEFAULT_GRACE_SECONDS);
     let probes = container
         .probes()
         .filter_map(|(field, probe)| Some((field, probe[GRACE].as_u64()?)));
-    let graces = probes.chain([("pod", pod)]);
-    let short = graces.filter(|(_, grace)| Duration::from_secs(*grace) < needed);
+    let graces = probes.chain(pod.map(|grace| ("pod", grace)));
+    // A hook that uses the whole period leaves none for the program.
+    let short = graces
+        .filter(|&(_, grace)| Duration::from_secs(grace) < needed || sleep > 0 && sleep == grace);
     let findings = short.map(|(owner, grace)| {
         format!(
             "preStop and shutdown need {needed:?}, but the {owner}'s {GRACE} is {grace}; raise it"
@@ -118,9 +123,15 @@ fn sleep_seconds(hook: &Value) -> Option<u64> {
 fn late_readiness(container: &Container<'_>) -> Vec<String> {
     let probe = &container.spec["readinessProbe"];
     // Kubernetes treats 0 as unset.
-    let number = |name: &str| probe[name].as_u64().filter(|it| *it > 0);
-    let period = number("periodSeconds").unwrap_or(10);
-    let seconds = period.saturating_mul(number("failureThreshold").unwrap_or(3));
+    let number = |name: &str, default| {
+        number_or(&probe[name], default).map(|it| if it == 0 { default } else { it })
+    };
+    let (Some(period), Some(failures)) =
+        (number("periodSeconds", 10), number("failureThreshold", 3))
+    else {
+        return Vec::new();
+    };
+    let seconds = period.saturating_mul(failures);
     match container.options.drain_delay {
         Some(delay) if probe.is_object() && Duration::from_secs(seconds) > delay => vec![format!(
             "readinessProbe needs up to {seconds}s to notice a restart, but the drain delay is {delay:?}; lower periodSeconds or failureThreshold"

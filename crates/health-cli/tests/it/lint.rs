@@ -49,6 +49,7 @@ fn only_what_the_manifest_proves_is_reported() {
     }
     for (hook, rule) in [
         ("sleep: {seconds: 29}", ""),
+        ("sleep: {seconds: 30}", "short-grace"),
         ("sleep: {seconds: 40}", "short-grace"),
         ("exec: {command: [sh, -c, 'sleep 40; a']}", "short-grace"),
         ("exec: {command: [sh, -c, 'a || sleep 40']}", ""),
@@ -68,6 +69,8 @@ fn options_describe_the_shutdown_and_skip_rules() {
     ] {
         assert_eq!(rules("readinessProbe: {grpc: {port: 1}}", options), rule);
     }
+    let templated = "readinessProbe: {grpc: {port: 1}, periodSeconds: '${PERIOD}'}";
+    assert_eq!(rules(templated, &["--drain-delay=5s"]), "");
     assert_eq!(health(&["lint", OURS, "--ignore=x"]).status.code(), Some(2));
 }
 
@@ -77,6 +80,7 @@ fn findings_and_unreadable_files_have_their_exit_codes() {
     for (text, code) in [
         (ours.replace("port: health", "port: admin"), 1),
         (String::new(), 2),
+        ("{kind: List, items: []}".to_owned(), 2),
         ("---\n# nothing\n".to_owned(), 2),
         ("Error: no such chart".to_owned(), 2),
         ("replicas: {{ .Values.replicas }}\n  a: b".to_owned(), 2),
