@@ -33,11 +33,18 @@ pub(crate) async fn check(
     .body(Full::new(Bytes::from(body)))?;
     match client.send_http2(request).await {
         Ok(response) => Ok(judge(&response)),
-        // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which does not help.
-        Err(error) if error.is::<hyper::Error>() => Err(match scheme {
-            "https" => "no gRPC at this port".into(),
-            _ => "no gRPC without TLS at this port; for TLS, write grpcs:HOST:PORT".into(),
-        }),
+        // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which alone does not help.
+        Err(error) if error.is::<hyper::Error>() => {
+            let advice = if scheme == "https" {
+                ""
+            } else {
+                "; if the server uses TLS, write grpcs:HOST:PORT"
+            };
+            let cause = error
+                .source()
+                .map_or_else(|| error.to_string(), ToString::to_string);
+            Err(format!("no gRPC response ({cause}){advice}").into())
+        }
         Err(error) => Err(error),
     }
 }

@@ -89,7 +89,10 @@ fn a_server_without_grpc_has_its_own_reason() {
     let port = raw::serve_text(OK);
     let (code, line) = probe(&[&format!("grpc:localhost:{port}")]);
     assert_eq!(code, 1);
-    assert!(line.contains("no gRPC without TLS at this port"), "{line}");
+    assert!(
+        line.contains("no gRPC response") && line.contains("grpcs:"),
+        "{line}"
+    );
 }
 
 #[test]
