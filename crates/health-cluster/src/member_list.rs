@@ -407,10 +407,12 @@ impl MemberList {
         live.map(|entry| &entry.heartbeat.notices)
     }
 
-    /// Whether the process has missed heartbeats, or was replaced.
+    /// Whether a process with a record has missed heartbeats, or was replaced.
     #[cfg(feature = "admin")]
-    pub(crate) fn is_overdue(&self, id: &MemberId) -> bool {
-        self.others.get(id).is_some_and(|entry| {
+    pub(crate) fn is_overdue(&self, id: &MemberId, source: Option<Source>) -> bool {
+        // A summary omits the members that are gone, even if their records remain.
+        let may_be_gone = source == Some(Source::Summary);
+        self.others.get(id).map_or(may_be_gone, |entry| {
             entry.silence > self.interval * FRESH_INTERVALS || self.is_replaced(id, entry)
         })
     }
@@ -617,6 +619,15 @@ mod tests {
             );
         }
         assert_eq!(member_list.gone().len(), 1);
+    }
+
+    #[test]
+    #[cfg(feature = "admin")]
+    fn a_record_that_the_summary_omits_is_no_evidence_of_a_running_member() {
+        let (member_list, id) = (member_list(), heartbeat("b", 1, true).member.member_id());
+        assert!(member_list.is_overdue(&id, Some(Source::Summary)));
+        // It has joined since the last read.
+        assert!(!member_list.is_overdue(&id, Some(Source::Store)));
     }
 
     #[test]

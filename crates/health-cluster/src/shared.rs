@@ -111,6 +111,8 @@ pub(crate) struct State {
     pub(crate) source: Option<Source>,
     /// Why the last exchange of heartbeats with the store failed.
     pub(crate) store_failure: Option<StoreFailure>,
+    /// Why the store refuses to delete the records of members that are gone, while this member leads.
+    pub(crate) delete_refusal: Option<String>,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
     pub(crate) config: BTreeMap<String, ConfigState>,
@@ -149,6 +151,7 @@ impl State {
             summary: None,
             source: None,
             store_failure: None,
+            delete_refusal: None,
             may_be_restarting: true,
             config: BTreeMap::new(),
             figures: BTreeMap::new(),

@@ -14,7 +14,8 @@ use crate::error::Access;
 /// Discovers the pods of a Service. It needs a [permission](crate#permissions).
 ///
 /// A pod is expected from the moment it has an address until it terminates, whether it is ready or not. Its name is
-/// its host name, which is the default node id and usually the pod's name.
+/// its host name, which is the default node id and usually the pod's name. With `hostNetwork`, set the node id to the
+/// pod's name.
 ///
 /// # Examples
 ///

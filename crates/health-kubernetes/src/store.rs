@@ -1,7 +1,6 @@
 //! Keeps the records of a cluster in the API server.
 
 use std::fmt;
-use std::sync::Once;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -41,7 +40,6 @@ pub struct KubernetesStore {
     client: Client,
     namespace: String,
     cluster: String,
-    delete_warning: Once,
 }
 
 impl KubernetesStore {
@@ -57,7 +55,6 @@ impl KubernetesStore {
             namespace: client.default_namespace().to_owned(),
             client: without_retries(client),
             cluster: cluster.into(),
-            delete_warning: Once::new(),
         }
     }
 
@@ -139,13 +136,9 @@ impl Store for KubernetesStore {
         });
         let name = object::name(&self.cluster, key);
         let deleted = self.api(key).delete(&name, &params).await;
-        let deleted = deleted.map_err(|error| self.explain("delete", key, error));
-        // The cluster keeps working without deletions, so no check reports this.
-        if let Err(StoreError::Refused(error)) = &deleted {
-            self.delete_warning
-                .call_once(|| tracing::warn!(%error, "old records will accumulate"));
-        }
-        deleted.map(drop)
+        deleted
+            .map(drop)
+            .map_err(|error| self.explain("delete", key, error))
     }
 
     /// The lease and the read interval are those of client-go. A single successor sends the most requests a second:

@@ -162,7 +162,10 @@ async fn live_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
     let members = heartbeats.into_iter().map(|it| it.member);
     Ok(members
         .filter(|it| it.member_id() != shared.me)
-        .filter(|it| !shared.lock().member_list.is_overdue(&it.member_id()))
+        .filter(|it| {
+            let state = shared.lock();
+            !state.member_list.is_overdue(&it.member_id(), state.source)
+        })
         .chain([shared.member()])
         .collect())
 }

@@ -72,6 +72,9 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
+        if let Some(refusal) = &state.delete_refusal {
+            problems.push(format!("old records accumulate: {refusal}"));
+        }
         if state.member_list.has_duplicate() {
             let name = &self.shared.me.name;
             problems.push(format!(

@@ -66,14 +66,18 @@ impl Heartbeats {
             }
             source
         };
-        let mut summary = None;
+        let (mut summary, mut delete_refusal) = (None, None);
         if let Some(epoch) = shared.lease.epoch()
             && source == Some(Source::Store)
         {
             summary = self.summarize(shared, epoch, me.clone()).await;
             // One timeout for all, so that a slow store does not delay the leader's next heartbeat.
-            let _ = timeout(shared.timings.interval / 2, delete_gone(shared)).await;
+            let deleted = timeout(shared.timings.interval / 2, delete_gone(shared)).await;
+            if let Ok(Err(error @ StoreError::Refused(_))) = deleted {
+                delete_refusal = Some(error.to_string());
+            }
         }
+        shared.lock().delete_refusal = delete_refusal;
         if std::mem::replace(&mut shared.lock().summary, summary) != summary {
             shared.wake_election.notify_one();
         }

@@ -26,6 +26,10 @@ async fn a_client_is_inferred_from_the_environment() {
         Command::new(std::env::current_exe().unwrap())
             .arg("a_client_is_inferred_from_the_environment")
             .env_clear()
+            .envs([
+                ("HTTPS_PROXY", "http://127.0.0.1:1"),
+                ("NO_PROXY", "127.0.0.1,localhost"),
+            ])
             .env("HEALTH_TEST_CHILD", "1")
             .env("KUBECONFIG", kubeconfig.path()),
     );

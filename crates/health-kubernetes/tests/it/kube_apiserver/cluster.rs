@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, ClusterBuilder, Store, keys};
-use health_core::{Health, Probe};
+use health_core::{CheckStatus, Health, Probe};
 use health_kubernetes::{EndpointSlices, KubernetesStore};
 use health_testkit::cluster::{shares_configuration, survives_outages};
 use health_testkit::harness::{connections, pass, until_async};
@@ -152,6 +152,22 @@ async fn the_leases_of_stopped_and_crashed_pods_are_deleted() {
         count().await == 1
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_leader_that_may_not_delete_is_degraded_and_keeps_leading() {
+    let namespace = Namespace::new("no-cleanup", &[&LEASES.replace(", delete]", "]")]).await;
+    let start = |name| Pod::start(name, namespace.store("shop"), |it| it.interval(SECOND));
+    let leader = start("leader").await;
+    leader.wait_until_leader().await;
+    let epoch = leader.cluster.epoch();
+    start("stopped").await.health.stop().await;
+    until_async("the missing permission", || {
+        let check = leader.health.check("cluster").unwrap();
+        check.status == CheckStatus::Degraded && check.message.contains("cannot delete leases")
+    })
+    .await;
+    assert_eq!(leader.cluster.epoch(), epoch);
 }
 
 /// With two members, a single successor watches the lease. Nine members use a summary.

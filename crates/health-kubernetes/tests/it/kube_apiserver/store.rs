@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use health_cluster::{Store, StoreError};
 use health_kubernetes::KubernetesStore;
-use health_testkit::{cluster, log::Log};
+use health_testkit::cluster;
 use kube::api::PostParams;
-use tracing::Level;
 
 use super::server::{CONFIG_MAPS, LEASES, Namespace, create};
 
@@ -32,8 +31,6 @@ async fn exercise(store: &dyn Store, prefix: &str) -> Result<(), StoreError> {
 
 #[tokio::test]
 async fn each_verb_of_the_roles_is_needed_and_is_named_when_missing() {
-    let log = Log::up_to(Level::WARN);
-    let _captured = log.capture();
     let complete = Namespace::new("complete", &[LEASES, CONFIG_MAPS]).await;
     exercise(&complete.store("shop"), "audit/").await.unwrap();
     let (_, verbs) = LEASES.split_once("verbs: [").unwrap();
@@ -53,7 +50,6 @@ async fn each_verb_of_the_roles_is_needed_and_is_named_when_missing() {
             );
         }
     }
-    assert_eq!(log.lines_with("cannot delete leases").len(), 1);
 
     let store = KubernetesStore::new(complete.admin.clone(), "shop").namespace("missing");
     assert_refused(
