@@ -88,15 +88,12 @@ fn row(status: &FollowerStatus, points: Vec<[f64; 2]>, forecasts: &[Forecast]) -
     }
     if !points.is_empty() {
         let age = status.last_sample_age.unwrap_or_default();
-        let series = Series {
-            unit: "s".to_owned(),
-            points,
-            forecast: forecasts.iter().map(|it| point(it, age)).collect(),
-            limits: vec![
-                ("warning".to_owned(), status.warning.as_secs_f64()),
-                ("critical".to_owned(), status.critical.as_secs_f64()),
-            ],
-        };
+        let mut series = Series::new("s", points);
+        series.forecast = forecasts.iter().map(|it| point(it, age)).collect();
+        series.limits = vec![
+            ("warning".to_owned(), status.warning.as_secs_f64()),
+            ("critical".to_owned(), status.critical.as_secs_f64()),
+        ];
         row = row.field("lag over time", Field::Series(series));
     }
     match status.breach {

@@ -35,6 +35,7 @@ pub enum MetricKind {
 
 /// The current value of one series.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct MetricSample {
     /// The names and values of the labels.
     pub labels: Vec<(&'static str, String)>,

@@ -65,6 +65,7 @@ pub enum Field {
 ///
 /// Times are seconds from now: negative in the past, positive in the future.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct Series {
     /// Its unit, such as `s`; empty if it has none.
     pub unit: String,
@@ -74,6 +75,17 @@ pub struct Series {
     pub forecast: Vec<[f64; 4]>,
     /// Limits, drawn as lines, with their names.
     pub limits: Vec<(String, f64)>,
+}
+
+impl Series {
+    /// A series without a forecast or limits.
+    pub fn new(unit: impl Into<String>, points: Vec<[f64; 2]>) -> Self {
+        Self {
+            unit: unit.into(),
+            points,
+            ..Self::default()
+        }
+    }
 }
 
 impl Row {

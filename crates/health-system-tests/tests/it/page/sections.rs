@@ -27,17 +27,17 @@ impl Extension for Rows {
 }
 
 fn lag() -> Rows {
-    let series = Series {
-        unit: "s".to_owned(),
-        points: (-30..=0)
+    let mut series = Series::new(
+        "s",
+        (-30..=0)
             .map(|t| [f64::from(t), 12.0 + 0.2 * f64::from(t)])
             .collect(),
-        forecast: (1..=20)
-            .map(f64::from)
-            .map(|t| [t, 12.0, 12.0 + 0.2 * t, 12.0 + 0.4 * t])
-            .collect(),
-        limits: vec![("warning".to_owned(), 5.0), ("critical".to_owned(), 30.0)],
-    };
+    );
+    series.forecast = (1..=20)
+        .map(f64::from)
+        .map(|t| [t, 12.0, 12.0 + 0.2 * t, 12.0 + 0.4 * t])
+        .collect();
+    series.limits = vec![("warning".to_owned(), 5.0), ("critical".to_owned(), 30.0)];
     Rows(vec![
         Row::new("standby-1")
             .status(CheckStatus::Degraded)
@@ -117,12 +117,9 @@ fn rows_and_charts() {
 #[test]
 fn no_table_is_cut_off() {
     let served = Served::new(|service| service);
-    let series = Series {
-        unit: "s".to_owned(),
-        points: vec![[-30.0, 1.0], [0.0, 17.0]],
-        forecast: vec![[60.0, 1.0, 40.0, 77.0]],
-        limits: vec![("critical".to_owned(), 30.0)],
-    };
+    let mut series = Series::new("s", vec![[-30.0, 1.0], [0.0, 17.0]]);
+    series.forecast = vec![[60.0, 1.0, 40.0, 77.0]];
+    series.limits = vec![("critical".to_owned(), 30.0)];
     // The widest row that health-lag shows.
     let row = Row::new("orders-postgres-replica-2")
         .status(CheckStatus::Degraded)
