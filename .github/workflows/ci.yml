@@ -18,7 +18,7 @@ jobs:
     # The tests install their servers from Debian 12, and create network namespaces and mounts.
     container:
       image: rust:1.95-bookworm
-      options: --init --privileged
+      options: --init --privileged --shm-size=512m
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,7 +27,9 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
           apt-get update
-          apt-get install -y python3-venv
+          apt-get install -y python3-venv chrony
+          # The runner's AppArmor profile applies by path, and would hide the tests' configuration from chronyd.
+          mv /usr/sbin/chronyd /usr/local/sbin/ && ln -s /usr/local/sbin/chronyd /usr/sbin/
       # Provides kube-apiserver.
       - uses: mamba-org/setup-micromamba@v2
       - if: github.event_name != 'schedule'

@@ -89,11 +89,6 @@ pub(crate) const PEERS: &[&Need] = &[
     &server("faketime", &["faketime", "--version"]),
     &server("openssl", &["openssl", "version"]),
     &Need {
-        package: "prometheus",
-        probe: &["promtool", "--version"],
-        purpose: "comparing forecasts with those of Prometheus",
-    },
-    &Need {
         package: "monitoring-plugins-basic",
         probe: &["test", "-x", "/usr/lib/nagios/plugins/check_load"],
         purpose: "the tests of the command check",

@@ -63,8 +63,9 @@ fn the_limit_of_a_real_cgroup_holds() {
     let group = Cgroup::for_process(std::process::id());
     if !child && let Err(error) = group.create() {
         let _ = fs::remove_dir(&group.path);
-        // Shown by `--nocapture`, as CI runs it.
-        eprintln!(
+        // The test harness would hide `eprintln!`.
+        let _ = writeln!(
+            std::io::stderr(),
             "skipped: no cgroup with a memory limit can be made at {} ({error}); run as root, \
              where the memory controller is available",
             group.path.display()
