@@ -43,8 +43,8 @@ pub(super) struct RunningCommand {
 }
 
 impl RunningCommand {
-    /// Starts the command that `build` returns. `build` may block. `permit` is released when all
-    /// processes have ended. That may be long after the drop: a process that waits for a disk in
+    /// Starts the command that `build` returns. `build` may block. `permit` is released when the
+    /// command has been reaped. That may be long after the drop: a process that waits for a disk in
     /// the kernel cannot be killed.
     pub(super) fn start(
         build: impl FnOnce() -> Result<Command, StartError> + Send + 'static,

@@ -29,7 +29,7 @@ pub type QueryResult<Row> = Result<Vec<Row>, Box<dyn Error + Send + Sync>>;
 ///
 /// Enable TCP keepalive in the client, so that a query to a vanished host ends.
 pub trait Query: Send + Sync + 'static {
-    /// The type of a row, which the server's crate specifies.
+    /// The type of a row: `String` for PostgreSQL, and `Row` of `health-mysql`. `ConnectionSource::new` has an example.
     type Row;
 
     /// Runs one statement without parameters, and returns its rows.

@@ -32,6 +32,20 @@ impl Cluster {
     ///
     /// The check is not registered, or has an action already. [`Recovery::on_errors`] also requires that the node
     /// measures its requests.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use health_cluster::{Recovery, RecoveryError};
+    ///
+    /// # fn example(cluster: &health_cluster::Cluster) -> Result<(), RecoveryError> {
+    /// // `memory` is a check that the service has registered.
+    /// cluster.recover(Recovery::on_exhaustion("memory", |symptom| async move {
+    ///     println!("{symptom}; adding a replica");
+    ///     Ok(())
+    /// }))
+    /// # }
+    /// ```
     pub fn recover(&self, recovery: Recovery) -> Result<(), RecoveryError> {
         let check = recovery.check.clone();
         if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {
