@@ -19,7 +19,7 @@ pub(crate) struct Restarts(BTreeMap<String, Reservation>);
 struct Reservation {
     check: String,
     unix_ms: u64,
-    /// How many members were running.
+    /// How many members were running or restarting.
     members: usize,
 }
 
@@ -59,8 +59,8 @@ impl Restarts {
         if self.0.contains_key(request.name) {
             return Ok(());
         }
-        let away = self.0.keys().filter(|name| !is_running(name)).count();
-        request.check_limit(self.0.len(), members + away)?;
+        let members = members + self.0.keys().filter(|name| !is_running(name)).count();
+        request.check_limit(self.0.len(), members)?;
         let check = request.check.to_owned();
         self.0.insert(
             request.name.to_owned(),
@@ -149,6 +149,20 @@ mod tests {
             let found = restarts.reserve(request(name, share), &parse(others), unix_ms);
             assert_eq!(found, expected.map_err(str::to_owned), "{name} {others}");
         }
+    }
+
+    #[test]
+    fn a_member_that_returns_does_not_replace_another_one() {
+        let mut restarts = Restarts::default();
+        let reserve = |restarts: &mut Restarts, name, others| {
+            restarts.reserve(request(name, Some(0.3)), &parse(others), 0)
+        };
+        reserve(&mut restarts, "a", "b c d e f").unwrap();
+        reserve(&mut restarts, "b", "c d e f").unwrap();
+        assert!(!restarts.release(parse("a")[0].member));
+        reserve(&mut restarts, "c", "a d e f").unwrap();
+        let veto = reserve(&mut restarts, "d", "a c e f").unwrap_err();
+        assert!(veto.starts_with("2 of 6 members"), "{veto}");
     }
 
     #[test]
