@@ -147,7 +147,7 @@ impl ClusterBuilder {
 
     /// Runs `prepare` with the epoch whenever the member is elected, for example to load the former leader's state.
     /// Until it succeeds, [`Cluster::is_leader`] is `false` and [`Cluster::while_leader`] waits. It is dropped, and
-    /// it fails, like any other job.
+    /// it fails, like any other job. While it takes longer than 10 leases, the check `cluster` is degraded.
     pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
     where
         P: Future<Output: TaskOutput> + Send + 'static,
@@ -306,6 +306,7 @@ impl ClusterBuilder {
         let driver = Driver {
             shared: Arc::clone(&shared),
             terms,
+            prepared: leadership.clone(),
             commands,
             reporter,
             events: health.subscribe(),

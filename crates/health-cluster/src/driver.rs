@@ -15,7 +15,7 @@ use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::leadership::TermPublisher;
+use crate::leadership::{Leadership, TermPublisher};
 use crate::member_list::Source;
 use crate::peers::Transport;
 use crate::shared::{ElectionCommand, NAME, Shared};
@@ -26,6 +26,8 @@ pub(crate) use heartbeats::Heartbeats;
 pub(crate) struct Driver {
     pub(crate) shared: Arc<Shared>,
     pub(crate) terms: TermPublisher,
+    /// The terms after their preparation.
+    pub(crate) prepared: Leadership,
     pub(crate) commands: watch::Receiver<ElectionCommand>,
     pub(crate) reporter: Reporter,
     pub(crate) events: Subscription,
@@ -41,7 +43,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
-        let check = ClusterCheck::new(shared, self.reporter);
+        let check = ClusterCheck::new(shared, self.reporter, self.prepared);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use health_core::{Outcome, Reporter};
 
+use crate::leadership::Leadership;
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
+
+/// A preparation that lasts longer than this many leases is reported.
+const MAX_PREPARATION_LEASES: u32 = 10;
 
 /// If the member's task ends, the check fails with it.
 pub(super) struct ClusterCheck<'a> {
@@ -14,19 +18,24 @@ pub(super) struct ClusterCheck<'a> {
     /// The failure of the election since a leader was last known.
     failure: Option<StoreFailure>,
     leader_known_at: Duration,
+    /// The terms of this member after their preparation, and since when the current one is being prepared.
+    prepared: Leadership,
+    preparing_since: Option<Duration>,
     /// The last message and epoch, and when they were last confirmed.
     reported: Option<(String, Option<u64>)>,
     reported_at: Duration,
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter, prepared: Leadership) -> Self {
         let now = shared.clock.now();
         Self {
             shared,
             reporter,
             failure: None,
             leader_known_at: now,
+            prepared,
+            preparing_since: None,
             reported: None,
             reported_at: now,
         }
@@ -38,7 +47,9 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports each change, and sends a heartbeat once per lease.
     pub(super) fn report(&mut self) {
+        let is_preparing = self.shared.lease.epoch() != self.prepared.epoch();
         let (state, now) = (self.shared.lock(), self.shared.clock.now());
+        self.preparing_since = is_preparing.then(|| self.preparing_since.unwrap_or(now));
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
             (self.leader_known_at, self.failure) = (now, None);
@@ -72,6 +83,15 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
+        let limit = self.shared.timings.lease * MAX_PREPARATION_LEASES;
+        if self
+            .preparing_since
+            .is_some_and(|since| now > since + limit)
+        {
+            problems.push(format!(
+                "no leader job runs, because `on_acquired` has not returned within {limit:?}"
+            ));
+        }
         if let Some(refusal) = &state.delete_refusal {
             problems.push(format!("old records accumulate: {refusal}"));
         }

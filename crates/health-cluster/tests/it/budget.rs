@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tracing::Level;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::{node, wait_for_leadership};
+use super::node;
 
 /// Long enough for a failure to be found, published and decided on.
 const DECISION_TIME: Duration = Duration::from_secs(5);
@@ -252,7 +252,7 @@ async fn replicas_restart_one_after_the_other() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_acts_when_its_preparation_has_completed() {
-    const LOADING: Duration = Duration::from_secs(20);
+    const LOADING: Duration = Duration::from_secs(80);
     let health = node("a");
     let is_loaded = Arc::new(AtomicBool::new(false));
     let loaded = is_loaded.clone();
@@ -269,8 +269,14 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
         .unwrap();
     sleep(LOADING / 2).await;
     assert!(!cluster.is_leader());
-    wait_for_leadership(&cluster).await;
-    assert!(is_loaded.load(Ordering::Relaxed) && cluster.is_leader());
+    let check = || health.check("cluster").unwrap();
+    assert!(
+        check().message.contains("`on_acquired` has not returned"),
+        "{:?}",
+        check()
+    );
+    sleep(LOADING).await;
+    assert!(is_loaded.load(Ordering::Relaxed) && cluster.is_leader() && check().healthy());
 }
 
 #[tokio::test(start_paused = true)]
