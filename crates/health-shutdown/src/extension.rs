@@ -24,7 +24,9 @@ impl Extension for ShutdownExtension {
     fn state(&self, state: &mut ExtensionState) {
         if let Some(report) = self.report() {
             state.shutdown_phase = report.phase;
-            state.has_failed = !matches!(report.reason, Reason::Signal(_) | Reason::Requested(_));
+            // Kubernetes responds to failed liveness with the same signal as in a deployment.
+            state.has_failed = !matches!(report.reason, Reason::Signal(_) | Reason::Requested(_))
+                || !report.liveness_failures.is_empty();
         }
     }
 

@@ -118,7 +118,14 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     /// If a watched version crashed each process at its start, no leader would live long enough to roll it back. So a
     /// new process first waits until it sees the others run. It also waits while they restore a lost version.
     fn may_start_with(&self, document: &Document) -> bool {
-        if self.shared.lock().store_failure.is_some() {
+        // One slow heartbeat at the start is no outage.
+        let outage = self
+            .shared
+            .lock()
+            .store_failure
+            .as_ref()
+            .map(|it| it.reported_from);
+        if outage.is_some_and(|from| from <= self.shared.clock.now()) {
             return true;
         }
         let (users, timings) = (self.records().users(), self.shared.timings);

@@ -66,7 +66,7 @@ pub trait Extension: Any + Send + Sync {
 pub struct ExtensionState {
     /// The phase of the shutdown in progress.
     pub shutdown_phase: Option<Phase>,
-    /// Whether a failure began the shutdown: a panic, a worker or a critical check.
+    /// Whether a failure began the shutdown: a panic, a worker, a critical check or failed liveness.
     pub has_failed: bool,
     /// The greatest replication lag that the node monitors.
     pub lag: Option<Duration>,

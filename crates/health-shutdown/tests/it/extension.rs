@@ -1,6 +1,7 @@
 //! What the shutdown contributes to its node.
 
 use async_trait::async_trait;
+use health_core::ReporterSpec;
 use health_core::extension::Extension;
 use health_shutdown::Phase;
 
@@ -38,6 +39,19 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
         assert!(rows.iter().any(|row| row.name == "queue"));
     };
     let _ = tokio::join!(shutdown.run(), during);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_order_to_stop_counts_as_a_failure_if_liveness_fails() {
+    for is_alive in [true, false] {
+        let (health, shutdown) = running();
+        let shutdown = shutdown.install().unwrap();
+        let part = health.reporter(ReporterSpec::new("part").live()).unwrap();
+        part.report(is_alive);
+        shutdown.request("a test");
+        assert_eq!(health.extension_state().has_failed, !is_alive);
+        let _ = shutdown.run().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
