@@ -320,6 +320,8 @@ fn store_error(error: ServerError, grant: &'static str) -> StoreError {
     let kind = match (error.kind(), sqlstate(&error)) {
         (ErrorKind::Permission(_), _) => ErrorKind::Permission(grant),
         (kind, _) if kind.is_permanent() => kind.clone(),
+        // A refusal makes the member back off. Each attempt would cost the exhausted server a process.
+        (kind @ ErrorKind::TooManyConnections(_), _) => kind.clone(),
         (_, Some("3F000")) => ErrorKind::Specific(
             "has no schema for the table health_cluster; correct the search_path, or grant USAGE on the schema",
         ),

@@ -121,6 +121,17 @@ async fn a_refused_login_is_reported_even_if_it_takes_longer_than_a_call() {
 }
 
 #[tokio::test]
+async fn a_server_without_free_connections_refuses() {
+    let server = postgres::start().await;
+    let owner = postgres::open(&address("postgres", server.port))
+        .await
+        .unwrap();
+    run(&owner, "ALTER ROLE app CONNECTION LIMIT 0").await;
+    assert_refused(&address("app", server.port), "max_connections").await;
+    postgres::end(server);
+}
+
+#[tokio::test]
 async fn a_role_without_create_works_after_the_documented_migration() {
     let docs = include_str!("../../src/store.rs").replace("///", "");
     let migration = docs.split("```").find_map(|it| it.strip_prefix("sql"));
