@@ -11,6 +11,8 @@ const MAX_CHANGES: usize = 5;
 const MAX_REPORTED: Duration = Duration::from_secs(3600);
 /// A failure of a job is a repeated one within this time after the last.
 const REPEATED_WITHIN: Duration = Duration::from_secs(6 * 3600);
+/// While there is a problem, a member audits one of its terms in this time.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub(crate) struct Stability {
@@ -21,6 +23,8 @@ pub(crate) struct Stability {
     changes: VecDeque<Duration>,
     /// When the job failed last, and until when that is reported.
     job_failure: Option<(Duration, Duration)>,
+    /// When a term was last audited during a problem.
+    audited: Option<Duration>,
 }
 
 impl Stability {
@@ -30,6 +34,7 @@ impl Stability {
             epoch: 0,
             changes: VecDeque::new(),
             job_failure: None,
+            audited: None,
         }
     }
 
@@ -50,6 +55,18 @@ impl Stability {
         self.job_failure = Some((now, now + reported.unwrap_or_default()));
     }
 
+    /// Whether a new term of this member enters the audit log. Constant changes would push out all other entries.
+    pub(crate) fn should_audit(&mut self, now: Duration) -> bool {
+        if self.problem(now).is_none() {
+            return true;
+        }
+        let is_due = self.audited.is_none_or(|at| now >= at + AUDIT_INTERVAL);
+        if is_due {
+            self.audited = Some(now);
+        }
+        is_due
+    }
+
     pub(crate) fn problem(&self, now: Duration) -> Option<String> {
         let is_recent = |at: Duration| now < at + self.window;
         if self.job_failure.is_some_and(|(_, until)| now < until) {
@@ -63,6 +80,17 @@ impl Stability {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn constant_changes_are_audited_once_in_ten_minutes() {
+        let mut stability = Stability::new(Duration::from_secs(1));
+        let audited = (1..1_000).filter(|&epoch| {
+            let now = Duration::from_secs(epoch);
+            stability.observe_epoch(epoch, now);
+            stability.should_audit(now)
+        });
+        assert_eq!(audited.collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6, 606]);
+    }
 
     #[test]
     fn repeated_failures_and_changes_are_reported_for_twenty_leases() {

@@ -58,6 +58,7 @@ pub(super) async fn run(
         }
         if let Some(term) = term
             && audited_epoch.replace(term.epoch) != Some(term.epoch)
+            && shared.lock().stability.should_audit(now)
         {
             shared.audit(
                 &shared.me.name,
