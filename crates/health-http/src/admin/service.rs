@@ -24,6 +24,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the maximum age of a connection, so that the client gets a response.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(4 * 60);
 const MAX_RUNNING: usize = 32;
+/// Further commands of viewers wait. They share the connection to the store with the member's heartbeats.
+const MAX_READING: usize = 2;
 /// The audit log has only the size of a longer value.
 const MAX_RECORDED_VALUE: usize = 200;
 
@@ -34,6 +36,7 @@ pub(super) struct AdminService {
     operators: OperatorsFile,
     refusals: Mutex<Refusals>,
     running: Arc<Semaphore>,
+    reading: Semaphore,
 }
 
 impl AdminService {
@@ -43,6 +46,7 @@ impl AdminService {
             operators,
             refusals: Mutex::default(),
             running: Arc::new(Semaphore::new(MAX_RUNNING)),
+            reading: Semaphore::new(MAX_READING),
         }
     }
 
@@ -68,7 +72,11 @@ impl AdminService {
         self.authorize(&operator, &command)?;
         let arguments = arguments?;
         let result = if command.role == Role::Viewer {
-            with_timeout(command.run(&operator.name, arguments)).await
+            with_timeout(async {
+                let _permit = self.reading.acquire().await;
+                command.run(&operator.name, arguments).await
+            })
+            .await
         } else {
             let busy = |_| {
                 (
