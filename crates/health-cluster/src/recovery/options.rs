@@ -30,6 +30,11 @@ pub enum RecoveryError {
     /// The node does not measure its requests.
     #[error("the node does not measure its requests; call `RateCheck::attach` first")]
     NoRequests,
+    /// The check is informational, so members do not share its failures.
+    #[error(
+        "the check `{0}` is informational, and would never start an action; make it non-critical"
+    )]
+    Informational(String),
     /// The check has an action already.
     #[error("the check `{0}` has a recovery action already")]
     Duplicate(String),

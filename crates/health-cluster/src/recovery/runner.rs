@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use health_core::extension::{CriticalFailure, Guard, Symptom};
 use health_core::integration::{catch_panic, error_chain};
-use health_core::{Error, Status};
+use health_core::{Error, Impact, Status};
 use tokio::time::{sleep, timeout};
 
 use super::extension::{ActionState, RecoveryExtension};
@@ -30,7 +30,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// The check is not registered, or has an action already. [`Recovery::on_errors`] also requires that the node
+    /// The check is not registered, is informational, or has an action already. [`Recovery::on_errors`] also requires that the node
     /// measures its requests.
     ///
     /// # Examples
@@ -51,8 +51,11 @@ impl Cluster {
         if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {
             return Err(RecoveryError::NoRequests);
         }
-        if self.health.check(&check).is_none() {
+        let Some(state) = self.health.check(&check) else {
             return Err(Error::UnknownCheck(check).into());
+        };
+        if recovery.trigger == Trigger::Exhaustion && state.spec.impact == Impact::Informational {
+            return Err(RecoveryError::Informational(check));
         }
         // All actions share the extension of the first.
         let _ = self.health.attach(NAME, RecoveryExtension::default());

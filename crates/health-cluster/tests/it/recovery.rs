@@ -67,6 +67,11 @@ async fn a_faulty_action_harms_nothing() {
         health
             .register(check_fn("memory", |_| async { false }))
             .unwrap();
+        health
+            .register(check_fn("load", |_| async { false }).informational())
+            .unwrap();
+        let never_runs = Recovery::on_exhaustion("load", |_| pending());
+        assert!(cluster.recover(never_runs).is_err());
         cluster.recover(recovery).unwrap();
         sleep(MINUTE).await;
         let shown = &health.extension_sections()["recovery"].rows[0].message;
