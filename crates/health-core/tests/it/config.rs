@@ -13,7 +13,7 @@ fn in_code(check: Registration) -> Registration {
         .critical()
         .thresholds(3, 2)
         .min_interval(secs(2))
-        .max_age(secs(99))
+        .max_age(secs(110))
 }
 
 fn check() -> Registration {
