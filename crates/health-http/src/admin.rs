@@ -124,6 +124,10 @@ impl AdminServer {
     }
 }
 
+#[allow(
+    deprecated,
+    reason = "the alternative, aws-lc-rs, takes much longer to build"
+)]
 fn tls_config(chain: &[u8], key: &[u8]) -> Result<ServerConfig, Box<dyn Error + Send + Sync>> {
     let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>()?;
     Ok(

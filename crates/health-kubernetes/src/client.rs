@@ -26,6 +26,10 @@ use tower::service_fn;
 /// # Ok(()) }
 /// ```
 pub async fn infer_client() -> Result<Client, kube::Error> {
+    #[allow(
+        deprecated,
+        reason = "the alternative, aws-lc-rs, takes much longer to build"
+    )]
     let _ = ring::default_provider().install_default();
     Client::try_default().await
 }

@@ -320,6 +320,10 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>, String> {
     }
 }
 
+#[allow(
+    deprecated,
+    reason = "the alternative, aws-lc-rs, takes much longer to build"
+)]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -35,6 +35,10 @@ impl PeerTls {
         let generated = rcgen::generate_simple_self_signed(["health-cluster".to_owned()])?;
         let certificate = generated.cert.der();
         let key = || PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        #[allow(
+            deprecated,
+            reason = "the alternative, aws-lc-rs, takes much longer to build"
+        )]
         let provider = Arc::new(crypto::ring::default_provider());
         let verifier = Arc::new(SignatureVerifier(
             provider.signature_verification_algorithms,
