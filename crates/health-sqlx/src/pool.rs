@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{Either, select};
 use health_checks::server::{
-    ErrorKind, ServerError, Stage, timed, with_connection_kept_if, within,
+    ErrorKind, ServerError, Stage, now, timed, with_connection_kept_if, within,
 };
 use tokio::time::timeout;
 
@@ -16,6 +16,8 @@ use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
 
 /// After this time without a connection, [`acquire`] looks for the reason.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
+/// How long it keeps looking after the pool has timed out.
+const DIAGNOSE_FOR: Duration = Duration::from_secs(1);
 
 /// Classifies an error that the server returned.
 pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
@@ -71,6 +73,12 @@ async fn acquire<DB: Database>(
     let options = pool.connect_options();
     let connect = pin!(async { options.connect().await?.close().await });
     let acquire = match within(deadline, Stage::Connect, select(acquire, connect)).await? {
+        // A server that hangs also makes the pool time out.
+        Either::Left((Err(Error::PoolTimedOut), connect)) => {
+            let deadline = deadline.min(now() + DIAGNOSE_FOR);
+            let connected = within(deadline, Stage::Connect, connect).await?;
+            return acquired(connected.and(Err(Error::PoolTimedOut)));
+        }
         Either::Left((result, _)) => return acquired(result),
         Either::Right((Err(error), _)) => return Err(server_error(error, classify)),
         Either::Right((Ok(()), acquire)) => acquire,

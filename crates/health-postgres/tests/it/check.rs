@@ -204,3 +204,19 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     health.stop().await;
     postgres::end(server);
 }
+
+#[tokio::test]
+async fn a_server_that_hangs_is_not_mistaken_for_a_full_pool() {
+    let server = postgres::start().await;
+    let options =
+        ::sqlx::postgres::PgPoolOptions::new().acquire_timeout(Duration::from_millis(500));
+    let pool = options.connect_lazy(&address("app", server.port)).unwrap();
+    server.suspend();
+    let state = result(PostgresCheck::new(pool)).await;
+    server.resume();
+    assert!(
+        !state.healthy() && !state.message.contains("pool"),
+        "{state:?}"
+    );
+    postgres::end(server);
+}
