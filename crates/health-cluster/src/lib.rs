@@ -57,7 +57,8 @@
 //! The cluster guards the `CriticalPolicy` of `health-shutdown`. At most the budget of the failing check restarts at a
 //! time; without a budget, one member. The next member may restart when the previous one has recovered or was replaced,
 //! or after 5 minutes. While the store is down, members restart in the order of their names, and a member that
-//! reaches none of its peers does not restart.
+//! reaches none of its peers does not restart. A member whose critical check has never passed serves no traffic, and
+//! restarts without waiting for the others.
 //!
 //! # Metrics
 //!
