@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use health_cluster::{Cluster, MemoryStore, Store};
+use health_core::extension::{self, Extension, Role};
 use health_core::{Health, Probe};
 use health_http::admin::{AdminError, AdminServer};
 use health_lag::{LagMonitor, SourceError};
@@ -259,6 +261,36 @@ async fn a_rotation_applies_at_once_despite_a_malformed_line() {
     node.expect("wrong", "maintenance on URL", 0, "");
     node.write("operators", "");
     node.expect("wrong", "maintenance on URL", 1, "token");
+}
+
+/// Its command `members` returns how many others were running at its start.
+struct SlowReads;
+
+impl Extension for SlowReads {
+    fn commands(&self) -> Vec<extension::Command> {
+        static RUNNING: AtomicUsize = AtomicUsize::new(0);
+        let read = |_, _: serde_json::Value| async {
+            let others = RUNNING.fetch_add(1, Ordering::SeqCst);
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            RUNNING.fetch_sub(1, Ordering::SeqCst);
+            Ok(others)
+        };
+        vec![extension::Command::new("members", Role::Viewer, read)]
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn viewers_take_turns() {
+    let node = Node::new("a");
+    node.health.attach("slow", SlowReads).unwrap();
+    std::thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                let others = node.expect("viewer", "members URL --json", 0, "");
+                assert!(others.trim().parse::<usize>().unwrap() < 2, "{others}");
+            });
+        }
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

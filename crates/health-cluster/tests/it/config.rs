@@ -316,6 +316,17 @@ async fn after_a_crash_of_all_members_their_successors_roll_back_before_they_ser
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_failed_heartbeat_does_not_let_a_process_start_with_a_watched_version() {
+    let (store, _users) = watching("a b").await;
+    let health = Health::new();
+    store.set(Fault::Unavailable);
+    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    store.set(Fault::None);
+    let limit = cluster.config::<u32>("limit", |_| Ok(())).await.unwrap();
+    assert_eq!(*limit.borrow(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deployment_rolls_nothing_back() {
     let (store, mut users) = watching("a b c").await;
     for (user, name) in users.iter_mut().zip(["a", "x", "y"]) {
