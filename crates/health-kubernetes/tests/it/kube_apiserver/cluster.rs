@@ -161,7 +161,9 @@ async fn a_leader_that_may_not_delete_is_degraded_and_keeps_leading() {
     let leader = start("leader").await;
     leader.wait_until_leader().await;
     let epoch = leader.cluster.epoch();
-    start("stopped").await.health.stop().await;
+    // Its successor shows that the first process is gone, even if that wrote no last heartbeat.
+    start("restarted").await.health.stop().await;
+    let _successor = start("restarted").await;
     until_async("the missing permission", || {
         let check = leader.health.check("cluster").unwrap();
         check.status == CheckStatus::Degraded && check.message.contains("cannot delete leases")
