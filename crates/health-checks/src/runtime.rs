@@ -124,8 +124,6 @@ impl RuntimeStallCheck {
 }
 
 impl From<RuntimeStallCheck> for Registration {
-    // With `inline` here and below, the task is compiled only if a service uses this check.
-    #[inline]
     fn from(check: RuntimeStallCheck) -> Self {
         let run = StallRunner {
             check,
@@ -152,7 +150,6 @@ struct StallRunner {
 impl StallRunner {
     /// The longest delay since the last call; `None` if this call started the ticker, or if the runtime has
     /// ended.
-    #[inline]
     fn delay(&self) -> Option<Duration> {
         let mut ticker = self.ticker.lock().unwrap_or_else(PoisonError::into_inner);
         match ticker.as_ref() {
@@ -172,7 +169,6 @@ impl StallRunner {
 
 #[async_trait]
 impl Check for StallRunner {
-    #[inline]
     async fn check(&self, _cx: &CheckContext) -> Outcome {
         let mut delay = self.delay();
         if delay.is_none() {
@@ -199,7 +195,6 @@ struct Delays {
 }
 
 impl Ticker {
-    #[inline]
     fn start(runtime: &Handle, every: Duration) -> Self {
         let delays = Arc::new(Mutex::new(Delays {
             due: clock::instant() + every,

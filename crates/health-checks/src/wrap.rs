@@ -222,8 +222,6 @@ struct Quorum {
 
 #[async_trait]
 impl Check for Quorum {
-    // Compiled only if a service uses it.
-    #[inline]
     async fn check(&self, cx: &CheckContext) -> Outcome {
         // On its own task, a part that panics when it is dropped does not affect the others.
         let mut runs = JoinSet::new();
@@ -254,7 +252,6 @@ impl Check for Quorum {
     }
 }
 
-#[inline]
 fn combined(needed: usize, parts: &[(&str, Outcome)]) -> Outcome {
     let up_to = |status| {
         parts

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::extension_state;
 use health_core::model::{Cause, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, Probe, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -167,7 +168,7 @@ impl Member {
         // The others see a shared outage before the thresholds of its members are reached.
         let failed = |check: &CheckState| fails(check) || check.raw == Some(Status::Unhealthy);
         let critical = checks().filter(|check| failed(check) && is_critical(check));
-        let state = health.extension_state();
+        let state = extension_state(&health);
         Self {
             id: id.name,
             incarnation: id.incarnation,

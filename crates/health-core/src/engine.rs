@@ -27,8 +27,8 @@ use crate::model::report::{Identity, Report};
 use crate::model::status::{Lifecycle, Probe};
 
 use effect::Effect;
+use entry::Entry;
 pub(crate) use entry::Key;
-use entry::{Entry, Names};
 use node::Node;
 use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
@@ -42,7 +42,7 @@ pub(crate) struct Engine {
     entries: BTreeMap<Key, Entry>,
     /// How many checks and reporters were registered.
     registered: u64,
-    names: Names,
+    names: BTreeMap<Arc<str>, Key>,
     /// At most one timer for each entry. A timer may fire too early; then it is set again.
     timers: BTreeSet<(Moment, Key)>,
     /// The probes in their order, then the groups.
@@ -72,7 +72,7 @@ impl Engine {
             start_time,
             entries: BTreeMap::new(),
             registered: 0,
-            names: Names::new(),
+            names: BTreeMap::new(),
             timers: BTreeSet::new(),
             scopes: probes.map(|probe| Scope::for_probe(probe, &node)).into(),
             verdicts_changed: true,
@@ -92,18 +92,7 @@ impl Engine {
     ///
     /// The entry is taken out of all sums before it changes, and added again afterwards.
     fn change<R>(&mut self, key: Key, now: Now, change: impl FnOnce(&mut Entry) -> R) -> Option<R> {
-        let (mut change, mut result) = (Some(change), None);
-        self.change_entry(key, now, &mut |entry| {
-            result = change.take().map(|change| change(entry));
-        });
-        result
-    }
-
-    /// The body of [`change`](Self::change). Not generic, so that it is compiled once.
-    fn change_entry(&mut self, key: Key, now: Now, change: &mut dyn FnMut(&mut Entry)) {
-        let Some(entry) = self.entries.get_mut(&key) else {
-            return;
-        };
+        let entry = self.entries.get_mut(&key)?;
         for (scope, impact) in &entry.memberships {
             if let Some(scope) = self.scopes.get_mut(*scope) {
                 scope.remove(entry, *impact);
@@ -115,7 +104,7 @@ impl Engine {
         };
         let (before, from) = (counts(entry), entry.state.status);
 
-        change(entry);
+        let result = change(entry);
 
         entry.update_state(now);
         let line = entry.log_line(self.node.lifecycle, now.mono);
@@ -145,7 +134,8 @@ impl Engine {
         for index in affected {
             self.evaluate(index, now);
         }
-        self.set_awaited(key, state.name(), awaited, now);
+        self.set_awaited(state.name(), awaited, now);
+        Some(result)
     }
 
     /// Carries out what is due. The driver calls this before each other step.

@@ -24,7 +24,7 @@
 //! health.attach("queues", MailQueue::default())?;
 //!
 //! health.extension::<MailQueue>().unwrap().0.store(3, Ordering::Relaxed);
-//! assert_eq!(health.extension_metrics()[0].samples[0].value, 3.0);
+//! assert_eq!(health_core::integration::extension_metrics(&health)[0].samples[0].value, 3.0);
 //! # Ok::<(), health_core::Error>(())
 //! ```
 

@@ -1,7 +1,7 @@
 //! The handle on a node.
 
 pub(crate) mod builder;
-mod extensions;
+pub(crate) mod extensions;
 pub(crate) mod maintenance;
 pub(crate) mod subscription;
 
@@ -106,7 +106,7 @@ impl Health {
 
     /// Refuses a budget that no cluster would apply.
     fn check_budget(&self, spec: &Spec) -> Result<(), Error> {
-        if spec.budget.is_some() && !self.inner.extensions.state().in_cluster {
+        if spec.budget.is_some() && !extensions::extension_state(self).in_cluster {
             return Err(Error::InvalidOption {
                 check: spec.name.clone(),
                 problem: "a budget needs a cluster; join one first".to_owned(),
@@ -155,7 +155,6 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
-    #[inline]
     pub fn unregister(&self, name: &str) -> Result<(), Error> {
         let mut tasks = self.tasks();
         let key = self
@@ -171,7 +170,6 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
-    #[inline]
     pub fn enable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, true, now))
@@ -182,7 +180,6 @@ impl Health {
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
-    #[inline]
     pub fn disable(&self, name: &str) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.set_enabled(name, false, now))
@@ -214,7 +211,6 @@ impl Health {
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or an option is invalid.
-    #[inline]
     pub fn reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
         self.check_budget(&spec.spec)?;
         let key = self
@@ -228,7 +224,6 @@ impl Health {
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
-    #[inline]
     pub fn group(&self, group: Group) -> Result<(), Error> {
         self.shared().update(|engine, now| engine.group(group, now))
     }
@@ -337,18 +332,18 @@ impl Health {
     /// The answer of a group; `None` if there is no such group.
     pub fn group_verdict(&self, name: &str) -> Option<Verdict> {
         let now = self.shared().clock.mono();
-        Some(self.shared().verdicts.load().group(name)?.at(now))
+        Some(self.shared().verdicts.load().groups.get(name)?.at(now))
     }
 
     /// The names of all groups, sorted.
     pub fn group_names(&self) -> Vec<Arc<str>> {
-        let verdicts = self.shared().verdicts.load();
-        // There are few groups, and `sort` is slow to compile.
-        let mut names = Vec::new();
-        for (name, _) in &verdicts.groups {
-            names.insert(names.partition_point(|it| it < name), Arc::clone(name));
-        }
-        names
+        self.shared()
+            .verdicts
+            .load()
+            .groups
+            .keys()
+            .cloned()
+            .collect()
     }
 
     /// The report on the node. It is the same `Arc` as long as nothing changes.

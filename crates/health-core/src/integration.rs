@@ -18,6 +18,10 @@ use crate::model::status::Lifecycle;
 pub use crate::check::run_isolated;
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
+pub use crate::health::extensions::{
+    audit_log, extension_command, extension_guards, extension_json, extension_metrics,
+    extension_sections, extension_state,
+};
 pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::integration::requests::{RequestGuard, requests_finished};

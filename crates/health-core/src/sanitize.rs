@@ -196,15 +196,10 @@ impl Cleaner<'_> {
                 .into_iter()
                 .map(|item| self.value(item, depth + 1))
                 .collect(),
-            Value::Object(map) => {
-                // `collect` would compile a sort.
-                let mut clean = Map::new();
-                for (key, value) in map {
-                    let (key, value) = self.entry(&key, value, depth + 1);
-                    clean.insert(key, value);
-                }
-                Value::Object(clean)
-            }
+            Value::Object(map) => map
+                .into_iter()
+                .map(|(key, value)| self.entry(&key, value, depth + 1))
+                .collect(),
             plain => plain,
         }
     }

@@ -1,5 +1,6 @@
 //! The answer to one probe, and the snapshot that probes read.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::aggregation::Aggregation;
@@ -34,8 +35,7 @@ pub(crate) struct Verdicts {
     pub(crate) lifecycle: Lifecycle,
     /// In the order of [`Probe`].
     pub(crate) probes: [ScopeVerdict; 4],
-    /// With the names of the groups.
-    pub(crate) groups: Vec<(Arc<str>, ScopeVerdict)>,
+    pub(crate) groups: BTreeMap<Arc<str>, ScopeVerdict>,
 }
 
 impl Verdicts {
@@ -47,11 +47,6 @@ impl Verdicts {
             Probe::Live => live,
             Probe::Startup => startup,
         }
-    }
-
-    pub(crate) fn group(&self, name: &str) -> Option<&ScopeVerdict> {
-        let mut groups = self.groups.iter();
-        groups.find_map(|(group, verdict)| (**group == *name).then_some(verdict))
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use health_core::extension::{Metric, MetricKind, MetricSample};
+use health_core::integration::extension_metrics;
 use health_core::model::ReadinessOverride;
 use health_core::{Health, NodeStatus, Probe, Report, Status};
 use http::Response;
@@ -83,7 +84,7 @@ impl HealthCollector {
     }
 
     fn extension_metrics(&self) -> Vec<Metric> {
-        let (valid, rejected) = validate(self.health.extension_metrics(), |name| {
+        let (valid, rejected) = validate(extension_metrics(&self.health), |name| {
             name.starts_with("health_http_")
                 || self.descriptions.iter().any(|it| it.fq_name == name)
         });
@@ -103,7 +104,7 @@ impl Collector for HealthCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         built_in_metrics(&self.health)
-            .chain(self.extension_metrics())
+            .chain(extension_metrics(&self))
             .filter(|metric| !metric.samples.is_empty())
             .map(family)
             .collect()

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use health_core::Health;
+use health_core::integration::extension_sections;
 use http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, REFERRER_POLICY,
     X_CONTENT_TYPE_OPTIONS,
@@ -68,7 +69,7 @@ pub(crate) fn state(health: &Health, timeline: &Timeline, query: &str) -> Respon
         now: clock::wall(),
         since,
         transitions: &transitions,
-        sections: &health.extension_sections(),
+        sections: &extension_sections(&health),
     };
     response::json(data::render(&view, after, |name| health.history(name)))
 }

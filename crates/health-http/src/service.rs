@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use health_core::integration::{group_passes_without, passes_without, warn_if_unstarted};
+use health_core::integration::{
+    extension_json, group_passes_without, passes_without, warn_if_unstarted,
+};
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use http::{Method, Request, Response, StatusCode};
 
@@ -438,7 +440,7 @@ impl Inner {
     }
 
     fn extension(&self, name: &str) -> Option<Response<Body>> {
-        let json = self.health.extension_json(name)?;
+        let json = extension_json(&self.health, name)?;
         Some(response::json(json.to_string().into_bytes()))
     }
 

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use health_cluster::{Cluster, Record, Records, Store, StoreError, Version};
+use health_core::integration::extension_command;
 use health_core::{Health, ReporterSpec};
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -68,7 +69,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
         (health, text)
     };
     let mut members = [join("a").await, join("b").await];
-    let command = members[1].0.extension_command("config-set").unwrap();
+    let command = extension_command(&members[1].0, "config-set").unwrap();
     let set = |text: &str, watch_ms: Option<u64>| {
         command.run(
             "ada",

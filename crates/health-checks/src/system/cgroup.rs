@@ -98,7 +98,6 @@ impl MemoryGroups {
 
     /// The group that is closest to its limit; `None` where no group has a limit below `machine`,
     /// the memory of the machine, or none is visible.
-    #[inline]
     pub(crate) fn fullest(&self, machine: u64) -> io::Result<Option<GroupMemory>> {
         let Some(membership) = read(&self.root.join("proc/self/cgroup"))? else {
             return Ok(None);
@@ -121,7 +120,6 @@ impl MemoryGroups {
         Ok(fullest)
     }
 
-    #[inline]
     fn find(&self, membership: String) -> io::Result<Option<GroupPaths>> {
         let Some(mounts) = read(&self.root.join("proc/self/mountinfo"))? else {
             return Ok(None);
@@ -149,7 +147,6 @@ impl MemoryGroups {
 }
 
 /// The memory of one group, if it has a limit below `machine`.
-#[inline]
 fn group_memory(
     directory: &Path,
     version: Version,
@@ -209,7 +206,6 @@ fn visible(mounts: impl Iterator<Item = CgroupMount>) -> Vec<CgroupMount> {
 
 /// The mount point of the hierarchy that accounts for memory, the path of this process's group
 /// below it, and the version. If version 1 accounts for memory, version 2 does not.
-#[inline]
 fn locate_group<'a>(
     membership: &str,
     mounts: &'a [CgroupMount],
@@ -248,7 +244,6 @@ fn group(membership: &str, version: Version) -> Option<PathBuf> {
 }
 
 /// One line of `/proc/self/mountinfo`, if it mounts a hierarchy that may limit memory.
-#[inline]
 fn parse_mount(line: &str) -> Option<CgroupMount> {
     let mount = MountInfo::parse(line)?;
     let version = match mount.kind {

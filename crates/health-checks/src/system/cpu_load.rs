@@ -62,7 +62,6 @@ impl CpuLoadCheck {
         Ok(self)
     }
 
-    #[inline]
     fn outcome(&self, measured: io::Result<([f64; 3], usize)>) -> Outcome {
         let ([one, five, fifteen], cores) = match measured {
             Ok(measured) => measured,
@@ -90,7 +89,6 @@ impl CpuLoadCheck {
 }
 
 impl From<CpuLoadCheck> for Registration {
-    #[inline]
     fn from(check: CpuLoadCheck) -> Self {
         check_fn(NAME, move |_| ready(check.outcome(measure())))
             .description("load of the machine for each core")

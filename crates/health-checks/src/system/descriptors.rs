@@ -62,7 +62,6 @@ impl DescriptorCheck {
         Ok(self)
     }
 
-    #[inline]
     fn outcome(&self, counted: io::Result<Descriptors>) -> Outcome {
         let Descriptors { open, limit } = match counted {
             Ok(descriptors) => descriptors,
@@ -93,7 +92,6 @@ impl DescriptorCheck {
 }
 
 impl From<DescriptorCheck> for Registration {
-    #[inline]
     fn from(check: DescriptorCheck) -> Self {
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
         blocking_fn(NAME, move |_| check.outcome(count()))
@@ -116,7 +114,6 @@ fn is_at_the_limit(_: &io::Error) -> bool {
 }
 
 #[cfg(target_os = "linux")]
-#[inline]
 fn count() -> io::Result<Descriptors> {
     use std::os::unix::fs::MetadataExt;
 

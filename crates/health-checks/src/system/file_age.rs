@@ -138,7 +138,6 @@ impl FileAgeCheck {
         self
     }
 
-    #[inline]
     fn find(&self) -> Result<FileInfo, FileError> {
         if self.is_directory {
             return self.newest();
@@ -154,7 +153,6 @@ impl FileAgeCheck {
         })
     }
 
-    #[inline]
     fn newest(&self) -> Result<FileInfo, FileError> {
         let mut newest: Option<(SystemTime, String, Metadata)> = None;
         let mut files = 0;
@@ -192,7 +190,6 @@ impl FileAgeCheck {
         })
     }
 
-    #[inline]
     fn outcome(&self, found: Result<FileInfo, FileError>, now: SystemTime) -> Outcome {
         let path = self.path.written.display();
         let file = match found {
@@ -270,7 +267,6 @@ fn format_age(duration: Duration) -> humantime::FormattedDuration {
 }
 
 impl From<FileAgeCheck> for Registration {
-    #[inline]
     fn from(check: FileAgeCheck) -> Self {
         blocking_fn(NAME, move |_| check.outcome(check.find(), clock::wall()))
             .description("age of a file")

@@ -66,7 +66,6 @@ impl MachineMemoryCheck {
         Ok(self)
     }
 
-    #[inline]
     fn outcome(&self, measured: io::Result<Ram>) -> Outcome {
         let ram = match measured {
             Ok(ram) => ram,
@@ -89,7 +88,6 @@ impl MachineMemoryCheck {
 }
 
 impl From<MachineMemoryCheck> for Registration {
-    #[inline]
     fn from(check: MachineMemoryCheck) -> Self {
         check_fn(NAME, move |_| ready(check.outcome(Ram::read())))
             .description("memory of the machine")

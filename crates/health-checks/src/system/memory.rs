@@ -170,7 +170,6 @@ impl MemoryCheck {
         Ok(self)
     }
 
-    #[inline]
     fn run(&self, groups: &MemoryGroups) -> Outcome {
         match self.measure(groups) {
             Ok(measured) => self.outcome(measured),
@@ -178,7 +177,6 @@ impl MemoryCheck {
         }
     }
 
-    #[inline]
     fn measure(&self, groups: &MemoryGroups) -> Result<MemoryMeasurement, Outcome> {
         let own_memory = || own_memory::read().map_err(unmeasured("memory of this process"));
         let fraction = match self.limit {
@@ -219,7 +217,6 @@ impl MemoryCheck {
         }
     }
 
-    #[inline]
     fn outcome(&self, measured: MemoryMeasurement) -> Outcome {
         let MemoryMeasurement {
             used_bytes,
@@ -266,7 +263,6 @@ fn part(bytes: u64, fraction: f64) -> u64 {
 }
 
 impl From<MemoryCheck> for Registration {
-    #[inline]
     fn from(check: MemoryCheck) -> Self {
         let groups = MemoryGroups::new("/");
         // The kernel answers from memory, so this does not block. A thread for each run would cost

@@ -1,7 +1,5 @@
 //! Checks of this process and this machine.
 
-// `#[inline]` defers the compilation of a check to the services that use it.
-
 mod cgroup;
 mod cpu_load;
 mod descriptors;
@@ -51,7 +49,6 @@ use writable::is_mounted_read_only;
 /// }
 /// # Ok::<(), health_core::Error>(())
 /// ```
-#[inline]
 pub fn defaults() -> Vec<Registration> {
     let mut checks: Vec<Registration> = vec![
         MemoryCheck::default().into(),

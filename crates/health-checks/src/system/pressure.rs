@@ -126,7 +126,6 @@ impl PressureCheck {
         average(text, kind, "avg60=")
     }
 
-    #[inline]
     fn outcome(&self, text: io::Result<String>) -> Outcome {
         let resource = self.resource;
         let unavailable = || {
@@ -162,7 +161,6 @@ impl PressureCheck {
 }
 
 impl From<PressureCheck> for Registration {
-    #[inline]
     fn from(check: PressureCheck) -> Self {
         let (name, resource) = (check.name, check.resource);
         // The kernel answers from memory, so this does not block.

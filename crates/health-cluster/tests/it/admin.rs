@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version, keys};
+use health_core::integration::{audit_log, extension_command, extension_sections};
 use health_core::{Health, Probe};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -79,7 +80,7 @@ async fn cluster(size: usize) -> (Vec<Health>, Arc<LossyStore>) {
 }
 
 async fn run(node: &Health, command: &str, arguments: Value) -> Result<Value, String> {
-    let command = node.extension_command(command).unwrap();
+    let command = extension_command(&node, command).unwrap();
     command
         .run("ann", arguments)
         .await
@@ -162,7 +163,7 @@ async fn a_command_runs_neither_after_its_expiry_nor_after_a_restart() {
 async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
     let (nodes, store) = cluster(3).await;
     for node in nodes.iter().cycle().take(1200) {
-        node.audit_log().record("ann", "flush", "done");
+        audit_log(&node).record("ann", "flush", "done");
     }
     sleep(LEASE * 10).await;
     let result = run(&nodes[0], "audit-verify", json!({})).await.unwrap();
@@ -177,8 +178,8 @@ async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
 #[tokio::test(start_paused = true)]
 async fn the_page_shows_the_actions_of_other_members() {
     let (nodes, _) = cluster(2).await;
-    nodes[0].audit_log().record("ann", "flush cache=1", "done");
+    audit_log(&nodes[0]).record("ann", "flush cache=1", "done");
     sleep(LEASE * 2).await;
-    let rows = &nodes[1].extension_sections()["cluster-operations"].rows;
+    let rows = &extension_sections(&nodes[1])["cluster-operations"].rows;
     assert_eq!([&rows[0].name, &rows[1].name], ["flush", "leader-change"]);
 }

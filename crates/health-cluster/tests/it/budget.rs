@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
 use health_core::extension::CriticalFailure;
+use health_core::integration::extension_guards;
 use health_core::{
     CheckStatus, Health, Probe, Probes, Reporter, ReporterSpec, check_fn, check_fn_with_state,
 };
@@ -224,7 +225,7 @@ async fn replicas_restart_one_after_the_other() {
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let permit = async |replica: &Replica| {
-        let permitted = replica.health.extension_guards()[0]
+        let permitted = extension_guards(&replica.health)[0]
             .permit(&failure("db"))
             .await;
         permitted.map_err(|veto| veto.to_string())
@@ -356,7 +357,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
         live.set_healthy();
         live.set_unhealthy("stuck");
         sleep(DECISION_TIME).await;
-        let permitted = replica.health.extension_guards()[0]
+        let permitted = extension_guards(&replica.health)[0]
             .permit(&failure("loop"))
             .await;
         (live, permitted.is_ok())

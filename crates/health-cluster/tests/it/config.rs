@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Store};
 use health_core::extension::{Extension, ExtensionState};
+use health_core::integration::{extension_command, extension_sections};
 use health_core::{CheckStatus, Health, Probe, Reporter, ReporterSpec};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -48,10 +49,7 @@ impl User {
             .unwrap()
             .entry("name")
             .or_insert("limit".into());
-        let command = self
-            .health
-            .extension_command(&format!("config-{verb}"))
-            .unwrap();
+        let command = extension_command(&self.health, &format!("config-{verb}")).unwrap();
         command
             .run("ada", arguments)
             .await
@@ -65,7 +63,7 @@ impl User {
 
     /// The note of the active version, as the page shows it.
     fn note(&self) -> String {
-        let rows = &self.health.extension_sections()["cluster"].rows;
+        let rows = &extension_sections(&self.health)["cluster"].rows;
         rows.iter()
             .find(|row| row.name == "config limit")
             .unwrap()

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
 use health_core::check_fn;
+use health_core::integration::extension_metrics;
 use tokio::time::sleep;
 
 use super::node;
@@ -22,7 +23,7 @@ async fn the_metrics_show_the_whole_cluster() {
     clusters[0].expect_members(["a", "b", "c"]);
     sleep(Duration::from_secs(3)).await;
     let mut samples = Vec::new();
-    for metric in nodes[0].extension_metrics() {
+    for metric in extension_metrics(&nodes[0]) {
         for sample in metric.samples {
             let label = sample.labels.first().map_or("", |(_, value)| value);
             samples.push(format!("{}{{{label}}} {}", metric.name, sample.value));

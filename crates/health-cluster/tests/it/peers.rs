@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use health_cluster::Cluster;
 use health_core::extension::CriticalFailure;
+use health_core::integration::extension_guards;
 use health_core::{Health, Probe, Reporter, ReporterSpec};
 use health_testkit::harness::eventually;
 use health_testkit::log::Log;
@@ -67,7 +68,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     a.db.set_unhealthy("connection refused");
     wait("`a` to become unready", &|| !a.is_ready()).await;
     let failure = CriticalFailure::new("", "db", "");
-    let permitted = a.health.extension_guards()[0].permit(&failure).await;
+    let permitted = extension_guards(&a.health)[0].permit(&failure).await;
     assert!(permitted.is_ok(), "{permitted:?}");
     b.db.set_unhealthy("connection refused");
     c.db.set_unhealthy("connection refused");

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{MemoryStore, Recovery};
+use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{ReporterSpec, check_fn};
 use tokio::time::sleep;
 
@@ -38,7 +39,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
             .inspect(|it| it.1.step_down());
         members[failing].2.set_unhealthy("full");
         sleep(MINUTE).await;
-        let metrics = members[0].0.extension_metrics();
+        let metrics = extension_metrics(&members[0].0);
         let metric = metrics
             .iter()
             .find(|it| it.name == "health_cluster_failing_ratio")
@@ -74,7 +75,7 @@ async fn a_faulty_action_harms_nothing() {
         assert!(cluster.recover(never_runs).is_err());
         cluster.recover(recovery).unwrap();
         sleep(MINUTE).await;
-        let shown = &health.extension_sections()["recovery"].rows[0].message;
+        let shown = &extension_sections(&health)["recovery"].rows[0].message;
         assert!(shown.ends_with(result), "{shown}");
         assert_eq!(cluster.epoch(), Some(epoch));
     }

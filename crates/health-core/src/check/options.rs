@@ -136,8 +136,6 @@ macro_rules! registration_options {
     )*) => {
         $(
             #[doc = $doc]
-            // Compiled only if a service calls it.
-            #[inline]
             pub fn $method(self, $($argument: $type),*) -> $crate::Registration {
                 $crate::Registration::from(self).$method($($argument),*)
             }

@@ -1,6 +1,6 @@
 //! One check or reporter: its evidence, its status and its schedule.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -22,8 +22,8 @@ use super::transition_log::{Change, TransitionLog};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(pub(super) u64);
 
-/// Checks in the order of their names. All such lists share this type, so that it is compiled once.
-pub(super) type Names = BTreeMap<Arc<str>, Key>;
+/// Names of checks, sorted.
+pub(super) type Names = BTreeSet<Arc<str>>;
 
 /// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter then gets another
 /// heartbeat period.

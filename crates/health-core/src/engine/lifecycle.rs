@@ -10,7 +10,6 @@ use crate::model::status::Lifecycle;
 
 use super::Engine;
 use super::effect::{Effect, LogLine};
-use super::entry::Key;
 use super::node::MaintenanceSource;
 use super::scope::ScopeKind;
 
@@ -35,14 +34,14 @@ impl Engine {
     }
 
     /// Sets whether a check keeps the node in `Starting`.
-    pub(super) fn set_awaited(&mut self, key: Key, name: &str, awaited: bool, now: Now) {
+    pub(super) fn set_awaited(&mut self, name: &str, awaited: bool, now: Now) {
         if self.node.lifecycle != Lifecycle::Starting {
             return;
         }
         let changed = if awaited {
-            self.node.awaited.insert(name.into(), key).is_none()
+            self.node.awaited.insert(name.into())
         } else {
-            self.node.awaited.remove(name).is_some()
+            self.node.awaited.remove(name)
         };
         if changed && self.node.started && !self.replacing {
             self.update_lifecycle(now);

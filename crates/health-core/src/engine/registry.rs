@@ -1,7 +1,5 @@
 //! Registers, replaces, unregisters, enables and disables checks; adds groups.
 
-// `#[inline]` defers the compilation of a rare operation to the services that use it.
-
 use std::sync::Arc;
 
 use tokio::sync::Notify;
@@ -42,14 +40,12 @@ impl Engine {
     }
 
     /// A reporter may take the name of one whose handle was dropped.
-    #[inline]
     pub(crate) fn register_reporter(&mut self, spec: Spec, now: Now) -> Result<Key, Error> {
         self.validate(&spec, true)?;
         Ok(self.add_or_replace(spec, true, now).0)
     }
 
     /// Replaces the check of the same name, and drops its results. Also returns the key of the old check.
-    #[inline]
     pub(crate) fn replace(&mut self, spec: Spec, now: Now) -> Result<(Key, Added), Error> {
         spec.validate(false)?;
         let old = match self.entry(&spec.name) {
@@ -61,7 +57,6 @@ impl Engine {
     }
 
     /// Adds an entry, and removes the one of the same name.
-    #[inline]
     fn add_or_replace(&mut self, spec: Spec, reporter: bool, now: Now) -> Added {
         let mut entry = self.new_entry(spec, reporter, now);
         let mut failed = false;
@@ -162,7 +157,6 @@ impl Engine {
             .collect()
     }
 
-    #[inline]
     pub(crate) fn unregister(&mut self, name: &str, now: Now) -> Result<Key, Error> {
         let key = self.key(name)?;
         // A disabled entry counts nowhere, so it can go.
@@ -178,7 +172,6 @@ impl Engine {
     }
 
     /// Enables or disables a check.
-    #[inline]
     pub(crate) fn set_enabled(&mut self, name: &str, enabled: bool, now: Now) -> Result<(), Error> {
         let key = self.key(name)?;
         if self
@@ -222,7 +215,6 @@ impl Engine {
         });
     }
 
-    #[inline]
     pub(crate) fn group(&mut self, group: Group, now: Now) -> Result<(), Error> {
         validate_name(&group.name)?;
         if self.group_index(&group.name).is_some() {

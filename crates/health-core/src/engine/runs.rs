@@ -163,7 +163,6 @@ impl Engine {
 
     /// Requests a run, which starts as soon as no other one is in progress. `None` for a reporter,
     /// which never runs.
-    #[inline]
     pub(crate) fn run_now(&mut self, name: &str) -> Result<Option<NextResult>, Error> {
         let entry = self
             .names

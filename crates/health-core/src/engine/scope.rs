@@ -98,7 +98,7 @@ impl Scope {
         if self.counts(state) {
             self.tallies.add(impact, state.effective, state.score);
             if let Some(failing) = self.failing(impact, state.effective) {
-                failing.insert(Arc::clone(&check.name), check.key);
+                failing.insert(Arc::clone(&check.name));
             }
         }
         if let Some((expiries, at)) = self.expiries(impact).zip(check.expires()) {
@@ -229,14 +229,14 @@ impl Scope {
     /// The sentence that explains what a probe or group answers.
     fn message(&self, node: &Node) -> Arc<str> {
         let (_, passing) = self.verdict.answers.fresh;
-        let failing = self.failing.iter().flat_map(Names::keys).map(AsRef::as_ref);
+        let failing = self.failing.iter().flatten().map(AsRef::as_ref);
         let count = self.failing.iter().map(Names::len).sum();
         let checks = || messages::checks(&self.tallies, failing, count);
         match (node.lifecycle, self.probe()) {
             (Lifecycle::Starting, Some(Probe::Live)) if passing => "alive, starting".into(),
             (Lifecycle::Starting, Some(Probe::Live)) => checks(),
             (Lifecycle::Starting, _) => {
-                messages::starting(node.started, node.awaited.keys().map(AsRef::as_ref))
+                messages::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
                 stale_message(NodeStatus::Stopping).into()

@@ -1,6 +1,7 @@
 //! The extension trait, and the extensions of one node.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -76,43 +77,27 @@ pub struct ExtensionState {
     pub in_cluster: bool,
 }
 
-/// The extensions of a node, by name. Their code never runs under the lock.
+type ByName = BTreeMap<String, Arc<dyn Extension>>;
+
+/// The extensions of a node. Their code never runs under the lock.
 #[derive(Default)]
-pub(crate) struct Extensions(Mutex<Vec<(String, Arc<dyn Extension>)>>);
+pub(crate) struct Extensions(Mutex<ByName>);
 
 impl Extensions {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<(String, Arc<dyn Extension>)>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ByName> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<Arc<dyn Extension>> {
-        let extensions = self.lock();
-        let (_, extension) = extensions.iter().find(|(other, _)| other == name)?;
-        Some(Arc::clone(extension))
-    }
-
-    pub(crate) fn remove(&self, name: &str) -> Option<Arc<dyn Extension>> {
-        let mut extensions = self.lock();
-        let position = extensions.iter().position(|(other, _)| other == name)?;
-        Some(extensions.remove(position).1)
-    }
-
     /// A copy of the list, so that no extension is called under the lock.
-    fn all(&self) -> Vec<(String, Arc<dyn Extension>)> {
+    fn all(&self) -> ByName {
         self.lock().clone()
     }
 
-    /// Calls `visit` with each extension, in the order of their names. Panics are caught.
-    pub(crate) fn for_each(&self, visit: &mut dyn FnMut(String, &dyn Extension)) {
-        for (name, extension) in self.all() {
-            let _ = catch(|| visit(name, &*extension));
-        }
-    }
-
-    pub(crate) fn state(&self) -> ExtensionState {
-        let mut state = ExtensionState::default();
-        self.for_each(&mut |_, it| it.state(&mut state));
-        state
+    /// What `read` returns for each extension, in the order of their names. One that panics is left out.
+    pub(crate) fn read<T>(&self, mut read: impl FnMut(String, &dyn Extension) -> T) -> Vec<T> {
+        let all = self.all().into_iter();
+        all.filter_map(|(name, it)| catch(|| read(name, &*it)).ok())
+            .collect()
     }
 
     pub(crate) async fn stop(&self) {
@@ -124,8 +109,6 @@ impl Extensions {
 
 impl fmt::Debug for Extensions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set()
-            .entries(self.lock().iter().map(|(name, _)| name))
-            .finish()
+        f.debug_set().entries(self.lock().keys()).finish()
     }
 }

@@ -21,11 +21,8 @@ pub struct HealthBuilder {
     node_id: Option<String>,
     version: String,
     redaction: Redaction,
-    maintenance_file: Option<(PathBuf, Watcher)>,
+    maintenance_file: Option<PathBuf>,
 }
-
-/// A pointer, so that the watcher is compiled only for services that have a maintenance file.
-type Watcher = fn(&Health, PathBuf);
 
 impl Health {
     /// A node with the default options.
@@ -64,7 +61,7 @@ impl HealthBuilder {
     /// The node is in [maintenance](Health::begin_maintenance) while a file exists at `path`. The content of the file
     /// is the reason. The file is read by [`build`](Self::build), and then once a second.
     pub fn maintenance_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.maintenance_file = Some((path.into(), Health::watch_maintenance_file));
+        self.maintenance_file = Some(path.into());
         self
     }
 
@@ -100,8 +97,8 @@ impl HealthBuilder {
         let identity = Identity { node_id, version };
         let shared = Shared::new(identity, self.redaction);
         let health = Health::from_shared(Arc::new(shared));
-        if let Some((path, watch)) = self.maintenance_file {
-            watch(&health, path);
+        if let Some(path) = self.maintenance_file {
+            health.watch_maintenance_file(path);
         }
         health
     }

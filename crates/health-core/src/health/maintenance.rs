@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::driver::Shared;
 use crate::engine::node::MaintenanceSource;
 use crate::extension::CommandError;
+use crate::health::extensions::audit_log;
 use crate::health::{Health, WeakHealth};
 use crate::model::readiness::ReadinessOverride;
 use crate::model::status::Probe;
@@ -50,7 +51,6 @@ impl Health {
         set(self.shared(), MaintenanceSource::Call, None);
     }
 
-    #[inline]
     pub(super) fn watch_maintenance_file(&self, path: PathBuf) {
         let shared = Arc::clone(self.shared());
         // Read at once, so that a node that restarts in maintenance is never ready.
@@ -112,8 +112,6 @@ impl MaintenanceRequest {
     /// # Errors
     ///
     /// The maintenance should end, but the application or the maintenance file keeps the node in it.
-    // Compiled only if a service uses it.
-    #[inline]
     pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
         let (sender, cancelled) = oneshot::channel();
         let reason = self.reason.as_deref().unwrap_or("requested by an operator");
@@ -161,7 +159,7 @@ async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::
     if cancelled.try_recv() == Err(TryRecvError::Empty) {
         set(health.shared(), MaintenanceSource::Operator, None);
         drop(timer);
-        health.audit_log().record(
+        audit_log(&health).record(
             &health.report().node_id,
             MaintenanceRequest::COMMAND,
             "expired",
@@ -175,7 +173,6 @@ fn set(shared: &Shared, source: MaintenanceSource, reason: Option<String>) {
 }
 
 /// The reason in the file; `None` if the file does not exist.
-#[inline]
 fn read_reason(path: &Path) -> io::Result<Option<String>> {
     if !path.try_exists()? {
         return Ok(None);

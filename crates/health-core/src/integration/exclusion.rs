@@ -35,7 +35,7 @@ pub fn group_passes_without(
     report: &Report,
     excluded: impl Fn(&str) -> bool,
 ) -> Option<bool> {
-    let verdict = health.shared().verdicts.load().group(name)?.clone();
+    let verdict = health.shared().verdicts.load().groups.get(name)?.clone();
     let passing = matches!(report.status, NodeStatus::Healthy | NodeStatus::Degraded);
     let counts = |check: &CheckState| check.can_count() && !excluded(check.name());
     let depends_on_checks = !verdict.is_overridden

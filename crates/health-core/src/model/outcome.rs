@@ -100,13 +100,8 @@ impl Outcome {
 
     /// Adds one public detail; put the unit into the key (`used_bytes`, `latency_ms`).
     /// A float that is not finite becomes `null`.
-    pub fn detail(self, key: impl Into<String>, value: impl Into<Value>) -> Self {
-        self.insert_detail(key.into(), value.into())
-    }
-
-    /// Not generic, so that it is compiled once.
-    fn insert_detail(mut self, key: String, value: Value) -> Self {
-        self.details.insert(key, value);
+    pub fn detail(mut self, key: impl Into<String>, value: impl Into<Value>) -> Self {
+        self.details.insert(key.into(), value.into());
         self
     }
 

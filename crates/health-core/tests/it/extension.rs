@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use health_core::extension::{Extension, ExtensionState, Metric, Row, Section};
+use health_core::integration::{extension_json, extension_metrics, extension_sections};
 use health_core::model::Budget;
 use health_core::{Error, Health, check_fn};
 use serde_json::{Value, json};
@@ -49,9 +50,9 @@ async fn output_is_redacted_and_a_faulty_extension_is_left_out() {
         Err(Error::Taken("leaky".into()))
     );
     let all = (
-        health.extension_json("leaky"),
-        health.extension_metrics(),
-        health.extension_sections(),
+        extension_json(&health, "leaky"),
+        extension_metrics(&health),
+        extension_sections(&health),
     );
     assert_eq!(format!("{all:?}").matches("***").count(), 3, "{all:?}");
 

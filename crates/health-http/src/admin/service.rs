@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Command, CommandError, Role};
-use health_core::integration::MaintenanceRequest;
+use health_core::integration::{MaintenanceRequest, audit_log, extension_command, extension_state};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -107,8 +107,7 @@ impl AdminService {
         let name = name
             .filter(|_| request.method() == Method::POST)
             .ok_or("send POST /commands/NAME")?;
-        self.health
-            .extension_command(name)
+        extension_command(&self.health, name)
             .or_else(|| {
                 (name == MaintenanceRequest::COMMAND)
                     .then(|| local_maintenance(self.health.clone()))
@@ -136,7 +135,7 @@ impl AdminService {
             .unwrap_or_else(PoisonError::into_inner)
             .count(who, what, clock::now());
         if let Some(total) = total {
-            self.health.audit_log().record(
+            audit_log(&self.health).record(
                 who,
                 what,
                 &format!("refused ({total} so far): {reason}"),
@@ -178,7 +177,7 @@ async fn run_audited(
     command: &Command,
     arguments: Value,
 ) -> Result<Value, CommandError> {
-    let log = health.audit_log();
+    let log = audit_log(&health);
     let what = health.redact(&describe(command.name, &arguments));
     log.record(who, &what, "requested");
     let recorded = with_timeout(log.flush()).await;
@@ -236,7 +235,7 @@ fn local_maintenance(health: Health) -> Command {
                 Err(CommandError::new(
                     "this node cannot reach other members; leave out --member",
                 ))
-            } else if request.on && !request.force && health.extension_state().in_cluster {
+            } else if request.on && !request.force && extension_state(&health).in_cluster {
                 Err(CommandError::new(
                     "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
                 ))

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use health_core::integration::extension_command;
 use health_lag::{FollowerSpec, LagMonitor, RegisterFollowerError, Sample, SourceError};
 
 use crate::{conditions, push, secs, started, status, unstarted};
@@ -75,7 +76,7 @@ fn a_name_is_free_again_once_its_follower_is_unregistered() {
 #[tokio::test(start_paused = true)]
 async fn an_operator_can_retire_only_a_lost_follower() {
     let (health, monitor) = started();
-    let command = health.extension_command("retire-follower").unwrap();
+    let command = extension_command(&health, "retire-follower").unwrap();
     let retire = || command.run("ann", serde_json::json!({"follower": "b"}));
     let follower = monitor.follower("b").unwrap();
     follower.push(Sample::new(7, 7)).unwrap();

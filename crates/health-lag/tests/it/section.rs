@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use health_core::CheckStatus;
+use health_core::integration::extension_sections;
 use health_lag::{FollowerSpec, Sample};
 use tokio::time::sleep;
 
@@ -20,7 +21,7 @@ async fn the_section_shows_the_followers() {
             .unwrap();
         sleep(Duration::from_secs(1)).await;
     }
-    let row = || health.extension_sections()["lag"].rows[0].clone();
+    let row = || extension_sections(&health)["lag"].rows[0].clone();
     assert_eq!(row().status, Some(CheckStatus::Healthy));
     assert!(
         row().fields.iter().any(|it| it.name == "lag over time"),
@@ -37,11 +38,11 @@ async fn the_section_shows_the_followers() {
 
     follower.unregister();
     sleep(Duration::from_secs(2)).await;
-    assert!(health.extension_sections().is_empty());
+    assert!(extension_sections(&health,).is_empty());
     for number in 0..300 {
         monitor.follower(format!("f{number:03}").as_str()).unwrap();
     }
     sleep(Duration::from_secs(2)).await;
-    let state = health.extension_sections()["lag"].clone();
+    let state = extension_sections(&health)["lag"].clone();
     assert_eq!((state.rows.len(), state.dropped), (256, 44));
 }

@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckStatus, Health};
 use health_lag::{
     FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Sample, SourceError,
@@ -234,9 +235,9 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         let check = health.check("lag").unwrap();
         assert_eq!(check.status, CheckStatus::Unhealthy);
         assert!(check.details.as_ref().unwrap().get("lag").is_some());
-        let row = &health.extension_sections()["lag"].rows[0];
+        let row = &extension_sections(&health)["lag"].rows[0];
         assert!(row.message.contains(words), "{row:?}");
-        let metrics = health.extension_metrics();
+        let metrics = extension_metrics(&health);
         let has_series = metrics.iter().any(|metric| {
             let mut samples = metric.samples.iter();
             samples.any(|it| {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::extension::Guard;
+use health_core::integration::extension_guards;
 use health_core::{CheckState, Health, Impact, Report};
 
 const MAX_DEFAULT_JITTER: Duration = Duration::from_secs(5);
@@ -142,7 +143,7 @@ impl CriticalPolicy {
     pub(super) fn guards(&self, health: &Health) -> Vec<Arc<dyn Guard>> {
         let mut guards = self.guards.clone();
         if self.extension_guards {
-            guards.extend(health.extension_guards());
+            guards.extend(extension_guards(&health));
         }
         guards
     }

@@ -3,6 +3,9 @@
 use async_trait::async_trait;
 use health_core::ReporterSpec;
 use health_core::extension::Extension;
+use health_core::integration::{
+    extension_json, extension_metrics, extension_sections, extension_state,
+};
 use health_shutdown::Phase;
 
 use crate::journal::{Journal, running};
@@ -13,7 +16,7 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
     let (health, shutdown) = running();
     let shutdown = shutdown.install().unwrap();
     let metric = |name: &str| {
-        let mut metrics = health.extension_metrics().into_iter();
+        let mut metrics = extension_metrics(&health).into_iter();
         let samples = metrics.find(|it| it.name == name).unwrap().samples;
         samples.iter().map(|it| it.value).collect::<Vec<_>>()
     };
@@ -22,20 +25,20 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
         .unwrap();
     assert_eq!(metric("health_shutdown_steps_left"), [0.0]);
     assert_eq!(metric("health_shutdown_vetoes_total"), [0.0]);
-    assert_eq!(health.extension_json("shutdown"), None);
-    assert!(health.extension_sections().is_empty());
+    assert_eq!(extension_json(&health, "shutdown"), None);
+    assert!(extension_sections(&health,).is_empty());
 
     shutdown.request("a test");
     let during = async {
         tokio::time::sleep(secs(6)).await;
-        assert_eq!(health.extension_state().shutdown_phase, Some(Phase::Flush));
+        assert_eq!(extension_state(&health,).shutdown_phase, Some(Phase::Flush));
         assert_eq!(metric("health_shutdown_steps_left"), [1.0]);
         assert_eq!(metric("health_shutdown_elapsed_seconds"), [6.0]);
         assert_eq!(metric("health_shutdown_phase")[4..7], [0.0, 1.0, 0.0]);
-        let json = health.extension_json("shutdown").unwrap();
+        let json = extension_json(&health, "shutdown").unwrap();
         assert_eq!(json["phase"], "flush");
         assert_eq!(json["steps"][0]["name"], "queue");
-        let rows = &health.extension_sections()["shutdown"].rows;
+        let rows = &extension_sections(&health)["shutdown"].rows;
         assert!(rows.iter().any(|row| row.name == "queue"));
     };
     let _ = tokio::join!(shutdown.run(), during);
@@ -49,7 +52,7 @@ async fn an_order_to_stop_counts_as_a_failure_if_liveness_fails() {
         let part = health.reporter(ReporterSpec::new("part").live()).unwrap();
         part.report(is_alive);
         shutdown.request("a test");
-        assert_eq!(health.extension_state().has_failed, !is_alive);
+        assert_eq!(extension_state(&health,).has_failed, !is_alive);
         let _ = shutdown.run().await;
     }
 }

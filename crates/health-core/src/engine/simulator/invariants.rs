@@ -37,7 +37,11 @@ impl Schedule {
             }
         }
         for group in &self.groups {
-            let verdict = self.verdicts.group(&group.name).expect("it was added");
+            let verdict = self
+                .verdicts
+                .groups
+                .get(&*group.name)
+                .expect("it was added");
             let is_member = |state: &CheckState| group.members.contains(&state.spec);
             let impact = |state: &CheckState| is_member(state).then_some(state.spec.impact);
             let mut states = self.checks.keys().map(|name| self.state(name));

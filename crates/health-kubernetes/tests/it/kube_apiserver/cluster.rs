@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, ClusterBuilder, Store, keys};
+use health_core::integration::extension_command;
 use health_core::{CheckStatus, Health, Probe};
 use health_kubernetes::{EndpointSlices, KubernetesStore};
 use health_testkit::cluster::{shares_configuration, survives_outages};
@@ -121,7 +122,7 @@ async fn commands_reach_other_members_and_the_audit_log_verifies() {
     a.wait_until_leader().await;
     let b = start("b").await;
     until_async("both members", || a.cluster.members().len() == 2).await;
-    let command = |name| a.health.extension_command(name).unwrap();
+    let command = |name| extension_command(&a.health, name).unwrap();
     let request = json!({"on": true, "member": "b"});
     command("maintenance").run("ann", request).await.unwrap();
     assert!(!b.health.verdict(Probe::Ready).passing);
