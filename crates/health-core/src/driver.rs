@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 use tokio::sync::{Notify, broadcast, watch};
 
-use crate::clock::{self, Clock, WallClock};
+use crate::clock::{self, Clock};
 use crate::engine::Engine;
 use crate::engine::effect::{Effect, LogLine};
 use crate::log::PendingLogs;
 use crate::model::event::Event;
-use crate::model::moment::{Moment, Now, nanos};
+use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
 use crate::sanitize::redact::Redaction;
 use crate::verdict::Verdicts;
@@ -26,7 +26,6 @@ const EVENT_BACKLOG: usize = 256;
 #[derive(Debug)]
 struct State {
     engine: Engine,
-    wall: WallClock,
     /// Log lines of readers, which must not wait for the log. The sweeper or the next writer writes them.
     unwritten: Vec<LogLine>,
     /// When the sweeper runs next.
@@ -61,7 +60,6 @@ impl Shared {
             verdicts: ArcSwap::from_pointee(engine.verdicts()),
             state: Mutex::new(State {
                 engine,
-                wall: WallClock::new(),
                 unwritten: Vec::new(),
                 sweeps_at: Moment::NEVER,
             }),
@@ -122,24 +120,13 @@ impl Shared {
         locked: &mut State,
         step: impl FnOnce(&mut Engine, Now) -> R,
     ) -> (R, PendingLogs) {
-        let now = self.begin_step(locked);
+        let now = Now {
+            mono: self.clock.mono(),
+            wall: clock::wall(),
+        };
+        locked.engine.catch_up(now);
         let result = step(&mut locked.engine, now);
         (result, self.finish_step(locked))
-    }
-
-    /// Brings the engine to the present time.
-    fn begin_step(&self, State { engine, wall, .. }: &mut State) -> Now {
-        let uptime = self.clock.uptime();
-        let (wall, set_back) = wall.at(uptime);
-        let now = Now {
-            mono: Moment(nanos(uptime)),
-            wall,
-        };
-        if let Some(by) = set_back {
-            engine.clock_set_back(by, now);
-        }
-        engine.catch_up(now);
-        now
     }
 
     /// Publishes the verdicts, and carries out the effects.
@@ -188,43 +175,5 @@ impl Shared {
     pub(crate) fn subscribe(&self) -> (broadcast::Receiver<Arc<Event>>, u64) {
         let locked = self.lock();
         (self.events.subscribe(), locked.engine.last_event())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::{Duration, SystemTime};
-
-    use crate::{Health, check_fn, clock};
-
-    #[tokio::test(start_paused = true)]
-    async fn displayed_times_follow_a_clock_that_is_set_back() {
-        const AHEAD: Duration = Duration::from_secs(3_600);
-        const MINUTE: Duration = Duration::from_secs(60);
-        let health = Health::new();
-        for (name, interval) in [("quick", 1), ("slow", 86_400)] {
-            let check = check_fn(name, |_| async {}).interval(Duration::from_secs(interval));
-            health.register(check).unwrap();
-        }
-        health.shared().state.lock().unwrap().wall.put_ahead(AHEAD);
-        health.start().unwrap();
-        tokio::time::sleep(Duration::from_millis(900)).await;
-        let is_now = |time: SystemTime| {
-            let now = clock::wall();
-            now - MINUTE < time && time < now + MINUTE
-        };
-        let before = health.check("slow").unwrap();
-        assert!(is_now(before.at.unwrap() - AHEAD), "{before:?}");
-
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        let slow = health.check("slow").unwrap();
-        let first = &health.history("slow").unwrap().entries[0];
-        let times = [slow.at, slow.last_success, Some(slow.since), Some(first.at)];
-        assert!(times.into_iter().flatten().all(is_now), "{slow:?}");
-        assert!(is_now(health.report().last_update));
-        assert!(
-            is_now(health.report().start_time + AHEAD),
-            "it moved as well"
-        );
     }
 }

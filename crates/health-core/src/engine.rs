@@ -18,10 +18,9 @@ mod transition_log;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use crate::model::event::{Event, EventKind};
-use crate::model::moment::set_back;
 use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
 use crate::model::status::{Lifecycle, Probe};
@@ -245,14 +244,6 @@ impl Engine {
 
     pub(crate) fn lifecycle(&self) -> Lifecycle {
         self.node.lifecycle
-    }
-
-    /// Corrects the displayed times after the wall clock was set back.
-    pub(crate) fn clock_set_back(&mut self, by: Duration, now: Now) {
-        self.start_time = set_back(self.start_time, by);
-        for key in self.entries.keys().copied().collect::<Vec<_>>() {
-            self.change(key, now, |entry| entry.clock_set_back(by));
-        }
     }
 }
 

@@ -8,7 +8,6 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::model::history::History;
 use crate::model::hysteresis::Hysteresis;
-use crate::model::moment::set_back;
 use crate::model::moment::{Moment, Now};
 use crate::model::spec::Spec;
 use crate::model::state::CheckState;
@@ -365,13 +364,5 @@ impl Entry {
             error: self.error.clone(),
             suppressed,
         })
-    }
-
-    pub(super) fn clock_set_back(&mut self, by: Duration) {
-        self.history.clock_set_back(by);
-        let state = Arc::make_mut(&mut self.state);
-        state.since = set_back(state.since, by);
-        state.at = state.at.map(|at| set_back(at, by));
-        state.last_success = state.last_success.map(|at| set_back(at, by));
     }
 }

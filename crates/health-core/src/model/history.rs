@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::model::moment::set_back;
 use crate::model::outcome::Outcome;
 use crate::model::status::{Cause, Status};
 use crate::model::tallies::SCORE_ONE;
@@ -101,12 +100,6 @@ impl History {
             cause,
             message,
         });
-    }
-
-    pub(crate) fn clock_set_back(&mut self, by: Duration) {
-        for entry in &mut self.entries {
-            entry.at = set_back(entry.at, by);
-        }
     }
 
     /// The mean score to six decimals: a healthy run counts 1, a degraded one ½. It is 0 before the first run.

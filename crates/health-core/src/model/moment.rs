@@ -30,8 +30,3 @@ pub(crate) struct Now {
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
-
-/// Corrects a time that was read before the clock was set back.
-pub(crate) fn set_back(time: SystemTime, by: Duration) -> SystemTime {
-    time.checked_sub(by).unwrap_or(time)
-}
