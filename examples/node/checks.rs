@@ -6,17 +6,13 @@ use std::path::{Path, PathBuf};
 
 use health_checks::runtime::RuntimeStallCheck;
 use health_checks::system::{DescriptorCheck, DiskCheck, MemoryCheck};
-use health_core::{BlockingPool, Outcome, Registration, check_fn};
+use health_core::{Outcome, Registration, blocking_fn, check_fn};
 
 use crate::check_flag::CheckFlag;
 use crate::flags::Flags;
 use crate::remote;
 
-/// How many files are checked at the same time.
-const FILE_THREADS: u32 = 4;
-
 pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
-    let files = BlockingPool::new(FILE_THREADS);
     let mut checks = Vec::new();
     if !flags.without_own_checks {
         checks = own()?;
@@ -25,7 +21,7 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
         flags
             .file_check
             .iter()
-            .map(|check| file(&files, check).interval(flags.interval)),
+            .map(|check| file(check).interval(flags.interval)),
     );
     for flag in &flags.check {
         checks.push(remote::check(flag)?.interval(flags.interval));
@@ -48,10 +44,10 @@ fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
     ])
 }
 
-fn file(pool: &BlockingPool, flag: &CheckFlag) -> Registration {
+fn file(flag: &CheckFlag) -> Registration {
     let path = PathBuf::from(&flag.target);
     let description = format!("{} is there", shown(&path));
-    let check = pool.check(&flag.name, move |_| outcome(&path, path.metadata()));
+    let check = blocking_fn(&flag.name, move |_| outcome(&path, path.metadata()));
     flag.apply(check.description(description))
 }
 

@@ -71,7 +71,7 @@ mod verdict;
 #[cfg(feature = "testing")]
 pub mod testing;
 
-pub use check::blocking::{BlockingPool, blocking_fn};
+pub use check::blocking::blocking_fn;
 pub use check::closure::{check_fn, check_fn_with_state};
 pub use check::config::CheckConfig;
 pub use check::registration::Registration;

@@ -2,7 +2,7 @@
 
 use std::panic::panic_any;
 
-use health_core::{BlockingPool, CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
+use health_core::{CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
 use tokio::task::JoinSet;
 
 use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};
@@ -57,49 +57,6 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
         assert_eq!(meter.most_at_once(), 1);
     }
     assert!(health.verdict(Probe::Ready).passing);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_pool_is_reported() {
-    let (health, gate, pool) = (Health::new(), Gate::default(), BlockingPool::new(2));
-    let _end = gate.open_on_drop();
-    let meter = Meter::default();
-    for i in 0..2 {
-        let (gate, meter) = (gate.clone(), meter.clone());
-        let holder = pool.check(format!("holder-{i}"), move |_| {
-            let _inside = meter.start_run();
-            gate.pass();
-        });
-        let holder = holder.interval(ms(20)).timeout(ms(50));
-        health.register(holder).unwrap();
-    }
-    health.start().unwrap();
-    until_async("both threads are taken", || meter.inside() == 2).await;
-    for i in 0..2 {
-        let waiting = pool.check(format!("waiting-{i}"), |_| ());
-        let waiting = waiting.interval(ms(20)).timeout(ms(50));
-        health.register(waiting).unwrap();
-    }
-    let reason = |name: &str| check(&health, name).reason().into_owned();
-    until_async("they are reported", || {
-        ["holder-0", "holder-1", "waiting-0", "waiting-1"]
-            .iter()
-            .all(|name| cause(&health, name) == Cause::Timeout)
-    })
-    .await;
-    for i in 0..2 {
-        assert!(reason(&format!("holder-{i}")).starts_with("still running since"));
-        assert_eq!(
-            reason(&format!("waiting-{i}")),
-            "no free thread: all 2 of the blocking pool are busy"
-        );
-    }
-    gate.open();
-    until_async("all recover", || {
-        health.report().checks.iter().all(|check| check.healthy())
-    })
-    .await;
-    assert!(meter.most_at_once() <= 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

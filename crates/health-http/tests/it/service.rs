@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use health_core::extension::{Extension, Field, Metric, Row, Section};
-use health_core::{BlockingPool, Health, Registration, ReporterSpec, check_fn};
+use health_core::{Health, Registration, ReporterSpec, blocking_fn, check_fn};
 use health_http::HealthService;
 use health_testkit::log::Log;
 use http_body_util::BodyExt;
@@ -162,8 +162,8 @@ async fn it_is_a_tower_service_and_a_hyper_service() {
     let (health, service) = node();
     tower(&service);
     hyper(&service);
-    let pooled: Registration = BlockingPool::default().check("fs", |_| true);
-    health.register(pooled).unwrap();
+    let blocking: Registration = blocking_fn("fs", |_| true);
+    health.register(blocking).unwrap();
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::{
-    BlockingPool, CheckState, CheckStatus, Health, Outcome, Registration, check_fn,
+    CheckState, CheckStatus, Health, Outcome, Registration, blocking_fn, check_fn,
     integration::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };
@@ -18,7 +18,6 @@ use super::node::{Placement, runtime, serve};
 use crate::client::{Client, get};
 
 const CHECKS: usize = 300;
-const POOL: u32 = 4;
 const INTERVAL: Duration = Duration::from_millis(400);
 /// The timeout of the checks that never end. It is too short for the others on a busy machine.
 const TIMEOUT: Duration = Duration::from_millis(300);
@@ -86,7 +85,7 @@ fn name(number: usize) -> String {
     format!("{:?}-{number}", Behaviour::from_number(number)).to_lowercase()
 }
 
-fn check(number: usize, pool: &BlockingPool, gate: &Arc<Mutex<Receiver<()>>>) -> Registration {
+fn check(number: usize, gate: &Arc<Mutex<Receiver<()>>>) -> Registration {
     let name = name(number);
     let check = match Behaviour::from_number(number) {
         Behaviour::Healthy => check_fn(name, |_| async { true }),
@@ -94,7 +93,7 @@ fn check(number: usize, pool: &BlockingPool, gate: &Arc<Mutex<Receiver<()>>>) ->
         Behaviour::Panics => check_fn(name, |_| async { panics() }),
         Behaviour::Blocks => {
             let gate = Arc::clone(gate);
-            pool.check(name, move |_| {
+            blocking_fn(name, move |_| {
                 // Blocks until the end of the round.
                 let _ = gate.lock().unwrap().recv();
             })
@@ -118,10 +117,9 @@ fn panics() -> Outcome {
 fn round(checks: usize, placement: Placement) {
     let (open, gate): (Sender<()>, _) = channel();
     let gate = Arc::new(Mutex::new(gate));
-    let pool = BlockingPool::new(POOL);
     let health = Health::new();
     for number in 0..checks {
-        health.register(check(number, &pool, &gate)).unwrap();
+        health.register(check(number, &gate)).unwrap();
     }
     let runtime = runtime(2);
     let (handle, address) = serve(&runtime, &health, placement, Limits::default());
@@ -169,11 +167,9 @@ fn as_expected(number: usize, check: &CheckState) -> bool {
         }
         Behaviour::Hangs => status(CheckStatus::Unhealthy, Cause::Timeout),
         Behaviour::Panics => status(CheckStatus::Unhealthy, Cause::Panic),
-        // Four hold the pool's threads, and the rest find it full.
         Behaviour::Blocks => {
             status(CheckStatus::Unhealthy, Cause::Timeout)
-                && (check.message.contains("no free thread")
-                    || check.message.contains("still running"))
+                && check.message.contains("still running")
         }
         Behaviour::Floods => {
             status(CheckStatus::Healthy, Cause::Reported)
