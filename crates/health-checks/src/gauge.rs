@@ -41,7 +41,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckError, Outcome, Registration, Status, blocking_fn, check_fn};
+use health_core::{BoxError, Outcome, Registration, Status, blocking_fn, check_fn};
 
 use crate::duration::HumanDuration;
 use crate::limits::HumanNumber;
@@ -119,7 +119,7 @@ pub struct Gauge<N> {
     rules: Rules<N>,
 }
 
-type Value<N> = Result<Option<N>, CheckError>;
+type Value<N> = Result<Option<N>, BoxError>;
 type ValueFuture<N> = Pin<Box<dyn Future<Output = Value<N>> + Send>>;
 
 enum Reader<N> {
@@ -277,7 +277,7 @@ impl<N: Number> Rules<N> {
 /// What the closure of a [`gauge()`] returns: a [`Number`], an `Option` of one, or a `Result`.
 #[diagnostic::on_unimplemented(
     message = "a gauge cannot read `{Self}`",
-    note = "a gauge reads an integer, a float, a `Duration`, an `Option` of these, or a `Result` with a `CheckError`",
+    note = "a gauge reads an integer, a float, a `Duration`, an `Option` of these, or a `Result` with a `BoxError`",
     note = "`?` converts any other error: write `Ok(function()?)` in place of `function()`"
 )]
 pub trait Reading {
@@ -289,7 +289,7 @@ pub trait Reading {
     /// # Errors
     ///
     /// The error of the measurement, which fails the check.
-    fn into_result(self) -> Result<Option<Self::Number>, CheckError>;
+    fn into_result(self) -> Result<Option<Self::Number>, BoxError>;
 }
 
 impl<N: Number> Reading for N {
@@ -309,7 +309,7 @@ impl<N: Number> Reading for Option<N> {
 }
 
 /// The error has one type, so that `?` works in a closure without an annotation.
-impl<R: Reading> Reading for Result<R, CheckError> {
+impl<R: Reading> Reading for Result<R, BoxError> {
     type Number = R::Number;
 
     fn into_result(self) -> Value<R::Number> {

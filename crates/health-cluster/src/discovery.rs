@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::FutureExt;
 use futures_util::future::abortable;
+use health_core::BoxError;
 use health_core::integration::{catch_panic, error_chain};
 use tokio::time::{sleep, timeout};
 
@@ -17,9 +18,6 @@ const LOOKUP_INTERVALS: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// A source is not trusted, so its list is limited.
 pub(crate) const MAX_EXPECTED: usize = 1024;
-
-/// Why a lookup failed.
-pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 
 /// A source of the names of the expected members, for [`Cluster::expect_members`]. An array or a `Vec` of names is a
 /// static list.
@@ -33,19 +31,19 @@ pub trait Discovery: Send + Sync + 'static {
     /// # Errors
     ///
     /// The source is unavailable. The cluster logs the error, and keeps the former list.
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError>;
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError>;
 }
 
 #[async_trait]
 impl<S: AsRef<str> + Send + Sync + 'static> Discovery for Vec<S> {
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
         Ok(self.iter().map(|name| name.as_ref().to_owned()).collect())
     }
 }
 
 #[async_trait]
 impl<S: AsRef<str> + Send + Sync + 'static, const N: usize> Discovery for [S; N] {
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
         Ok(self.iter().map(|name| name.as_ref().to_owned()).collect())
     }
 }

@@ -120,7 +120,7 @@ mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
-pub use discovery::{Discovery, DiscoveryError};
+pub use discovery::Discovery;
 pub use event::ClusterEvent;
 pub use health_core::integration::TaskOutput;
 pub use incident::Incident;

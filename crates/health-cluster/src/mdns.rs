@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
-use health_core::Health;
+use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
 use tokio::sync::watch;
 
-use crate::discovery::{Discovery, DiscoveryError, MAX_EXPECTED};
+use crate::discovery::{Discovery, MAX_EXPECTED};
 
 /// The TXT key of the node id, which may be too long for the name of an instance.
 const ID: &str = "id";
@@ -20,8 +20,9 @@ type Instances = BTreeMap<String, String>;
 /// # Examples
 ///
 /// ```no_run
-/// # use health_cluster::{Cluster, DiscoveryError, Mdns};
-/// # fn example(health: &health_core::Health, cluster: &Cluster) -> Result<(), DiscoveryError> {
+/// # use health_cluster::{Cluster, Mdns};
+/// # use health_core::BoxError;
+/// # fn example(health: &health_core::Health, cluster: &Cluster) -> Result<(), BoxError> {
 /// cluster.expect_members(Mdns::announce(health, "shop")?);
 /// # Ok(()) }
 /// ```
@@ -35,7 +36,7 @@ impl Mdns {
     /// # Errors
     ///
     /// `service` is not 1 to 15 letters, digits and hyphens, or the responder cannot start.
-    pub fn announce(health: &Health, service: &str) -> Result<Self, DiscoveryError> {
+    pub fn announce(health: &Health, service: &str) -> Result<Self, BoxError> {
         if !(1..=15).contains(&service.len())
             || !service
                 .chars()
@@ -71,7 +72,7 @@ impl Mdns {
 
 #[async_trait]
 impl Discovery for Mdns {
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
         self.0
             .has_changed()
             .map_err(|_| "the mDNS responder has stopped")?;

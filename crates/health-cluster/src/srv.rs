@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
+use health_core::BoxError;
 use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
-use crate::discovery::{Discovery, DiscoveryError};
+use crate::discovery::Discovery;
 
 /// Discovers members in the SRV records of a domain, with the system's resolver configuration.
 ///
@@ -32,7 +33,7 @@ impl DnsSrv {
 
 #[async_trait]
 impl Discovery for DnsSrv {
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
         let resolver = TokioResolver::builder_tokio()?.build()?;
         Ok(members(&resolver, &self.0).await?)
     }

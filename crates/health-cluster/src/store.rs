@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_core::BoxError;
 use thiserror::Error;
 
 /// The keys that a cluster uses, for a store that treats them differently.
@@ -68,11 +69,11 @@ pub enum StoreError {
     Conflict,
     /// The store cannot be reached, or the response was lost. A write may have been applied.
     #[error(transparent)]
-    Unavailable(Box<dyn Error + Send + Sync>),
+    Unavailable(BoxError),
     /// The call will fail until an operator acts, as with a wrong password or a missing permission. The member
     /// backs off.
     #[error(transparent)]
-    Refused(Box<dyn Error + Send + Sync>),
+    Refused(BoxError),
 }
 
 /// The default timings that suit a store.

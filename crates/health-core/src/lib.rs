@@ -83,7 +83,7 @@ pub use health::subscription::Subscription;
 pub use model::aggregation::Aggregation;
 pub use model::event::{Event, EventKind};
 pub use model::group::Group;
-pub use model::outcome::{CheckError, Outcome};
+pub use model::outcome::{BoxError, Outcome};
 pub use model::report::Report;
 pub use model::state::CheckState;
 pub use model::status::{CheckStatus, Impact, NodeStatus, Probe, Probes, Status};

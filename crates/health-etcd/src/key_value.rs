@@ -5,7 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use async_trait::async_trait;
 use etcd_client::{LeaseGrantOptions, PutOptions};
 use health_checks::InvalidCheck;
-use health_checks::distributed::{AdapterError, KeyValue};
+use health_checks::distributed::KeyValue;
+use health_core::BoxError;
 
 use crate::connection::ConnectionSource;
 use crate::error::{is_existing_lease, is_not_found};
@@ -68,7 +69,7 @@ impl EtcdKeyValue {
 
 #[async_trait]
 impl KeyValue for EtcdKeyValue {
-    async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         let lease = self.leases.next(key);
         let grant = self.source.call(|client| async move {
             let with_id = LeaseGrantOptions::new().with_id(lease);
@@ -88,7 +89,7 @@ impl KeyValue for EtcdKeyValue {
         Ok(())
     }
 
-    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
         let get = self
             .source
             .call(|client| async move { client.kv_client().get(key, None).await });
@@ -96,7 +97,7 @@ impl KeyValue for EtcdKeyValue {
         Ok(found.kvs().first().map(|found| found.value().to_vec()))
     }
 
-    async fn delete(&self, key: &str) -> Result<(), AdapterError> {
+    async fn delete(&self, key: &str) -> Result<(), BoxError> {
         let lease = self.leases.get(key);
         let delete = self.source.call(|client| async move {
             if let Some(lease) = lease {

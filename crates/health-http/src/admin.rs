@@ -28,7 +28,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use health_core::Health;
+use health_core::{BoxError, Health};
 use hyper::service::service_fn;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
@@ -49,7 +49,7 @@ pub enum AdminError {
     Operators(PathBuf, String),
     /// The certificate or its key is invalid.
     #[error("cannot use the certificate and key of the admin service: {0}")]
-    Tls(Box<dyn Error + Send + Sync>),
+    Tls(BoxError),
     /// Tokens would cross the network in plain text.
     #[error(
         "the admin service needs TLS on {0}; add a certificate, or use loopback or a Unix socket"
@@ -128,7 +128,7 @@ impl AdminServer {
     deprecated,
     reason = "the alternative, aws-lc-rs, takes much longer to build"
 )]
-fn tls_config(chain: &[u8], key: &[u8]) -> Result<ServerConfig, Box<dyn Error + Send + Sync>> {
+fn tls_config(chain: &[u8], key: &[u8]) -> Result<ServerConfig, BoxError> {
     let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>()?;
     Ok(
         ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))

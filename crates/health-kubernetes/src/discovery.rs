@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use async_trait::async_trait;
-use health_cluster::{Discovery, DiscoveryError};
+use health_cluster::Discovery;
+use health_core::BoxError;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -52,7 +53,7 @@ impl EndpointSlices {
 
 #[async_trait]
 impl Discovery for EndpointSlices {
-    async fn members(&self) -> Result<BTreeSet<String>, DiscoveryError> {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
         let (namespace, service) = (&self.namespace, &self.service);
         let api = Api::<EndpointSlice>::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::iter::successors;
 
 use health_cluster::StoreError;
+use health_core::BoxError;
 
 /// A request, in the terms of a Role.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +18,7 @@ pub(crate) struct Access<'a> {
 #[error("{message}")]
 struct RequestError {
     message: String,
-    source: Box<dyn Error + Send + Sync>,
+    source: BoxError,
 }
 
 impl Access<'_> {

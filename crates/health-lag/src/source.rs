@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use health_core::BoxError;
 use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
 use health_core::model::Cause;
 use serde::{Serialize, Serializer};
@@ -234,7 +235,7 @@ impl SourceError {
     }
 
     /// Adds the underlying error, which only the log shows.
-    pub fn with_error(mut self, error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+    pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(Arc::from(error.into()));
         self
     }

@@ -4,7 +4,8 @@ use async_nats::{Client, Subscriber};
 use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
-use health_checks::distributed::{AdapterError, Messages, PubSub};
+use health_checks::distributed::{Messages, PubSub};
+use health_core::BoxError;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
@@ -36,7 +37,7 @@ impl NatsPubSub {
 
 #[async_trait]
 impl PubSub for NatsPubSub {
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let connection = self.source.open().await;
         let connection = connection.map_err(|error| error.into_error(NAME))?;
         let subscriber = connection.client.subscribe(topic.to_owned()).await?;
@@ -47,7 +48,7 @@ impl PubSub for NatsPubSub {
         Ok(Box::new(Subscription { subscriber, client }))
     }
 
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
         let connection = self.source.open().await;
         let connection = connection.map_err(|error| error.into_error(NAME))?;
         let client = &connection.client;
@@ -67,12 +68,12 @@ struct Subscription {
 
 #[async_trait]
 impl Messages for Subscription {
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError> {
         let message = self.subscriber.next().await;
         Ok(message.map(|message| message.payload.to_vec()))
     }
 
-    async fn close(mut self: Box<Self>) -> Result<(), AdapterError> {
+    async fn close(mut self: Box<Self>) -> Result<(), BoxError> {
         self.subscriber.unsubscribe().await?;
         Ok(self.client.flush().await?)
     }

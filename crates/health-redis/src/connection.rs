@@ -4,11 +4,11 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use health_checks::InvalidCheck;
-use health_checks::distributed::AdapterError;
 use health_checks::server::{
     ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage,
     connect_to_any, timed,
 };
+use health_core::BoxError;
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
 use redis::io::AsyncDNSResolver;
 use redis::{
@@ -292,7 +292,7 @@ fn classify_reply(code: &str, detail: Option<&str>) -> ErrorKind {
 }
 
 /// The error of an adapter, which only the log shows.
-pub(crate) fn adapter_error(error: ServerError) -> AdapterError {
+pub(crate) fn adapter_error(error: ServerError) -> BoxError {
     error.into_error(NAME)
 }
 

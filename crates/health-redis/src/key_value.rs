@@ -2,7 +2,8 @@
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
-use health_checks::distributed::{AdapterError, KeyValue};
+use health_checks::distributed::KeyValue;
+use health_core::BoxError;
 
 use crate::connection::{ConnectionSource, adapter_error};
 
@@ -36,18 +37,18 @@ impl RedisKeyValue {
 
 #[async_trait]
 impl KeyValue for RedisKeyValue {
-    async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         let mut command = redis::cmd("SET");
         command.arg(key).arg(value).arg("EX").arg(EXPIRY_SECONDS);
         self.source.query(&command).await.map_err(adapter_error)
     }
 
-    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
         let command = redis::cmd("GET").arg(key).to_owned();
         self.source.query(&command).await.map_err(adapter_error)
     }
 
-    async fn delete(&self, key: &str) -> Result<(), AdapterError> {
+    async fn delete(&self, key: &str) -> Result<(), BoxError> {
         let command = redis::cmd("DEL").arg(key).to_owned();
         self.source.query(&command).await.map_err(adapter_error)
     }

@@ -5,8 +5,9 @@ use std::fmt;
 use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
-use health_checks::distributed::{AdapterError, Messages, PubSub};
+use health_checks::distributed::{Messages, PubSub};
 use health_checks::server::{Resolver, ServerError, connect_to_any};
+use health_core::BoxError;
 use redis::aio::PubSubStream;
 use redis::{Client, ConnectionAddr};
 
@@ -78,13 +79,13 @@ impl fmt::Debug for RedisPubSub {
 
 #[async_trait]
 impl PubSub for RedisPubSub {
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let mut connection = self.subscriber().await.map_err(adapter_error)?;
         connection.subscribe(topic).await?;
         Ok(Box::new(Subscription(connection.into_on_message())))
     }
 
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
         let command = redis::cmd("PUBLISH").arg(topic).arg(message).to_owned();
         self.publisher.query(&command).await.map_err(adapter_error)
     }
@@ -94,13 +95,13 @@ struct Subscription(PubSubStream);
 
 #[async_trait]
 impl Messages for Subscription {
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError> {
         let message = self.0.next().await;
         Ok(message.map(|message| message.get_payload_bytes().to_vec()))
     }
 
     /// The server ends a subscription with its connection.
-    async fn close(self: Box<Self>) -> Result<(), AdapterError> {
+    async fn close(self: Box<Self>) -> Result<(), BoxError> {
         Ok(())
     }
 }

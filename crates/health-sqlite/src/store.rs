@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::server::{self, ErrorKind, ServerError};
 use health_cluster::{Record, Records, Store, StoreError, Version};
+use health_core::BoxError;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{ConnectOptions, Connection, Error, query_as, raw_sql};
 use tokio::sync::Mutex;
@@ -170,7 +171,7 @@ async fn require_local_disk(path: PathBuf) -> Result<(), ServerError> {
     }
 }
 
-fn file_lost(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> StoreError {
+fn file_lost(error: impl Into<BoxError>) -> StoreError {
     let message = "no longer finds the file at its path; restart this member";
     refused(ServerError::with_error(ErrorKind::Specific(message), error))
 }

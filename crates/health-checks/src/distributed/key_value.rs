@@ -4,10 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
 use tokio::time::sleep;
 
-use super::AdapterError;
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
 use super::token::{self, Comparison, compare};
 use crate::clock;
@@ -37,34 +36,34 @@ pub trait KeyValue: Send + Sync + 'static {
     /// # Errors
     ///
     /// The client's error.
-    async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError>;
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError>;
 
     /// The value of `key`; `None` if the key does not exist.
     ///
     /// # Errors
     ///
     /// The client's error.
-    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError>;
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Deletes `key`. Deleting a key that does not exist succeeds.
     ///
     /// # Errors
     ///
     /// The client's error.
-    async fn delete(&self, key: &str) -> Result<(), AdapterError>;
+    async fn delete(&self, key: &str) -> Result<(), BoxError>;
 }
 
 #[async_trait]
 impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
-    async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         self.as_ref().put(key, value).await
     }
 
-    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
         self.as_ref().get(key).await
     }
 
-    async fn delete(&self, key: &str) -> Result<(), AdapterError> {
+    async fn delete(&self, key: &str) -> Result<(), BoxError> {
         self.as_ref().delete(key).await
     }
 }

@@ -21,9 +21,3 @@ mod token;
 
 pub use key_value::{KeyValue, KeyValueCheck};
 pub use pub_sub::{Messages, PubSub, PubSubCheck};
-
-/// An error of a [`PubSub`] or [`KeyValue`].
-///
-/// It goes to the log only, never into a public message. Any error converts with `?`, and a text with
-/// `.into()`.
-pub type AdapterError = Box<dyn std::error::Error + Send + Sync>;

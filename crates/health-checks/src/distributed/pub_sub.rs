@@ -6,11 +6,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
-use super::AdapterError;
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
 use super::token::{self, Comparison, compare};
 use crate::clock;
@@ -39,14 +38,14 @@ pub trait PubSub: Send + Sync + 'static {
     /// # Errors
     ///
     /// The client's error.
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError>;
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError>;
 
     /// Publishes `message` on `topic`.
     ///
     /// # Errors
     ///
     /// The client's error.
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError>;
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError>;
 }
 
 /// The messages of a subscription.
@@ -58,7 +57,7 @@ pub trait Messages: Send {
     /// # Errors
     ///
     /// The client's error.
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError>;
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Ends the subscription, and waits until the server has removed it. Dropping it must end it too, as
     /// far as possible.
@@ -66,16 +65,16 @@ pub trait Messages: Send {
     /// # Errors
     ///
     /// The client's error.
-    async fn close(self: Box<Self>) -> Result<(), AdapterError>;
+    async fn close(self: Box<Self>) -> Result<(), BoxError>;
 }
 
 #[async_trait]
 impl<P: PubSub + ?Sized> PubSub for Arc<P> {
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         self.as_ref().subscribe(topic).await
     }
 
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
         self.as_ref().publish(topic, message).await
     }
 }

@@ -4,10 +4,9 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use health_core::Outcome;
+use health_core::{BoxError, Outcome};
 use tokio::time::timeout_at;
 
-use super::AdapterError;
 use crate::duration::millis;
 
 /// The start and the deadline of a round trip.
@@ -22,7 +21,7 @@ impl Deadline {
     pub(super) async fn limit<T>(
         self,
         step: RoundTripStep,
-        call: impl Future<Output = Result<T, AdapterError>>,
+        call: impl Future<Output = Result<T, BoxError>>,
     ) -> Result<T, RoundTripError> {
         match timeout_at(self.at.into(), call).await {
             Ok(done) => done.map_err(|error| RoundTripError::Failed(step, error)),
@@ -41,7 +40,7 @@ pub(super) enum RoundTripError {
     /// The step timed out after this time.
     Timeout(RoundTripStep, Duration),
     /// The step ended with an error.
-    Failed(RoundTripStep, AdapterError),
+    Failed(RoundTripStep, BoxError),
     /// The message or value came back changed.
     Changed,
     /// The subscription ended.

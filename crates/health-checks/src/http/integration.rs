@@ -4,6 +4,7 @@ use std::error::Error;
 use std::path::Path;
 use std::time::Instant;
 
+use health_core::BoxError;
 use http::{Request, Response, Uri};
 
 use super::exchange::Client;
@@ -11,8 +12,6 @@ use super::request::RequestTemplate;
 pub use super::stream::Stream;
 use super::tls::Tls;
 use super::url::Url;
-
-type BoxError = Box<dyn Error + Send + Sync>;
 
 /// Enough for the report of a node with thousands of checks.
 const MAX_BODY_BYTES: usize = 4 << 20;

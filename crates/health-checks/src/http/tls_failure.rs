@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use health_core::Outcome;
+use health_core::{BoxError, Outcome};
 use thiserror::Error;
 use tokio_rustls::rustls;
 
@@ -34,7 +34,7 @@ pub(super) enum TlsFailure {
     #[error(
         "no root certificates are found on this machine; install `ca-certificates`, or give roots by `Tls::with_roots_pem`"
     )]
-    NoRoots(#[source] Box<dyn Error + Send + Sync>),
+    NoRoots(#[source] BoxError),
     #[error("the name is invalid for TLS; correct it")]
     Name,
     #[error("{}", describe(.0))]
@@ -42,7 +42,7 @@ pub(super) enum TlsFailure {
     #[error("the connection breaks during the TLS handshake; check that the port speaks TLS")]
     Broken(#[source] io::Error),
     #[error("requires a certificate of the client; give one by `Tls::client_certificate_pem`")]
-    ClientCertificateMissing(#[source] Box<dyn Error + Send + Sync>),
+    ClientCertificateMissing(#[source] BoxError),
     #[error("refuses the client's certificate ({0:?}); check the server's log")]
     ClientCertificateRefused(Alert),
 }

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::io;
 use std::time::Instant;
 
-use health_core::Outcome;
+use health_core::{BoxError, Outcome};
 
 use tokio::time::timeout_at;
 
@@ -145,7 +145,7 @@ impl ErrorKind {
 pub struct ServerError {
     kind: ErrorKind,
     /// The underlying error, which only the log shows.
-    error: Option<Box<dyn Error + Send + Sync>>,
+    error: Option<BoxError>,
     /// The latency of the answer before the error.
     latency_ms: Option<f64>,
 }
@@ -167,7 +167,7 @@ impl ServerError {
     }
 
     /// Creates an error with an underlying error, which only the log shows.
-    pub fn with_error(kind: ErrorKind, error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+    pub fn with_error(kind: ErrorKind, error: impl Into<BoxError>) -> Self {
         Self {
             kind,
             error: Some(error.into()),
@@ -186,12 +186,12 @@ impl ServerError {
     }
 
     /// The public message about the server `name`, and the error for the log.
-    pub fn into_parts(self, name: &str) -> (String, Option<Box<dyn Error + Send + Sync>>) {
+    pub fn into_parts(self, name: &str) -> (String, Option<BoxError>) {
         (self.kind.advice(name), self.error)
     }
 
     /// Converts into a standard error that displays the public message. Its source is the underlying error.
-    pub fn into_error(self, name: &str) -> Box<dyn Error + Send + Sync> {
+    pub fn into_error(self, name: &str) -> BoxError {
         let (message, source) = self.into_parts(name);
         Box::new(NamedError { message, source })
     }
@@ -216,7 +216,7 @@ impl ServerError {
 #[error("{message}")]
 struct NamedError {
     message: String,
-    source: Option<Box<dyn Error + Send + Sync>>,
+    source: Option<BoxError>,
 }
 
 /// What a run waits for.

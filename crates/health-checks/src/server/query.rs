@@ -6,6 +6,7 @@ use std::time::Instant;
 use std::{fmt, io, iter, thread};
 
 use futures_util::FutureExt as _;
+use health_core::BoxError;
 use health_core::integration::catch_panic;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
@@ -19,7 +20,7 @@ const STAGE: Stage =
     Stage::Answer("check whether it is running, and whether the pool has a free connection");
 
 /// The rows of a statement, or the client's error, which only the log shows.
-pub type QueryResult<Row> = Result<Vec<Row>, Box<dyn Error + Send + Sync>>;
+pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
 
 /// An SQL client or pool, for `ConnectionSource::new` of `health-postgres` and `health-mysql`.
 ///

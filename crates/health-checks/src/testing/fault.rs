@@ -1,10 +1,9 @@
 //! The faults that a test injects.
 
+use health_core::BoxError;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-use crate::distributed::AdapterError;
 
 /// A fault of one call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +67,7 @@ impl Faults {
 }
 
 /// The error of a call that fails.
-pub(super) fn failure(call: &str) -> AdapterError {
+pub(super) fn failure(call: &str) -> BoxError {
     format!("{call} failed: injected by the test").into()
 }
 

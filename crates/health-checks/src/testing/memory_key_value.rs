@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use health_core::BoxError;
 use tokio::time::sleep;
 
 use super::fault::{Fault, Faults, corrupt, failure};
 use crate::clock;
-use crate::distributed::{AdapterError, KeyValue};
+use crate::distributed::KeyValue;
 
 /// A key-value store in memory, with faults. Clones share all state.
 ///
@@ -91,7 +92,7 @@ impl MemoryKeyValue {
 #[expect(clippy::panic, reason = "an injected fault")]
 #[async_trait]
 impl KeyValue for MemoryKeyValue {
-    async fn put(&self, key: &str, value: &[u8]) -> Result<(), AdapterError> {
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         match self.on_put.next() {
             Fault::None | Fault::Duplicate => self.store(key, value.to_vec(), None),
             Fault::Drop => {}
@@ -108,7 +109,7 @@ impl KeyValue for MemoryKeyValue {
         Ok(())
     }
 
-    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
         match self.on_get.next() {
             Fault::None | Fault::Duplicate => Ok(self.visible(key)),
             Fault::Drop => Ok(None),
@@ -123,7 +124,7 @@ impl KeyValue for MemoryKeyValue {
         }
     }
 
-    async fn delete(&self, key: &str) -> Result<(), AdapterError> {
+    async fn delete(&self, key: &str) -> Result<(), BoxError> {
         match self.on_delete.next() {
             Fault::Drop => return Ok(()),
             Fault::Delay(delay) => sleep(delay).await,

@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use health_core::BoxError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep_until;
 
 use super::fault::{Fault, Faults, corrupt, failure};
 use crate::clock;
-use crate::distributed::{AdapterError, Messages, PubSub};
+use crate::distributed::{Messages, PubSub};
 
 /// A message broker in memory, with faults. Clones share all state.
 ///
@@ -81,7 +82,7 @@ impl MemoryPubSub {
 #[expect(clippy::panic, reason = "an injected fault")]
 #[async_trait]
 impl PubSub for MemoryPubSub {
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let fault = self.on_subscribe.next();
         match fault {
             Fault::Delay(delay) => tokio::time::sleep(delay).await,
@@ -101,7 +102,7 @@ impl PubSub for MemoryPubSub {
         }))
     }
 
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
         match self.on_publish.next() {
             Fault::None => self.send(topic, message, None),
             Fault::Drop => {}
@@ -134,7 +135,7 @@ struct Subscription {
 
 #[async_trait]
 impl Messages for Subscription {
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError> {
         if let Some(bytes) = self.duplicate.take() {
             return Ok(Some(bytes));
         }
@@ -162,7 +163,7 @@ impl Messages for Subscription {
         }
     }
 
-    async fn close(self: Box<Self>) -> Result<(), AdapterError> {
+    async fn close(self: Box<Self>) -> Result<(), BoxError> {
         Ok(())
     }
 }

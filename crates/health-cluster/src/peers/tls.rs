@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use std::io;
 use std::sync::Arc;
 
+use health_core::BoxError;
 use ring::digest::{SHA256, digest};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::Resumption;
@@ -31,7 +32,7 @@ pub(crate) struct PeerTls {
 }
 
 impl PeerTls {
-    pub(crate) fn generate() -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+    pub(crate) fn generate() -> Result<Self, BoxError> {
         let generated = rcgen::generate_simple_self_signed(["health-cluster".to_owned()])?;
         let certificate = generated.cert.der();
         let key = || PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());

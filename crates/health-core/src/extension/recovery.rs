@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::model::outcome::CheckError;
+use crate::model::outcome::BoxError;
 use crate::model::status::Status;
 
 /// A response to a failure, which `health-cluster` runs with a cooldown and a timeout.
@@ -18,16 +18,16 @@ pub trait RecoveryAction: Send + Sync + 'static {
     /// # Errors
     ///
     /// The action has failed. The caller records the error, and may try again after the cooldown.
-    async fn recover(&self, symptom: Symptom) -> Result<(), CheckError>;
+    async fn recover(&self, symptom: Symptom) -> Result<(), BoxError>;
 }
 
 #[async_trait]
 impl<F, Fut> RecoveryAction for F
 where
     F: Fn(Symptom) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<(), CheckError>> + Send,
+    Fut: Future<Output = Result<(), BoxError>> + Send,
 {
-    async fn recover(&self, symptom: Symptom) -> Result<(), CheckError> {
+    async fn recover(&self, symptom: Symptom) -> Result<(), BoxError> {
         self(symptom).await
     }
 }

@@ -9,8 +9,8 @@ use serde_json::{Map, Value};
 
 use crate::model::status::{Cause, Status};
 
-/// The error of a check: any error converts into it with `?`, and so does a text.
-pub type CheckError = Box<dyn Error + Send + Sync>;
+/// The error of a check, a step or a worker: any error converts into it with `?`, and so does a text.
+pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The result of one run of a check.
 ///
@@ -75,7 +75,7 @@ impl Outcome {
     }
 
     /// Unhealthy with the public message `check failed`; `error` is for the log only.
-    pub fn failed(error: impl Into<CheckError>) -> Self {
+    pub fn failed(error: impl Into<BoxError>) -> Self {
         Self::unhealthy("check failed").with_error(error)
     }
 
@@ -150,7 +150,7 @@ impl Outcome {
     }
 
     /// The underlying error, for the log only.
-    pub fn with_error(mut self, error: impl Into<CheckError>) -> Self {
+    pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(Arc::from(error.into()));
         self
     }
@@ -207,8 +207,8 @@ impl From<()> for Outcome {
 ///
 /// The error has one type, so that `?` works in a closure without an annotation. To return what a
 /// function with another error returns, write `Ok(function().await?)`.
-impl<T: Into<Outcome>> From<Result<T, CheckError>> for Outcome {
-    fn from(result: Result<T, CheckError>) -> Self {
+impl<T: Into<Outcome>> From<Result<T, BoxError>> for Outcome {
+    fn from(result: Result<T, BoxError>) -> Self {
         match result {
             Ok(outcome) => outcome.into(),
             Err(error) => Self::failed(error),
@@ -221,7 +221,7 @@ impl<T: Into<Outcome>> From<Result<T, CheckError>> for Outcome {
 /// Implement `From<T> for Outcome` to return a type of your own.
 #[diagnostic::on_unimplemented(
     message = "a check cannot return `{Self}`",
-    note = "a check returns `()`, `bool`, `Status`, `Outcome`, or a `Result` of one of these with a `CheckError`",
+    note = "a check returns `()`, `bool`, `Status`, `Outcome`, or a `Result` of one of these with a `BoxError`",
     note = "`?` converts any other error: write `Ok(function().await?)` in place of `function().await`"
 )]
 pub trait IntoOutcome: Into<Outcome> {}
@@ -247,7 +247,7 @@ mod tests {
                 false,
             ),
             (
-                Outcome::from(Ok::<(), CheckError>(())),
+                Outcome::from(Ok::<(), BoxError>(())),
                 Status::Healthy,
                 "",
                 false,
@@ -259,13 +259,13 @@ mod tests {
                 true,
             ),
             (
-                Outcome::from(Ok::<_, CheckError>(Outcome::degraded("slow"))),
+                Outcome::from(Ok::<_, BoxError>(Outcome::degraded("slow"))),
                 Status::Degraded,
                 "slow",
                 false,
             ),
             (
-                Outcome::from(Ok::<_, CheckError>(false)),
+                Outcome::from(Ok::<_, BoxError>(false)),
                 Status::Unhealthy,
                 "check failed",
                 false,

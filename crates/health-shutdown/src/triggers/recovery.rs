@@ -1,7 +1,7 @@
 //! Begins a shutdown as a recovery action.
 
 use async_trait::async_trait;
-use health_core::CheckError;
+use health_core::BoxError;
 use health_core::extension::{RecoveryAction, Symptom};
 
 use crate::report::Reason;
@@ -10,7 +10,7 @@ use crate::shutdown::Shutdown;
 /// Shuts down gracefully with exit code 70, so that the supervisor restarts the process.
 #[async_trait]
 impl RecoveryAction for Shutdown {
-    async fn recover(&self, symptom: Symptom) -> Result<(), CheckError> {
+    async fn recover(&self, symptom: Symptom) -> Result<(), BoxError> {
         self.inner.begin(Reason::Critical(symptom.to_string()));
         Ok(())
     }

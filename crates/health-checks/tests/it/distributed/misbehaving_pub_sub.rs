@@ -4,9 +4,9 @@ use std::future::pending;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::distributed::{AdapterError, Messages, PubSub, PubSubCheck};
+use health_checks::distributed::{Messages, PubSub, PubSubCheck};
 use health_checks::testing::MemoryPubSub;
-use health_core::{CheckStatus, model::Cause};
+use health_core::{BoxError, CheckStatus, model::Cause};
 use tokio::time::sleep;
 
 use crate::harness::result;
@@ -54,7 +54,7 @@ impl Misbehaving {
 
 #[async_trait]
 impl PubSub for Misbehaving {
-    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, AdapterError> {
+    async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         Ok(Box::new(MisbehavingMessages {
             inner: self.inner.subscribe(topic).await?,
             pause: self.pause,
@@ -62,7 +62,7 @@ impl PubSub for Misbehaving {
         }))
     }
 
-    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), AdapterError> {
+    async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
         for message in (self.replace)(message) {
             self.inner.publish(topic, &message).await?;
         }
@@ -78,7 +78,7 @@ struct MisbehavingMessages {
 
 #[async_trait]
 impl Messages for MisbehavingMessages {
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, AdapterError> {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError> {
         match self.end {
             End::AtOnce => Ok(None),
             End::NextFails => Err("connection reset".into()),
@@ -92,7 +92,7 @@ impl Messages for MisbehavingMessages {
         }
     }
 
-    async fn close(self: Box<Self>) -> Result<(), AdapterError> {
+    async fn close(self: Box<Self>) -> Result<(), BoxError> {
         match self.end {
             End::CloseFails => Err("connection reset".into()),
             End::CloseHangs => pending().await,
