@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::{Router, routing::get};
 use clap::Parser;
-use health_core::{Health, Registration, check_fn_with_state};
+use health_core::{CheckExt, Health, Registration, check_fn_with_state};
 use health_http::{HealthService, axum::ConnectionCloseLayer};
 use health_shutdown::{Shutdown, ShutdownReport};
 use tokio::net::TcpListener;

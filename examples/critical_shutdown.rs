@@ -8,7 +8,7 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 
 use axum::{Router, routing::get};
-use health_core::{Health, Outcome, check_fn};
+use health_core::{CheckExt, Health, Outcome, check_fn};
 use health_http::{HealthService, axum::ConnectionCloseLayer};
 use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
 use tokio::net::TcpListener;

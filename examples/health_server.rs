@@ -2,7 +2,7 @@
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use health_checks::system::MemoryCheck;
-use health_core::Health;
+use health_core::{CheckExt, Health};
 use health_http::HealthServer;
 use health_shutdown::{Shutdown, ShutdownReport};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use axum::{Router, routing::get};
 use health_cluster::Cluster;
-use health_core::Health;
+use health_core::{CheckExt, Health};
 use health_http::{HealthService, Token, axum::ConnectionCloseLayer};
 use health_lag::LagMonitor;
 use health_postgres::{PostgresCheck, PostgresStore, lag::PostgresPrimary};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, JoinError};
-use health_core::{Health, Registration, check_fn, check_fn_with_state, model::Budget};
+use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state, model::Budget};
 use health_http::{HealthService, admin::AdminServer, axum::ConnectionCloseLayer};
 use health_postgres::{PostgresCheck, PostgresStore};
 use health_shutdown::{CriticalPolicy, Shutdown};

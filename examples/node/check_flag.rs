@@ -1,6 +1,6 @@
 //! Parses the values of `--check` and `--file-check`.
 
-use health_core::Registration;
+use health_core::{CheckExt, Registration};
 
 /// `NAME=TARGET[:critical][:live][:startup]`.
 #[derive(Clone, Debug, PartialEq)]

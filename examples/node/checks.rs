@@ -4,9 +4,8 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use health_checks::runtime::RuntimeStallCheck;
 use health_checks::system::{DescriptorCheck, DiskCheck, MemoryCheck};
-use health_core::{Outcome, Registration, blocking_fn, check_fn};
+use health_core::{CheckExt, Outcome, Registration, blocking_fn, check_fn};
 
 use crate::check_flag::CheckFlag;
 use crate::flags::Flags;
@@ -40,7 +39,6 @@ fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
         // In many containers the root is read-only.
         DiskCheck::new(std::env::temp_dir())?.into(),
         DescriptorCheck::new().into(),
-        RuntimeStallCheck::new().into(),
     ])
 }
 

@@ -16,7 +16,7 @@ use std::process::{ExitCode, Termination};
 use clap::Parser;
 use health_core::Health;
 use health_examples::{USAGE, fail, print};
-use health_http::server::{BindError, LocalAddr, ServerHandle, StallLimits};
+use health_http::server::{BindError, LocalAddr, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
 use health_shutdown::{Phase, ShutdownReport, Step};
@@ -134,7 +134,7 @@ fn bind(flags: &Flags, health: &Health) -> Result<HealthServer, BindError> {
         server = server.service(HealthServiceBuilder::status_only);
     }
     if flags.own_thread {
-        server = server.own_thread(StallLimits::default());
+        server = server.own_thread();
     }
     let listen = flags.listen.as_str();
     match flags.internal.as_deref() {

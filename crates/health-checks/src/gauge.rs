@@ -3,7 +3,7 @@
 //! ```
 //! use std::time::{Duration, Instant};
 //! use health_checks::gauge;
-//! use health_core::{Error, Health};
+//! use health_core::{CheckExt, Error, Health};
 //! # struct Node;
 //! # impl Node {
 //! #     fn peers(&self) -> usize { 5 }
@@ -189,8 +189,6 @@ impl<N: Number> From<Gauge<N>> for Registration {
         }
     }
 }
-
-health_core::registration_options!(Gauge<N>, N: Number);
 
 /// Turns a number into an outcome.
 struct Rules<N> {

@@ -6,7 +6,7 @@
 //! use health_checks::gauge;
 //! use health_checks::http::HttpCheck;
 //! use health_checks::system::DiskCheck;
-//! use health_core::Health;
+//! use health_core::{CheckExt, Health};
 //! # struct Node;
 //! # impl Node { fn peers(&self) -> usize { 5 } }
 //! # let node = Node;
@@ -34,7 +34,7 @@
 //!
 //! | feature | checks |
 //! |---|---|
-//! | always | [numbers of the service](gauge()), [delays of tokio](runtime::RuntimeStallCheck), [wrappers, and checks made of checks](wrap) |
+//! | always | [numbers of the service](gauge()), [wrappers, and checks made of checks](wrap) |
 //! | `system` (default) | [memory](system::MemoryCheck) of the process and [of the machine](system::MachineMemoryCheck), [disk](system::DiskCheck) and inodes, [load](system::CpuLoadCheck), [pressure](system::PressureCheck), [descriptors](system::DescriptorCheck), [age of a file](system::FileAgeCheck) |
 //! | `net` | [TCP](net::TcpCheck), [Unix sockets](net::UnixSocketCheck), [DNS](net::DnsCheck) |
 //! | `http` | [HTTP and HTTPS](http::HttpCheck), [certificates](http::CertificateCheck) |
@@ -90,7 +90,6 @@ pub mod net;
 pub mod passive;
 #[cfg(feature = "process")]
 pub mod process;
-pub mod runtime;
 #[cfg(feature = "server")]
 pub mod server;
 #[cfg(feature = "system")]

@@ -3,7 +3,7 @@
 //! ```
 //! use std::time::Duration;
 //! use health_checks::wrap::{Wrap, any_of};
-//! use health_core::check_fn;
+//! use health_core::{CheckExt, check_fn};
 //!
 //! let resolver = |name: &str| check_fn(name, |_| async { true }).timeout(Duration::from_secs(1));
 //! let registration = any_of("resolvers", [resolver("east"), resolver("west")])?
@@ -19,7 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::integration::{error_chain, run_isolated};
 use health_core::model::Cause;
-use health_core::{Check, CheckConfig, CheckContext, Outcome, Registration, Status};
+use health_core::{Check, CheckConfig, CheckContext, CheckExt, Outcome, Registration, Status};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ use crate::invalid::InvalidCheck;
 /// A check that panics or times out has proven nothing: it stays unhealthy in any wrapper.
 ///
 /// To repeat a check before its failure counts, use
-/// [`Registration::thresholds`](health_core::Registration::thresholds).
+/// [`CheckExt::thresholds`](health_core::CheckExt::thresholds).
 ///
 /// # Examples
 ///
@@ -117,7 +117,7 @@ impl<F: Fn(Outcome, Duration) -> Outcome + Send + Sync + 'static> Check for Mapp
 /// The parts run concurrently. Each part keeps its name and timeout; its schedule, thresholds and impact are
 /// ignored. A part that panics or times out is unhealthy, and does not affect the others.
 ///
-/// It runs every 10 s. Its details are `parts`, `healthy_parts`, `needed_parts`, and `part:NAME`
+/// It runs every 5 s. Its details are `parts`, `healthy_parts`, `needed_parts`, and `part:NAME`
 /// with `status`, `cause` and `message` of each.
 ///
 /// # Errors
@@ -167,7 +167,7 @@ pub fn any_of(
 ///
 /// ```
 /// use health_checks::wrap::quorum;
-/// use health_core::check_fn;
+/// use health_core::{CheckExt, check_fn};
 ///
 /// let peers = ["a", "b", "c"].map(|peer| check_fn(peer, |_| async { true }));
 /// let registration = quorum("peers", 2, peers)?.critical();

@@ -158,7 +158,7 @@ impl Cluster {
         }
     }
 
-    /// For [`Registration::within`](health_core::Registration::within): a critical check makes this node unready only
+    /// For [`CheckExt::within`](health_core::CheckExt::within): a critical check makes this node unready only
     /// if at most this share (0 to 1) of the members fails the same check. The share is rounded up, and one member always
     /// stays ready.
     ///
@@ -182,6 +182,7 @@ impl Cluster {
     /// # Examples
     ///
     /// ```
+    /// use health_core::CheckExt;
     /// # use health_cluster::Cluster;
     /// # use health_core::{Health, check_fn};
     /// # fn example(health: &Health, cluster: &Cluster) -> Result<(), health_core::Error> {

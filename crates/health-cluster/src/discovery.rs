@@ -1,7 +1,6 @@
 //! Finds the names of the expected members.
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::time::Duration;
 
 use async_trait::async_trait;

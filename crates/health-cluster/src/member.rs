@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::integration::extension_state;
-use health_core::model::{Cause, Phase, ReadinessOverride};
-use health_core::{CheckState, CheckStatus, Health, Impact, Probe, Status};
+use health_core::model::{Cause, Lifecycle, Phase, ReadinessOverride};
+use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::digest::Digests;
@@ -166,13 +166,13 @@ impl Member {
         let is_counted = |check: &CheckState| check.spec.impact != Impact::Informational;
         let failing = checks().filter(|check| fails(check) && is_counted(check));
         // The others see a shared outage before the thresholds of its members are reached.
-        let failed = |check: &CheckState| fails(check) || check.raw == Some(Status::Unhealthy);
+        let failed = |check: &CheckState| fails(check) || check.consecutive_failures > 0;
         let critical = checks().filter(|check| failed(check) && is_critical(check));
-        let state = extension_state(&health);
+        let state = extension_state(health);
         Self {
             id: id.name,
             incarnation: id.incarnation,
-            status: status(report.status.as_str()),
+            status: own_status(&report),
             ready: health.verdict(Probe::Ready).passing,
             maintenance: match &report.readiness_override {
                 Some(ReadinessOverride::Maintenance(reason)) => Some(reason.to_string()),
@@ -275,6 +275,26 @@ pub(crate) fn fails(check: &CheckState) -> bool {
 /// Whether a failure of the check makes the node unready, unless a budget keeps it ready.
 pub(crate) fn is_critical(check: &CheckState) -> bool {
     check.spec.impact_for(Probe::Ready) == Some(Impact::Critical)
+}
+
+/// The status of this member. Maintenance has a separate field, so it does not hide the status of the checks.
+fn own_status(report: &Report) -> CheckStatus {
+    if report.status != NodeStatus::Maintenance {
+        return status(report.status.as_str());
+    }
+    if report.lifecycle == Lifecycle::Starting {
+        return CheckStatus::Starting;
+    }
+    let effect = |check: &Arc<CheckState>| {
+        let status = match check.status {
+            CheckStatus::Degraded => Status::Degraded,
+            _ if fails(check) => Status::Unhealthy,
+            _ => Status::Healthy,
+        };
+        Some(check.impact_for(Probe::Health)?.node_status(Some(status)))
+    };
+    let worst = report.checks.iter().filter_map(effect).max();
+    Some(worst.unwrap_or(Status::Healthy)).into()
 }
 
 /// Parses a status. A status that only a later release has becomes `Unknown`.

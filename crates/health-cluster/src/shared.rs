@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::AbortHandle;
 use health_core::Status;
 use health_core::extension::RequestStats;
-use health_core::integration::{Redaction, WeakHealth, error_chain};
+use health_core::integration::{Redaction, WeakHealth, error_chain, extension_state};
 use serde::Serialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
@@ -205,7 +205,7 @@ impl Shared {
     }
 
     pub(crate) fn requests(&self) -> Option<RequestStats> {
-        self.health.upgrade()?.extension_state().requests
+        extension_state(&self.health.upgrade()?).requests
     }
 
     /// See [`Findings::usual_latency`]; also `None` while the store fails.

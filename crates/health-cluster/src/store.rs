@@ -1,7 +1,6 @@
 //! The store that the members share: small records with compare-and-set.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 

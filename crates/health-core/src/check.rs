@@ -26,7 +26,7 @@ use crate::model::outcome::Outcome;
 ///
 /// ```
 /// use async_trait::async_trait;
-/// use health_core::{Check, CheckContext, Outcome, Registration};
+/// use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 ///
 /// struct Queue;
 ///

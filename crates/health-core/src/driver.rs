@@ -1,10 +1,11 @@
 //! Locks the engine, passes it the time, and carries out its effects.
 
 pub(crate) mod runner;
+pub(crate) mod stall;
 pub(crate) mod tasks;
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use tokio::sync::{Notify, broadcast, watch};
@@ -42,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) redaction: Redaction,
     /// Whether a probe before the start was logged.
     pub(crate) warned_unstarted: AtomicBool,
+    /// For how many ticks the runtime has not responded; set once a thread watches it.
+    stalled_ticks: OnceLock<Arc<AtomicU32>>,
     events: broadcast::Sender<Arc<Event>>,
     /// Wakes the sweeper when something is due earlier than before.
     pub(crate) wake_sweeper: Notify,
@@ -66,6 +69,7 @@ impl Shared {
             clock: Clock::new(),
             redaction,
             warned_unstarted: AtomicBool::new(false),
+            stalled_ticks: OnceLock::new(),
             events,
             wake_sweeper: Notify::new(),
             streams_closed: watch::Sender::new(false),

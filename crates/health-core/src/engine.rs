@@ -23,7 +23,7 @@ use std::time::SystemTime;
 use crate::model::event::{Event, EventKind};
 use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
-use crate::model::status::{Lifecycle, Probe};
+use crate::model::status::Probe;
 
 use effect::Effect;
 use entry::Entry;
@@ -123,17 +123,19 @@ impl Engine {
             }
         }
         let state = Arc::clone(&entry.state);
-        let awaited = entry.is_awaited();
+        let is_awaited_changed = self.node.set_awaited(entry);
         self.report = None;
         if state.status != from {
             let check = Arc::clone(&state);
             self.emit(EventKind::Transition { check, from }, now);
         }
         self.effects.extend(line.map(Effect::Log));
+        if is_awaited_changed && self.node.started && !self.replacing {
+            self.update_lifecycle(now);
+        }
         for index in affected {
             self.evaluate(index, now);
         }
-        self.set_awaited(state.name(), awaited, now);
         Some(result)
     }
 
@@ -240,10 +242,6 @@ impl Engine {
     /// The effects of the last steps, in order.
     pub(crate) fn take_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
-    }
-
-    pub(crate) fn lifecycle(&self) -> Lifecycle {
-        self.node.lifecycle
     }
 }
 

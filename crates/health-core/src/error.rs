@@ -51,7 +51,4 @@ pub enum Error {
     /// There is no runtime to run tasks on.
     #[error("no tokio runtime here; call this from within one")]
     NoRuntime,
-    /// The node was started before.
-    #[error("`Health::start` was called before")]
-    Started,
 }

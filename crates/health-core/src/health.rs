@@ -38,7 +38,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Examples
 ///
 /// ```
-/// use health_core::{Health, Probe, check_fn};
+/// use health_core::{CheckExt, Health, Probe, check_fn};
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let health = Health::builder().node_id("node-1").version("1.4.2").build();
@@ -115,13 +115,14 @@ impl Health {
         Ok(())
     }
 
-    /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started.
+    /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started. In both cases a
+    /// critical or startup check keeps the node unready until it has passed once.
     ///
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn register(&self, registration: impl Into<Registration>) -> Result<(), Error> {
-        let Registration { spec, check, .. } = registration.into().apply_configs();
+        let Registration { spec, check, .. } = registration.into();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let added = self
@@ -131,14 +132,14 @@ impl Health {
         Ok(())
     }
 
-    /// Replaces the check of the same name, and drops its results. If the old check had failed, the new one
-    /// counts as unknown until its first result.
+    /// Replaces the check of the same name, and drops its results. If the old check was passing, readiness is not
+    /// interrupted. If it had failed, the new one counts as unknown until its first result.
     ///
     /// # Errors
     ///
     /// Fails if no check has this name, or an option is invalid.
     pub fn replace(&self, registration: impl Into<Registration>) -> Result<(), Error> {
-        let Registration { spec, check, .. } = registration.into().apply_configs();
+        let Registration { spec, check, .. } = registration.into();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
         let (old, added) = self
@@ -165,7 +166,8 @@ impl Health {
         Ok(())
     }
 
-    /// Enables a check. In a running node it counts once its first result arrives or is overdue.
+    /// Enables a check. In a running node it counts once its first result arrives or is overdue. A critical or startup
+    /// check that has never passed keeps the node unready until it does.
     ///
     /// # Errors
     ///
@@ -255,29 +257,19 @@ impl Health {
         self.tasks().add(None, Box::pin(task));
     }
 
-    /// Starts running checks, on the runtime this is called from.
+    /// Starts running checks, on the runtime this is called from. `Shutdown::serve` and `Shutdown::run` of
+    /// `health-shutdown` call it. A second call has no effect.
     ///
     /// If a shutdown has begun already, for example by a signal during the initialisation, no check runs.
     /// That is not an error, so that the service continues to its shutdown.
     ///
     /// # Errors
     ///
-    /// Fails outside a tokio runtime, on a second call, and if a group lists an unknown check.
+    /// Fails outside a tokio runtime, and if a group lists an unknown check.
     pub fn start(&self) -> Result<(), Error> {
         let runtime = Handle::try_current().map_err(|_| Error::NoRuntime)?;
         let mut tasks = self.tasks();
-        self.shared().update(|engine, now| {
-            if engine.is_started() {
-                return Err(Error::Started);
-            }
-            if engine.lifecycle() < Lifecycle::Stopping {
-                engine.start(now)?;
-            }
-            Ok(())
-        })?;
-        if cfg!(panic = "abort") {
-            tracing::warn!("built with panic = \"abort\": a check that panics ends the process");
-        }
+        self.shared().update(Engine::start)?;
         tasks.start(self.shared(), runtime);
         Ok(())
     }

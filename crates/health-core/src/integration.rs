@@ -12,10 +12,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::health::Health;
-use crate::model::readiness::{KeptReady, Stall};
-use crate::model::status::Lifecycle;
+use crate::model::readiness::KeptReady;
+use crate::model::state::CheckState;
+use crate::model::status::{Lifecycle, Status};
 
 pub use crate::check::run_isolated;
+pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::extensions::{
@@ -51,12 +53,9 @@ pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
         .update(|engine, now| engine.keep_ready(name, reason, now));
 }
 
-/// Reports a stall of the application's runtime, or its end. Returns the log lines instead of writing them,
-/// because a blocked log may be the cause of the stall.
-pub fn set_stall(health: &Health, stall: Option<Stall>) -> PendingLogs {
-    health
-        .shared()
-        .update_deferring_logs(|engine, now| engine.set_stall(stall, now))
+/// The status of a check's latest result before the thresholds, for the native JSON; `None` before the first result.
+pub fn raw_status(check: &CheckState) -> Option<Status> {
+    check.raw
 }
 
 /// The node's redaction, for code that keeps no handle on the node.

@@ -4,7 +4,7 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use health_core::{Health, Outcome, Probe, ReporterSpec, check_fn};
+//! use health_core::{CheckExt, Health, Outcome, Probe, ReporterSpec, check_fn};
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let health = Health::builder().node_id("node-1").version("1.4.2").build();
@@ -74,6 +74,7 @@ pub mod testing;
 pub use check::blocking::blocking_fn;
 pub use check::closure::{check_fn, check_fn_with_state};
 pub use check::config::CheckConfig;
+pub use check::options::CheckExt;
 pub use check::registration::Registration;
 pub use check::{Check, CheckContext};
 pub use error::Error;

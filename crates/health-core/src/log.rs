@@ -9,11 +9,6 @@ use crate::model::status::{CheckStatus, NodeStatus};
 pub struct PendingLogs(pub(crate) Vec<LogLine>);
 
 impl PendingLogs {
-    /// Whether there is nothing to write.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Writes them. Waits for the subscriber, and passes on its panics.
     pub fn write(self) {
         self.0.iter().for_each(write);

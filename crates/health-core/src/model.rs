@@ -19,7 +19,7 @@ pub use history::{History, HistoryEntry};
 pub use hysteresis::{Confirmation, Thresholds};
 pub use outcome::IntoOutcome;
 pub use phase::Phase;
-pub use readiness::{KeptReady, ReadinessOverride, Stall};
+pub use readiness::{KeptReady, ReadinessOverride};
 pub use spec::{Budget, Spec};
 pub use state::Totals;
 pub use status::{Cause, Kind, Lifecycle};

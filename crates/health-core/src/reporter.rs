@@ -3,18 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::check::options::common_options;
 use crate::driver::Shared;
 use crate::engine::Key;
 use crate::model::outcome::Outcome;
-use crate::model::spec::Spec;
-use crate::model::status::{Cause, CheckStatus, Kind, Status};
+use crate::model::spec::{Budget, Spec};
+use crate::model::status::{Cause, CheckStatus, Impact, Kind, Probe, Probes, Status};
 use crate::sanitize::Sanitized;
 
-/// How a reporter is registered: see [`Registration`](crate::Registration) for
-/// what impact, probes and thresholds mean.
+/// The options of a reporter. They mean the same as those of [`CheckExt`](crate::CheckExt).
 ///
-/// Until its first report a reporter is `starting`, and so is the node if it is critical.
+/// Until its first report a reporter is `starting`, and so is the node if the reporter is critical.
 #[derive(Clone, Debug)]
 #[must_use = "a reporter spec does nothing until it is registered"]
 pub struct ReporterSpec {
@@ -29,7 +27,63 @@ impl ReporterSpec {
         Self { spec }
     }
 
-    common_options!();
+    /// Describes the reporter for people, in at most 512 bytes.
+    pub fn description(mut self, description: impl Into<String>) -> Self {
+        self.spec.description = description.into();
+        self
+    }
+
+    /// The node is not ready until the reporter has passed once, and while it fails.
+    pub fn critical(self) -> Self {
+        self.impact(Impact::Critical)
+    }
+
+    /// The reporter is shown, but does not count.
+    pub fn informational(self) -> Self {
+        self.impact(Impact::Informational)
+    }
+
+    /// Sets the reporter's impact on the node; non-critical by default.
+    pub fn impact(mut self, impact: Impact) -> Self {
+        self.spec.impact = impact;
+        self
+    }
+
+    /// The reporter counts for these probes, instead of health and readiness.
+    pub fn probes(mut self, probes: Probes) -> Self {
+        self.spec.set_probes(probes);
+        self
+    }
+
+    /// The reporter counts for liveness too. Use it only for faults that a restart repairs.
+    pub fn live(mut self) -> Self {
+        self.spec.probes = self.spec.probes.with(Probe::Live);
+        self
+    }
+
+    /// Readiness and the startup probe fail until the reporter has been healthy or degraded once.
+    pub fn startup(mut self) -> Self {
+        self.spec.probes = self.spec.probes.with(Probe::Startup);
+        self
+    }
+
+    /// While the reporter fails, the node becomes unready only within the cluster's `budget`.
+    pub fn within(mut self, budget: Budget) -> Self {
+        self.spec.budget = Some(budget);
+        self
+    }
+
+    /// Keeps this many past reports: 100 by default, at most 10,000, and at least the last one.
+    pub fn history(mut self, reports: usize) -> Self {
+        self.spec.history = reports;
+        self
+    }
+
+    /// Adds a tag, by which groups find the reporter.
+    pub fn tag(mut self, tag: impl Into<String>) -> Self {
+        self.spec.tags.push(tag.into());
+        self
+    }
 
     /// After `ttl` without a report or a [`Reporter::beat`] the reporter is unhealthy, also for liveness and for a
     /// critical shutdown if it counts for them. The first `ttl` begins at the start of the node.

@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use health_core::{Health, Outcome, Probe, testing};
+//! use health_core::{CheckExt, Health, Outcome, Probe, testing};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // In a test: #[tokio::test(start_paused = true)] async fn …

@@ -24,7 +24,7 @@ const KEY: &str = "health";
 ///
 /// Unhealthy if any of that fails. If the user has no permission for the key, the quorum has
 /// answered, and the check is healthy. Registered as `etcd`: non-critical,
-/// every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2 successes.
+/// every 5 s, with a timeout of 5 s, unhealthy after 3 failures and healthy after 2 successes.
 /// Its details are `latency_ms` (of the read; absent if that was not answered), `version`,
 /// `is_leader` (of the member that answered), `db_size_bytes`, `db_used_bytes` (what
 /// defragmentation would leave) and `alarms` (of all members; etcd reports them since version 3.4).
@@ -35,6 +35,7 @@ const KEY: &str = "health";
 /// # Examples
 ///
 /// ```no_run
+/// use health_core::CheckExt;
 /// use health_etcd::EtcdCheck;
 ///
 /// # async fn service() -> Result<(), Box<dyn std::error::Error>> {
@@ -76,8 +77,6 @@ impl From<EtcdCheck> for Registration {
         server::registration(NAME, "an etcd member and its quorum", check)
     }
 }
-
-health_core::registration_options!(EtcdCheck);
 
 #[async_trait]
 impl Check for EtcdCheck {

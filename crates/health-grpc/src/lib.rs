@@ -1,7 +1,7 @@
 //! Serves health over gRPC: `grpc.health.v1.Health` for [tonic](https://docs.rs/tonic) servers.
 //!
 //! ```no_run
-//! use health_core::{Health, check_fn};
+//! use health_core::{CheckExt, Health, check_fn};
 //! use tonic::transport::Server;
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {

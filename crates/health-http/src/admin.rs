@@ -24,7 +24,6 @@ mod refusals;
 mod service;
 
 use std::convert::Infallible;
-use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 //! On a dedicated port, with the feature `server`:
 //!
 //! ```
-//! use health_core::{Health, check_fn};
+//! use health_core::{CheckExt, Health, check_fn};
 //! use health_http::HealthServer;
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -83,7 +83,7 @@ impl HealthCollector {
         })
     }
 
-    fn extension_metrics(&self) -> Vec<Metric> {
+    fn valid_extension_metrics(&self) -> Vec<Metric> {
         let (valid, rejected) = validate(extension_metrics(&self.health), |name| {
             name.starts_with("health_http_")
                 || self.descriptions.iter().any(|it| it.fq_name == name)
@@ -104,7 +104,7 @@ impl Collector for HealthCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         built_in_metrics(&self.health)
-            .chain(extension_metrics(&self))
+            .chain(self.valid_extension_metrics())
             .filter(|metric| !metric.samples.is_empty())
             .map(family)
             .collect()

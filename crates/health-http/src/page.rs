@@ -69,7 +69,7 @@ pub(crate) fn state(health: &Health, timeline: &Timeline, query: &str) -> Respon
         now: clock::wall(),
         since,
         transitions: &transitions,
-        sections: &extension_sections(&health),
+        sections: &extension_sections(health),
     };
     response::json(data::render(&view, after, |name| health.history(name)))
 }

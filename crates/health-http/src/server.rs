@@ -9,7 +9,6 @@ mod handle;
 pub(crate) mod health_server;
 mod limits;
 mod listener;
-mod stall;
 mod tcp_socket;
 mod transport;
 #[cfg(unix)]
@@ -38,7 +37,6 @@ pub use counts::ServerCounts;
 pub use handle::{CountsReader, ServerHandle};
 pub use limits::Limits;
 pub use listener::Listener;
-pub use stall::StallLimits;
 
 /// Why a bound server could not be started.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, Status, check_fn};
+use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
 use serde_json::Value;
 use tokio::time::timeout;
 

@@ -25,8 +25,8 @@ use crate::replication::Channel;
 /// checked if the user has `SELECT` on `performance_schema.replication_group_members`.
 ///
 /// The check is unhealthy if there is no connection or no answer. The message says why, and what to do
-/// about it. It is registered as `mysql`: non-critical, every 10 s, with a timeout
-/// of 10 s, unhealthy after 3 failures and healthy after 2 successes. Its details are `latency_ms` (of
+/// about it. It is registered as `mysql`: non-critical, every 5 s, with a timeout
+/// of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are `latency_ms` (of
 /// `SELECT 1` alone; absent if that was not answered), and, if requested, `writable`, `role`,
 /// `replicating` (of a replica), `connections_used`, `connections_limit` and `connections_used_percent`.
 ///
@@ -35,7 +35,7 @@ use crate::replication::Channel;
 /// ```
 /// # #[cfg(feature = "sqlx")] {
 /// use health_mysql::MysqlCheck;
-/// use health_core::Health;
+/// use health_core::{CheckExt, Health};
 /// use sqlx::MySqlPool;
 ///
 /// fn watch(pool: &MySqlPool, health: &Health) -> Result<(), health_core::Error> {
@@ -73,6 +73,7 @@ impl MysqlCheck {
     /// # Examples
     ///
     /// ```
+    /// use health_core::CheckExt;
     /// use health_mysql::{DatabaseRole, MysqlCheck};
     ///
     /// let reports = MysqlCheck::connect("mysql://health:secret@reports/shop")?
@@ -198,8 +199,6 @@ impl From<MysqlCheck> for Registration {
         server::registration(NAME, "a MySQL or MariaDB server", check)
     }
 }
-
-health_core::registration_options!(MysqlCheck);
 
 #[async_trait]
 impl Check for MysqlCheck {

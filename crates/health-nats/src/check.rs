@@ -20,13 +20,14 @@ use crate::jetstream;
 /// own notices that mode at once, one of the service only if it connects while the mode is on. The
 /// user must be allowed to publish and subscribe to its inboxes (`_INBOX.>`), as for requests;
 /// otherwise the message does not arrive in time. Registered as `nats`: non-critical,
-/// every 10 s, with a timeout of 10 s, unhealthy after 3 failures and healthy after 2
+/// every 5 s, with a timeout of 5 s, unhealthy after 3 failures and healthy after 2
 /// successes. Its details are `latency_ms` (until the message arrived; absent if it did not),
 /// `version` and `lame_duck`.
 ///
 /// # Examples
 ///
 /// ```no_run
+/// use health_core::CheckExt;
 /// use health_nats::NatsCheck;
 ///
 /// # async fn service() -> Result<(), Box<dyn std::error::Error>> {
@@ -95,8 +96,6 @@ impl From<NatsCheck> for Registration {
         server::registration(NAME, "a NATS server", check)
     }
 }
-
-health_core::registration_options!(NatsCheck);
 
 #[async_trait]
 impl Check for NatsCheck {

@@ -22,8 +22,8 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 /// check works through a pooler such as `PgBouncer`, which it then checks as well.
 ///
 /// The check is unhealthy if there is no connection or no answer. The message says why, and what to
-/// do about it. It is registered as `postgres`: non-critical, every 10 s, with
-/// a timeout of 10 s, unhealthy after 3 failures and healthy after 2 successes. Its details are
+/// do about it. It is registered as `postgres`: non-critical, every 5 s, with
+/// a timeout of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are
 /// `latency_ms` (of the query; absent without an answer), `tls` (of a connection of its own: `as
 /// configured` or `none`), and, if requested, `writable`, `role`, `connections_used`,
 /// `connections_limit` and `connections_used_percent`.
@@ -36,7 +36,7 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 ///
 /// ```
 /// # #[cfg(feature = "sqlx")] {
-/// use health_core::Health;
+/// use health_core::{CheckExt, Health};
 /// use health_postgres::PostgresCheck;
 /// use sqlx::PgPool;
 ///
@@ -74,6 +74,7 @@ impl PostgresCheck {
     /// # Examples
     ///
     /// ```
+    /// use health_core::CheckExt;
     /// use health_postgres::{DatabaseRole, PostgresCheck};
     ///
     /// let reports = PostgresCheck::connect("postgres://health:secret@reports/shop")?
@@ -142,8 +143,6 @@ impl From<PostgresCheck> for Registration {
         server::registration(NAME, "a PostgreSQL server", check)
     }
 }
-
-health_core::registration_options!(PostgresCheck);
 
 #[async_trait]
 impl Check for PostgresCheck {

@@ -30,7 +30,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
 /// the server refuses is skipped, unless an option needs it.
 ///
-/// Registered as `redis`: non-critical, every 10 s, with a timeout of 10 s,
+/// Registered as `redis`: non-critical, every 5 s, with a timeout of 5 s,
 /// unhealthy after 3 failures and healthy after 2
 /// successes. Its details are `latency_ms` (of the `PING`; absent if that was not answered), and, as
 /// far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
@@ -40,7 +40,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 ///
 /// ```
 /// use health_redis::RedisCheck;
-/// use health_core::Health;
+/// use health_core::{CheckExt, Health};
 /// use redis::aio::ConnectionManager;
 ///
 /// fn watch(redis: &ConnectionManager, health: &Health) -> Result<(), health_core::Error> {
@@ -137,8 +137,6 @@ impl From<RedisCheck> for Registration {
         server::registration(NAME, "a Redis server", check)
     }
 }
-
-health_core::registration_options!(RedisCheck);
 
 #[async_trait]
 impl Check for RedisCheck {

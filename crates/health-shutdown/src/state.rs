@@ -174,13 +174,13 @@ fn liveness_failures(health: &Health) -> Vec<String> {
     let (live, report) = (health.verdict(Probe::Live), health.report());
     if live.passing {
         return match &report.readiness_override {
-            Some(stall @ ReadinessOverride::Stalled(_)) => vec![stall.to_string()],
+            Some(stall @ ReadinessOverride::Stalled { .. }) => vec![stall.to_string()],
             _ => Vec::new(),
         };
     }
     let checks = report.checks.iter();
     let failing = checks
-        .filter(|check| check.counted && check.impact_for(Probe::Live).is_some())
+        .filter(|check| check.enabled && check.impact_for(Probe::Live).is_some())
         .filter_map(|check| Some(format!("check `{}`: {}", check.name(), check.problem()?)));
     std::iter::once(live.message.to_string())
         .chain(failing)

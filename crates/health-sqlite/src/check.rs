@@ -12,14 +12,14 @@ use sqlx::{ConnectOptions, Connection, Error, Executor, query_scalar};
 use crate::NAME;
 use crate::error::sqlite_error;
 
-/// How long a run waits for the lock of another connection.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest that a run waits for the lock of another connection.
+const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Checks that a database file can be opened and read. Optionally it also checks that the file can be
 /// written, and that it is not damaged.
 ///
 /// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates
-/// the file. Registered as `sqlite`: non-critical, every 10 s, with a timeout of 10 s, unhealthy after 3
+/// the file. Registered as `sqlite`: non-critical, every 5 s, with a timeout of 5 s, unhealthy after 3
 /// failures and healthy after 2 successes. Its detail is `latency_ms`.
 ///
 /// Whether the disk has space left is checked by `DiskCheck` of `health-checks`.
@@ -28,6 +28,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// ```
 /// use std::time::Duration;
+/// use health_core::CheckExt;
 ///
 /// use health_sqlite::SqliteCheck;
 ///
@@ -65,7 +66,7 @@ impl SqliteCheck {
         }
     }
 
-    /// Unhealthy unless a transaction can write within 5 s. The transaction is rolled back. Like every write, it needs
+    /// Unhealthy unless a transaction can write within half of the timeout, at most 30 s. The transaction is rolled back. Like every write, it needs
     /// a writable directory for its journal.
     pub fn expect_writable(mut self) -> Self {
         self.file.expect_writable = true;
@@ -88,8 +89,6 @@ impl From<SqliteCheck> for Registration {
     }
 }
 
-health_core::registration_options!(SqliteCheck);
-
 #[async_trait]
 impl Check for SqliteCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
@@ -97,7 +96,10 @@ impl Check for SqliteCheck {
             // While the disk hangs, each run would occupy another thread.
             self.in_flight.wait().await;
             let file = self.file.clone();
-            let run = Box::pin(async move { file.examine().await });
+            // A lock that is held too long is then reported as a lock, and not as a timeout.
+            let busy_timeout =
+                (cx.deadline().saturating_duration_since(server::now()) / 2).min(MAX_BUSY_TIMEOUT);
+            let run = Box::pin(async move { file.examine(busy_timeout).await });
             timed(self.in_flight.run(run)).await
         };
         let examined = within(server::deadline(cx), Stage::Query, run).await;
@@ -111,8 +113,8 @@ impl Check for SqliteCheck {
 }
 
 impl DatabaseFile {
-    async fn examine(&self) -> Result<(), ServerError> {
-        let damage = self.query().await.map_err(sqlite_error)?;
+    async fn examine(&self, busy_timeout: Duration) -> Result<(), ServerError> {
+        let damage = self.query(busy_timeout).await.map_err(sqlite_error)?;
         match damage {
             None => Ok(()),
             Some(damage) => Err(ServerError::with_error(
@@ -123,11 +125,11 @@ impl DatabaseFile {
     }
 
     /// Runs the queries of the check. Returns the first damage that `quick_check` finds.
-    async fn query(&self) -> Result<Option<String>, Error> {
+    async fn query(&self, busy_timeout: Duration) -> Result<Option<String>, Error> {
         let options = SqliteConnectOptions::new()
             .filename(&self.path)
             .read_only(!self.expect_writable)
-            .busy_timeout(BUSY_TIMEOUT)
+            .busy_timeout(busy_timeout)
             .disable_statement_logging();
         let mut connection = options.connect().await?;
         let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_schema");

@@ -2,6 +2,7 @@
 //!
 //! ```
 //! # fn register(health: &health_core::Health) -> Result<(), health_core::Error> {
+//! use health_core::CheckExt;
 //! use health_sqlite::SqliteCheck;
 //!
 //! health.register(SqliteCheck::new("/var/lib/shop/shop.db").expect_writable().critical())

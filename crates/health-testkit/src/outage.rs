@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use health_core::{CheckState, CheckStatus, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 
 use crate::harness::{Monitored, WAIT_LIMIT, run_command};
 use crate::server::Server;

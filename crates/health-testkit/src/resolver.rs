@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use health_core::{Registration, model::Cause};
+use health_core::{CheckExt, Registration, model::Cause};
 
 use crate::harness::{Monitored, WAIT_LIMIT, alone_with_mounts, run_command};
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::time::sleep;
 
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
@@ -214,8 +214,6 @@ impl From<KeyValueCheck> for Registration {
             .timeout(Duration::from_secs(20))
     }
 }
-
-health_core::registration_options!(KeyValueCheck);
 
 struct KeyValueRunner {
     check: KeyValueCheck,

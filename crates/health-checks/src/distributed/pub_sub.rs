@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
@@ -227,8 +227,6 @@ impl From<PubSubCheck> for Registration {
             .timeout(Duration::from_secs(15))
     }
 }
-
-health_core::registration_options!(PubSubCheck);
 
 /// A message that came back unchanged.
 struct Arrival {

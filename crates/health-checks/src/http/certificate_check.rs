@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration, Status};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 
@@ -195,8 +195,6 @@ impl From<CertificateCheck> for Registration {
             .timeout(Duration::from_secs(10))
     }
 }
-
-health_core::registration_options!(CertificateCheck);
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,9 @@
 //! The HTTP check.
 
 use std::fmt;
-use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 
 use super::exchange::Client;
 use super::expectation::Expectation;
@@ -38,7 +37,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
 ///   nowhere. The path is shown, so put secrets into a header.
 ///
-/// Registered as `http`, every 10 s, with a total timeout of 10 s. Its details are `status_code`, `latency_ms`,
+/// Registered as `http`, every 5 s, with a total timeout of 5 s. Its details are `status_code`, `latency_ms`,
 /// `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`),
 /// `body_bytes`, and `body_truncated` and `redirects` if they apply.
 ///
@@ -46,6 +45,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 ///
 /// ```
 /// use health_checks::http::HttpCheck;
+/// use health_core::CheckExt;
 ///
 /// let registration = HttpCheck::new("https://api.example.com/health")?
 ///     .expect_status(200)
@@ -219,13 +219,9 @@ impl Check for HttpCheck {
 
 impl From<HttpCheck> for Registration {
     fn from(check: HttpCheck) -> Self {
-        Registration::new(NAME, check)
-            .description("a URL that must answer as expected")
-            .timeout(Duration::from_secs(10))
+        Registration::new(NAME, check).description("a URL that must answer as expected")
     }
 }
-
-health_core::registration_options!(HttpCheck);
 
 /// Omits the query, the headers and the bodies, which may contain secrets.
 impl fmt::Debug for HttpCheck {

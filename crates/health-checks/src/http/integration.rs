@@ -1,6 +1,5 @@
 //! The client of [`HttpCheck`](super::HttpCheck), configured for the command `health`.
 
-use std::error::Error;
 use std::path::Path;
 use std::time::Instant;
 

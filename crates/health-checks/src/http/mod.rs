@@ -2,7 +2,7 @@
 //!
 //! | check | healthy if | every | timeout |
 //! |---|---|---|---|
-//! | [`HttpCheck`] | a URL answers as expected | 10 s | 10 s |
+//! | [`HttpCheck`] | a URL answers as expected | 5 s | 5 s |
 //! | [`CertificateCheck`] | a certificate is valid for long enough | 1 h | 10 s |
 //!
 //! As with the checks in `net`, each run opens a new connection, the system resolves names, and

@@ -1,6 +1,5 @@
 //! The errors of a TLS handshake, each with its remedy.
 
-use std::error::Error;
 use std::io;
 use std::time::{Duration, SystemTime};
 
@@ -201,7 +200,7 @@ mod tests {
         TlsFailure::Tls(TlsError::InvalidCertificate(bad))
     }
 
-    fn own(error: impl Error + Send + Sync + 'static) -> CertificateError {
+    fn own(error: impl std::error::Error + Send + Sync + 'static) -> CertificateError {
         CertificateError::Other(OtherError(Arc::new(error)))
     }
 

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::time::timeout_at;
 
 use super::connect::deadline;
@@ -133,8 +133,6 @@ impl From<DnsCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(DnsCheck);
 
 #[cfg(test)]
 mod tests {

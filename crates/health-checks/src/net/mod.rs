@@ -2,8 +2,8 @@
 //!
 //! | check | healthy if | every | timeout |
 //! |---|---|---|---|
-//! | [`TcpCheck`] | a port accepts connections | 10 s | 5 s |
-//! | [`UnixSocketCheck`] | a local socket accepts connections | 10 s | 5 s |
+//! | [`TcpCheck`] | a port accepts connections | 5 s | 5 s |
+//! | [`UnixSocketCheck`] | a local socket accepts connections | 5 s | 5 s |
 //! | [`DnsCheck`] | this machine resolves a name | 60 s | 5 s |
 //!
 //! Each run opens a new connection. An old one would not prove that the next client can connect.
@@ -16,6 +16,7 @@
 //! ```
 //! use health_checks::net::TcpCheck;
 //! use health_checks::wrap::quorum;
+//! use health_core::CheckExt;
 //!
 //! let mut seeds = Vec::new();
 //! for seed in ["a.example.com:7000", "b.example.com:7000", "c.example.com:7000"] {

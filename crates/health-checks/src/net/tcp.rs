@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 
 use super::connect::{deadline, probe};
 use crate::clock;
@@ -27,12 +27,13 @@ const NAME: &str = "tcp";
 /// does not work on other systems, through a proxy, or if this machine is too busy to close the
 /// connection within 200 ms. For a database, use its own check, such as `MysqlCheck`.
 ///
-/// Registered as `tcp`, every 10 s, with a timeout of 5 s. Its details are `latency_ms` and `remote_address`.
+/// Registered as `tcp`, every 5 s, with a timeout of 5 s. Its details are `latency_ms` and `remote_address`.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_checks::net::TcpCheck;
+/// use health_core::CheckExt;
 ///
 /// let registration = TcpCheck::new("smtp.example.com:25")?.named("mail");
 /// # Ok::<(), health_checks::InvalidCheck>(())
@@ -80,5 +81,3 @@ impl From<TcpCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(TcpCheck);

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::net::UnixStream;
 use tokio::time::timeout_at;
 
@@ -25,7 +25,7 @@ const NAME: &str = "unix-socket";
 /// The server may count or log a connection on which nothing is sent (MySQL and MariaDB in
 /// `Aborted_connects`). For a database, use its own check, such as `MysqlCheck`.
 ///
-/// Registered as `unix-socket`, every 10 s, with a timeout of 5 s. Its detail is `latency_ms`.
+/// Registered as `unix-socket`, every 5 s, with a timeout of 5 s. Its detail is `latency_ms`.
 ///
 /// # Examples
 ///
@@ -93,8 +93,6 @@ impl From<UnixSocketCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(UnixSocketCheck);
 
 fn describe(error: &io::Error) -> &'static str {
     use io::ErrorKind as Kind;

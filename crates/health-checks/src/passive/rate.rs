@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use health_core::extension::{Extension, ExtensionState, RequestStats};
-use health_core::{Error, Health, Outcome, Registration, Status, check_fn};
+use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
@@ -288,8 +288,6 @@ impl From<RateCheck> for Registration {
         .passive()
     }
 }
-
-health_core::registration_options!(RateCheck);
 
 struct RequestsExtension {
     check: RateCheck,

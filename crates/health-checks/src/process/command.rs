@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::sync::Semaphore;
 
 use super::group::RunningCommand;
@@ -61,6 +61,7 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 ///
 /// ```
 /// use health_checks::process::CommandCheck;
+/// use health_core::CheckExt;
 ///
 /// let disks = CommandCheck::new("/usr/lib/nagios/plugins/check_disk")?
 ///     .args(["-w", "10%", "-c", "5%", "-p", "/"])?
@@ -212,8 +213,6 @@ impl From<CommandCheck> for Registration {
             .timeout(Duration::from_secs(10))
     }
 }
-
-health_core::registration_options!(CommandCheck);
 
 /// Omits arguments and the values of variables, which may be passwords.
 impl fmt::Debug for CommandCheck {

@@ -1,7 +1,6 @@
 //! Errors of servers: a public message with the remedy, and the private error for the log.
 
 use std::borrow::Cow;
-use std::error::Error;
 use std::future::Future;
 use std::io;
 use std::time::Instant;

@@ -9,7 +9,7 @@
 //! ```
 //! use std::io;
 //! use health_checks::server::{self, IdleConnections, Resolver, ServerError, Stage, within};
-//! use health_core::{Check, CheckContext, Outcome, Registration};
+//! use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 //! use tokio::{io::{AsyncReadExt, AsyncWriteExt}, net::TcpStream};
 //!
 //! /// Checks that an echo server answers.
@@ -54,7 +54,6 @@
 //! }
 //!
 //! // Adds `.critical()`, `.interval(…)` and the other options.
-//! health_core::registration_options!(EchoCheck);
 //! ```
 
 mod connection;
@@ -64,9 +63,9 @@ mod error;
 mod expectations;
 mod query;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use health_core::{Check, CheckContext, Registration};
+use health_core::{Check, CheckContext, CheckExt, Registration};
 
 pub use crate::limits::{StatusLimits, percent, to_f64};
 pub use crate::resolver::Resolver;
@@ -83,8 +82,8 @@ pub use query::{CustomClient, Query, QueryResult};
 
 use crate::clock;
 
-/// The defaults of a server's check: non-critical, every 10 s, with a timeout of
-/// 10 s, unhealthy after 3 failures and healthy after 2 successes.
+/// The defaults of a server's check: non-critical, every 5 s, with a timeout of
+/// 5 s, unhealthy after 3 failures and healthy after 2 successes.
 pub fn registration(
     name: &'static str,
     description: &'static str,
@@ -92,7 +91,6 @@ pub fn registration(
 ) -> Registration {
     Registration::new(name, check)
         .description(description)
-        .timeout(Duration::from_secs(10))
         .thresholds(3, 2)
 }
 

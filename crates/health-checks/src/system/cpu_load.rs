@@ -4,7 +4,7 @@ use std::future::ready;
 use std::io;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, check_fn};
+use health_core::{CheckExt, Outcome, Registration, check_fn};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
@@ -96,8 +96,6 @@ impl From<CpuLoadCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(CpuLoadCheck);
 
 /// The averages of 1, 5 and 15 minutes, and how many cores the machine has.
 #[cfg(target_os = "linux")]

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, percent, to_f64};
@@ -22,6 +22,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 ///
 /// ```
 /// use health_checks::system::DescriptorCheck;
+/// use health_core::CheckExt;
 ///
 /// let check = DescriptorCheck::new().limits(0.5, 0.9)?;
 /// let registration = check.critical();
@@ -100,8 +101,6 @@ impl From<DescriptorCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(DescriptorCheck);
 
 #[cfg(target_os = "linux")]
 fn is_at_the_limit(error: &io::Error) -> bool {

@@ -13,7 +13,7 @@ use super::writable::write_error;
 use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, percent, used_fraction};
 use crate::path::WatchedPath;
-use health_core::{Outcome, Registration, Status, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
 
 const NAME: &str = "disk";
 const LIMITS: StatusLimits = StatusLimits::rising(0.85, 0.95);
@@ -53,6 +53,7 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 ///
 /// ```
 /// use health_checks::system::DiskCheck;
+/// use health_core::CheckExt;
 ///
 /// let check = DiskCheck::new("/var/lib/service")?
 ///     .limits(0.7, 0.9)?
@@ -291,8 +292,6 @@ impl From<DiskCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(DiskCheck);
 
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {

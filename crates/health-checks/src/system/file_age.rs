@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use health_core::{Outcome, Registration, Status, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
 use humantime::format_duration;
 use thiserror::Error;
 
@@ -34,6 +34,7 @@ const MAX_ENTRIES: usize = 10_000;
 /// ```
 /// use std::time::Duration;
 /// use health_checks::system::FileAgeCheck;
+/// use health_core::CheckExt;
 ///
 /// let heartbeat = FileAgeCheck::new("/run/ingest/beat", Duration::from_secs(30))?;
 /// let backup = FileAgeCheck::newest_in("/var/backups", Duration::from_secs(26 * 3600))?
@@ -274,8 +275,6 @@ impl From<FileAgeCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(FileAgeCheck);
 
 #[cfg(test)]
 mod tests {

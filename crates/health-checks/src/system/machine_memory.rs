@@ -4,7 +4,7 @@ use std::future::ready;
 use std::io;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, check_fn};
+use health_core::{CheckExt, Outcome, Registration, check_fn};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, percent, used_fraction};
@@ -31,6 +31,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 ///
 /// ```
 /// use health_checks::system::MachineMemoryCheck;
+/// use health_core::CheckExt;
 ///
 /// let check = MachineMemoryCheck::new().limits(0.8, 0.9)?;
 /// let registration = check.informational();
@@ -95,8 +96,6 @@ impl From<MachineMemoryCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(MachineMemoryCheck);
 
 /// The memory of the machine, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

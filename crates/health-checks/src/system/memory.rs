@@ -4,7 +4,7 @@ use std::future::ready;
 use std::io;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, Status, check_fn};
+use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
 
 use super::cgroup::MemoryGroups;
 use super::machine_memory::Ram;
@@ -38,6 +38,7 @@ const FRACTION: f64 = 0.9;
 /// ```
 /// use std::time::Duration;
 /// use health_checks::system::MemoryCheck;
+/// use health_core::CheckExt;
 ///
 /// let check = MemoryCheck::new(512.0)?.degraded_above(0.8)?;
 /// let registration = check.critical().interval(Duration::from_secs(15));
@@ -273,8 +274,6 @@ impl From<MemoryCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(MemoryCheck);
 
 #[cfg(test)]
 mod tests {

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::io;
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, check_fn};
+use health_core::{CheckExt, Outcome, Registration, check_fn};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, percent};
@@ -170,8 +170,6 @@ impl From<PressureCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(PressureCheck);
 
 /// Reads a percentage from lines of `some avg10=0.12 avg60=1.00 avg300=0.50 total=123`, and the
 /// same for `full`.

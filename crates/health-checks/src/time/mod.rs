@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::task::JoinSet;
 
 use self::sntp::{ClockSample, SntpError};
@@ -190,8 +190,6 @@ impl From<NtpDriftCheck> for Registration {
             .timeout(Duration::from_secs(5))
     }
 }
-
-health_core::registration_options!(NtpDriftCheck);
 
 #[async_trait]
 impl Check for NtpDriftCheck {

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use health_checks::{gauge, gauge_async};
-use health_core::{CheckStatus, model::Cause};
+use health_core::{CheckExt, CheckStatus, model::Cause};
 
 use crate::harness::{Monitored, result};
 

@@ -17,7 +17,6 @@ mod gauge;
 mod net;
 mod passive;
 mod process;
-mod runtime;
 mod support;
 mod system;
 mod testing;

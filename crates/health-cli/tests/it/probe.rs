@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use health_core::{Health, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, ReporterSpec, check_fn};
 use health_http::HealthServer;
 use health_testkit::authority::self_signed;
 use health_testkit::raw;

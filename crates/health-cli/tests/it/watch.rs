@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::{Health, check_fn};
+use health_core::{CheckExt, Health, check_fn};
 use health_http::HealthServer;
 use health_shutdown::Shutdown;
 use health_testkit::harness::until;

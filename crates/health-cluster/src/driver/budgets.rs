@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use health_core::integration::keep_ready;
 use health_core::model::KeptReady;
-use health_core::{CheckState, Health, Status};
+use health_core::{CheckState, CheckStatus, Health};
 
 use crate::budget::Failure;
 use crate::member::{Member, fails};
@@ -40,7 +40,8 @@ impl BudgetedCheck {
         let was_kept = check
             .kept_ready
             .is_some_and(|it| it != KeptReady::Undecided);
-        if decision.is_some() || !was_kept || check.reporter || check.effective.is_none() {
+        if decision.is_some() || !was_kept || check.reporter || check.status == CheckStatus::Unknown
+        {
             self.runs_in_outage = None;
             return false;
         }
@@ -79,10 +80,7 @@ impl<'a> Budgets<'a> {
         {
             let tracked = checks.entry(check.name().to_owned()).or_default();
             tracked.has_passed |= check.last_success.is_some();
-            if check
-                .effective
-                .is_some_and(|status| status != Status::Unhealthy)
-            {
+            if matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded) {
                 tracked.published = None;
                 keep_ready(&health, check.name(), Some(KeptReady::Undecided));
             }

@@ -80,7 +80,7 @@ async fn cluster(size: usize) -> (Vec<Health>, Arc<LossyStore>) {
 }
 
 async fn run(node: &Health, command: &str, arguments: Value) -> Result<Value, String> {
-    let command = extension_command(&node, command).unwrap();
+    let command = extension_command(node, command).unwrap();
     command
         .run("ann", arguments)
         .await
@@ -163,7 +163,7 @@ async fn a_command_runs_neither_after_its_expiry_nor_after_a_restart() {
 async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
     let (nodes, store) = cluster(3).await;
     for node in nodes.iter().cycle().take(1200) {
-        audit_log(&node).record("ann", "flush", "done");
+        audit_log(node).record("ann", "flush", "done");
     }
     sleep(LEASE * 10).await;
     let result = run(&nodes[0], "audit-verify", json!({})).await.unwrap();

@@ -9,7 +9,8 @@ use health_cluster::{Cluster, MemoryStore};
 use health_core::extension::CriticalFailure;
 use health_core::integration::extension_guards;
 use health_core::{
-    CheckStatus, Health, Probe, Probes, Reporter, ReporterSpec, check_fn, check_fn_with_state,
+    CheckExt, CheckStatus, Health, Probe, Probes, Reporter, ReporterSpec, check_fn,
+    check_fn_with_state,
 };
 use health_testkit::log::Log;
 use tokio::time::sleep;

@@ -30,7 +30,7 @@ use std::time::Duration;
 use faulty_store::{Fault, FaultyStore};
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::integration::extension_sections;
-use health_core::{CheckStatus, Health, Probe, check_fn};
+use health_core::{CheckExt, CheckStatus, Health, Probe, check_fn};
 use tokio::time::{sleep, timeout};
 
 const LEASE: Duration = Duration::from_secs(3);
@@ -162,7 +162,7 @@ async fn members_show_their_health_until_they_are_gone() {
     );
 
     assert_eq!(
-        extension_sections(&node,)["cluster"].rows[1].message,
+        extension_sections(&node)["cluster"].rows[1].message,
         "db not healthy",
         "the page shows it too"
     );

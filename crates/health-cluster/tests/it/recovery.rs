@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use health_cluster::{MemoryStore, Recovery};
 use health_core::integration::{extension_metrics, extension_sections};
-use health_core::{ReporterSpec, check_fn};
+use health_core::{CheckExt, ReporterSpec, check_fn};
 use tokio::time::sleep;
 
 use super::{join, wait_for_leadership};

@@ -7,7 +7,7 @@ use crate::integration::duration;
 use crate::model::spec::Spec;
 use crate::model::status::Impact;
 
-/// Overrides the options of a check: see [`Registration::configure`](crate::Registration::configure). Implements
+/// Overrides the options of a check: see [`CheckExt::configure`](crate::CheckExt::configure). Implements
 /// `Deserialize` with the feature `deserialize`.
 ///
 /// A missing key keeps the value that the code or the check has set. An unknown key is an error.
@@ -27,7 +27,7 @@ use crate::model::status::Impact;
 ///
 /// ```
 /// # #[cfg(feature = "deserialize")] {
-/// use health_core::{CheckConfig, Impact, check_fn};
+/// use health_core::{CheckConfig, CheckExt, Impact, check_fn};
 ///
 /// let config: CheckConfig = serde_json::from_str(r#"{"interval": "5s"}"#)?;
 /// let check = check_fn("queue", |_| async { true }).critical().configure(&config);
@@ -36,7 +36,7 @@ use crate::model::status::Impact;
 /// # }
 /// # Ok::<(), serde_json::Error>(())
 /// ```
-// The type exists without the feature, because `registration_options!` names it in other crates.
+// The type exists without the feature, because `CheckExt` names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(
     feature = "deserialize",

@@ -1,146 +1,181 @@
-//! Options that several types have: checks and reporters, and ready-made checks.
+//! The options of a check, as an extension trait.
 
-/// The options that [`Registration`](crate::Registration) and [`ReporterSpec`](crate::ReporterSpec) share, as
-/// methods of a type with the field `spec`.
-macro_rules! common_options {
-    () => {
-        /// A description for people; at most 512 bytes.
-        pub fn description(mut self, description: impl Into<String>) -> Self {
-            self.spec.description = description.into();
-            self
-        }
+use std::time::Duration;
 
-        /// While it fails, the node is unhealthy and not ready.
-        pub fn critical(self) -> Self {
-            self.impact(crate::Impact::Critical)
-        }
+use crate::check::config::CheckConfig;
+use crate::check::registration::Registration;
+use crate::model::hysteresis::Thresholds;
+use crate::model::spec::{Budget, Spec};
+use crate::model::status::{Impact, Kind, Probe, Probes};
 
-        /// It can only degrade the node; the default.
-        pub fn non_critical(self) -> Self {
-            self.impact(crate::Impact::NonCritical)
-        }
+/// The options of any check: a closure, a custom [`Check`](crate::Check) or a ready-made one.
+///
+/// Each method turns the check into a [`Registration`], so these options come after those that are specific to a
+/// ready-made check.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+/// use health_core::{CheckExt, Health, check_fn};
+///
+/// let queue = check_fn("queue", |_| async { true })
+///     .critical()
+///     .interval(Duration::from_secs(30))
+///     .thresholds(3, 2);
+/// Health::new().register(queue)?;
+/// # Ok::<(), health_core::Error>(())
+/// ```
+pub trait CheckExt: Into<Registration> {
+    /// Registers the check under another name.
+    fn named(self, name: impl Into<String>) -> Registration {
+        edit(self, |spec| spec.name = name.into())
+    }
 
-        /// It is shown, but does not count.
-        pub fn informational(self) -> Self {
-            self.impact(crate::Impact::Informational)
-        }
+    /// Describes the check for people, in at most 512 bytes.
+    fn description(self, description: impl Into<String>) -> Registration {
+        edit(self, |spec| spec.description = description.into())
+    }
 
-        /// Its impact on the node.
-        pub fn impact(mut self, impact: crate::Impact) -> Self {
-            self.spec.impact = impact;
-            self
-        }
+    /// The node is not ready until the check has passed once, and while it fails.
+    fn critical(self) -> Registration {
+        self.impact(Impact::Critical)
+    }
 
-        /// The probes for which it counts, instead of health and readiness.
-        pub fn probes(mut self, probes: crate::Probes) -> Self {
-            // `live` and `startup` may have been called first.
-            let added = [crate::Probe::Live, crate::Probe::Startup].into_iter();
-            let added = added.filter(|probe| self.spec.probes.contains(*probe));
-            self.spec.probes = added.fold(probes, crate::Probes::with);
-            self
-        }
+    /// The check can only degrade the node. This is the default.
+    fn non_critical(self) -> Registration {
+        self.impact(Impact::NonCritical)
+    }
 
-        /// Counts for liveness too: while it is unhealthy, liveness fails. Only for faults that a restart
-        /// repairs. A dependency in liveness is a restart loop.
-        pub fn live(mut self) -> Self {
-            self.spec.probes = self.spec.probes.with(crate::Probe::Live);
-            self
-        }
+    /// The check is shown, but does not count.
+    fn informational(self) -> Registration {
+        self.impact(Impact::Informational)
+    }
 
-        /// The node is starting until this check has passed once.
-        pub fn startup(mut self) -> Self {
-            self.spec.probes = self.spec.probes.with(crate::Probe::Startup);
-            self
-        }
+    /// Sets the check's impact on the node.
+    fn impact(self, impact: Impact) -> Registration {
+        edit(self, |spec| spec.impact = impact)
+    }
 
-        /// While it fails, the node becomes unready only if at most `budget` of the replicas fail it too. The check
-        /// must be [`critical`](Self::critical), and the node must have joined a cluster.
-        pub fn within(mut self, budget: crate::model::spec::Budget) -> Self {
-            self.spec.budget = Some(budget);
-            self
-        }
+    /// The check counts for these probes, instead of health and readiness.
+    fn probes(self, probes: Probes) -> Registration {
+        edit(self, |spec| spec.set_probes(probes))
+    }
 
-        /// How many past results are kept: at most 10,000, at least the last one.
-        pub fn history(mut self, runs: usize) -> Self {
-            self.spec.history = runs;
-            self
-        }
+    /// The check counts for liveness too: while it is unhealthy, liveness fails. Use it only for faults that a
+    /// restart repairs. A dependency in liveness is a restart loop.
+    fn live(self) -> Registration {
+        edit(self, |spec| spec.probes = spec.probes.with(Probe::Live))
+    }
 
-        /// Adds a tag, by which groups find it.
-        pub fn tag(mut self, tag: impl Into<String>) -> Self {
-            self.spec.tags.push(tag.into());
-            self
-        }
-    };
+    /// Readiness and the startup probe fail until the check has passed once.
+    fn startup(self) -> Registration {
+        edit(self, |spec| spec.probes = spec.probes.with(Probe::Startup))
+    }
+
+    /// While the check fails, the node becomes unready only if at most `budget` of the replicas fail it too. The check
+    /// must be [`critical`](Self::critical), and the node must have joined a cluster.
+    fn within(self, budget: Budget) -> Registration {
+        edit(self, |spec| spec.budget = Some(budget))
+    }
+
+    /// Runs the check once every `interval`; 5 s by default.
+    ///
+    /// Until its first success, a critical or startup check is also retried after 1 s, 2 s, 4 s and so on, up to 16 s.
+    fn interval(self, interval: Duration) -> Registration {
+        edit(self, |spec| spec.interval = interval)
+    }
+
+    /// Sets the shortest time between two runs, for a check that must not run more often, such as one that queries
+    /// a public server. A shorter interval is raised to `min`. [`Health::run_now`](crate::Health::run_now) still runs
+    /// the check.
+    fn min_interval(self, min: Duration) -> Registration {
+        edit(self, |spec| spec.min_interval = min)
+    }
+
+    /// Sets how soon a result that disagrees with the status is checked again, so that
+    /// [`thresholds`](Self::thresholds) cost seconds and not intervals; 2 s by default, or the
+    /// interval if that is shorter. Each pause is up to a quarter shorter, so that replicas do
+    /// not run at the same time, and never shorter than [`min_interval`](Self::min_interval). A run
+    /// that hangs takes its timeout in addition.
+    ///
+    /// By default a check that counts for liveness is not repeated quickly: it has time to
+    /// recover before a restart. To disable the repetition for any check, set it to the check's
+    /// interval.
+    fn confirm_interval(self, interval: Duration) -> Registration {
+        edit(self, |spec| spec.confirm_interval = Some(interval))
+    }
+
+    /// Limits the time of one run; 5 s by default.
+    fn timeout(self, timeout: Duration) -> Registration {
+        edit(self, |spec| spec.timeout = timeout)
+    }
+
+    /// `down` worse results in a row lower the status, `up` better ones raise it. The first
+    /// result applies at once. The report shows the latest result in any case.
+    fn thresholds(self, down: u32, up: u32) -> Registration {
+        edit(self, |spec| spec.thresholds = Thresholds { down, up })
+    }
+
+    /// Waits this long before the first run.
+    fn initial_delay(self, delay: Duration) -> Registration {
+        edit(self, |spec| spec.initial_delay = delay)
+    }
+
+    /// Delays each run by a random time below `jitter`.
+    fn jitter(self, jitter: Duration) -> Registration {
+        edit(self, |spec| spec.jitter = jitter)
+    }
+
+    /// A result older than this is stale; by default 3 × interval + timeout + jitter.
+    fn max_age(self, max_age: Duration) -> Registration {
+        edit(self, |spec| spec.max_age = Some(max_age))
+    }
+
+    /// Keeps this many past results: 100 by default, at most 10,000, and at least the last one.
+    fn history(self, runs: usize) -> Registration {
+        edit(self, |spec| spec.history = runs)
+    }
+
+    /// Adds a tag, by which groups find the check.
+    fn tag(self, tag: impl Into<String>) -> Registration {
+        edit(self, |spec| spec.tags.push(tag.into()))
+    }
+
+    /// Marks a check that sends no requests, and only observes what the service does anyway.
+    fn passive(self) -> Registration {
+        edit(self, |spec| spec.kind = Kind::Passive)
+    }
+
+    /// The check is shown, but does not run or count until it is enabled.
+    fn disabled(self) -> Registration {
+        edit(self, |spec| spec.enabled = false)
+    }
+
+    /// Overrides options with those of the service's configuration. The configuration also wins over options that
+    /// are set after this call. [`Health::register`](crate::Health::register) validates the result.
+    fn configure(self, config: &CheckConfig) -> Registration {
+        let mut registration = self.into();
+        registration.configs.push(config.clone());
+        edit(registration, |_| {})
+    }
 }
-pub(crate) use common_options;
 
-/// Adds the options of [`Registration`](crate::Registration) to a type that converts into one:
-/// `check.critical()` is `Registration::from(check).critical()`.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! registration_options {
-    ($check:ty $(, $parameter:ident: $bound:path)?) => {
-        /// Options. Each turns the check into a [`Registration`](health_core::Registration),
-        /// so they come after the options that are specific to this check.
-        impl$(<$parameter: $bound>)? $check {
-            $crate::registration_options! { @methods
-                /// Registers it under another name.
-                named(name: impl Into<String>);
-                /// A description for people; at most 512 bytes.
-                description(description: impl Into<String>);
-                /// While it fails, the node is unhealthy and not ready.
-                critical();
-                /// It can only degrade the node.
-                non_critical();
-                /// It is shown, but does not count.
-                informational();
-                /// Its impact on the node.
-                impact(impact: $crate::Impact);
-                /// While it fails, the node becomes unready only within the cluster's `budget`.
-                within(budget: $crate::model::Budget);
-                /// The probes for which it counts, instead of health and readiness.
-                probes(probes: $crate::Probes);
-                /// Counts for liveness too. Only for faults that a restart repairs.
-                live();
-                /// The node is starting until this check has passed once.
-                startup();
-                /// Runs once every `interval`.
-                interval(interval: ::std::time::Duration);
-                /// How long one run may take.
-                timeout(timeout: ::std::time::Duration);
-                /// `down` worse results in a row lower the status, `up` better ones raise it.
-                thresholds(down: u32, up: u32);
-                /// How soon a result that disagrees with the status is checked again.
-                confirm_interval(interval: ::std::time::Duration);
-                /// Waits this long before the first run.
-                initial_delay(delay: ::std::time::Duration);
-                /// Delays each start by a varying time below `jitter`.
-                jitter(jitter: ::std::time::Duration);
-                /// A result older than this is stale.
-                max_age(max_age: ::std::time::Duration);
-                /// How many past runs are kept.
-                history(runs: usize);
-                /// Adds a tag, by which groups find it.
-                tag(tag: impl Into<String>);
-                /// It is shown, but does not run or count until it is enabled.
-                disabled();
-                /// Overrides options with those of the service's configuration.
-                configure(config: &$crate::CheckConfig);
-            }
-        }
-    };
-    (@methods $(
-        #[doc = $doc:literal]
-        $method:ident($($argument:ident: $type:ty),*);
-    )*) => {
-        $(
-            #[doc = $doc]
-            pub fn $method(self, $($argument: $type),*) -> $crate::Registration {
-                $crate::Registration::from(self).$method($($argument),*)
-            }
-        )*
-    };
+impl<T: Into<Registration>> CheckExt for T {}
+
+/// Changes an option, and then applies those that take precedence: the configuration and the minimum interval.
+fn edit(check: impl Into<Registration>, change: impl FnOnce(&mut Spec)) -> Registration {
+    let mut registration = check.into();
+    let Registration { spec, configs, .. } = &mut registration;
+    change(spec);
+    for config in configs {
+        config.apply(spec);
+    }
+    // Zero stays zero, so that `register` refuses it.
+    if !spec.interval.is_zero() {
+        spec.interval = spec.interval.max(spec.min_interval);
+    }
+    registration
 }
 
 #[cfg(test)]
@@ -148,7 +183,7 @@ macro_rules! registration_options {
 mod tests {
     use std::time::Duration;
 
-    use crate::{Impact, Probe, Probes, Registration, check_fn};
+    use crate::{CheckExt, Impact, Probe, Probes, Registration, check_fn};
 
     struct Ready;
 
@@ -158,10 +193,8 @@ mod tests {
         }
     }
 
-    registration_options!(Ready);
-
     #[test]
-    fn an_option_of_a_check_is_that_of_its_registration() {
+    fn each_option_is_set_and_the_defaults_of_the_check_stay() {
         let second = Duration::from_secs(1);
         let spec = |registration: Registration| registration.spec;
         assert_eq!(spec(Ready.named("other")).name, "other");

@@ -66,10 +66,13 @@ impl Tasks {
         Some(self.unstarted.remove(position).1)
     }
 
-    /// Starts all tasks. A second call, which is possible after a shutdown has begun, has no effect.
+    /// Starts all tasks. A second call has no effect.
     pub(crate) fn start(&mut self, shared: &Arc<Shared>, runtime: Handle) {
         if self.runtime.is_some() {
             return;
+        }
+        if cfg!(panic = "abort") {
+            tracing::warn!("built with panic = \"abort\": a check that panics ends the process");
         }
         self.runtime = Some(runtime);
         self.add(None, Box::pin(runner::run_sweeper(Arc::clone(shared))));

@@ -79,7 +79,8 @@ pub(super) struct Entry {
     cause: Cause,
     /// The private error of the latest result, for the log.
     error: Option<String>,
-    passed_startup: bool,
+    /// Whether it was ever healthy or degraded. A replacement inherits this.
+    pub(super) has_passed: bool,
     /// The status of a reporter that is stopping or whose handle was dropped.
     pub(super) ending: Option<CheckStatus>,
     pub(super) log: TransitionLog<CheckStatus>,
@@ -122,7 +123,7 @@ impl Entry {
             hysteresis: Hysteresis::default(),
             cause: Cause::Pending,
             error: None,
-            passed_startup: false,
+            has_passed: false,
             ending: None,
             log: TransitionLog::new(status),
             timer: Moment::NEVER,
@@ -144,12 +145,20 @@ impl Entry {
         matches!(self.validity, Validity::Valid(_) | Validity::Stale)
     }
 
-    /// Whether the node cannot leave `Starting` without it.
+    /// Whether it is a critical or startup check that has never passed, so that the node is not ready.
+    pub(super) fn holds_readiness(&self) -> bool {
+        let is_critical = self.spec.impact == Impact::Critical && self.spec.probes != Probes::NONE;
+        self.enabled && !self.has_passed && (is_critical || self.is_for_startup())
+    }
+
+    pub(super) fn is_for_startup(&self) -> bool {
+        self.spec.probes.contains(Probe::Startup)
+    }
+
+    /// Whether the node is shown as starting because of it. A critical check that has failed makes the node unhealthy
+    /// instead, and the startup probe passes: a restart would not repair a dependency.
     pub(super) fn is_awaited(&self) -> bool {
-        let startup = self.spec.probes.contains(Probe::Startup) && !self.passed_startup;
-        let counts = self.spec.impact == Impact::Critical && self.spec.probes != Probes::NONE;
-        let first = counts && !self.has_result();
-        self.enabled && (startup || first)
+        self.holds_readiness() && (self.is_for_startup() || !self.has_result())
     }
 
     /// When its result expires, or its first result is late; `None`: never.
@@ -258,7 +267,7 @@ impl Entry {
         self.hysteresis = self.hysteresis.observe(status, thresholds);
         self.validity = self.validity_from(now.mono);
         self.expect_heartbeat(now.mono);
-        self.passed_startup |= status != Status::Unhealthy;
+        self.has_passed |= status != Status::Unhealthy;
         self.cause = outcome.cause;
         self.error = error;
 

@@ -1,11 +1,11 @@
 //! The lifecycle of the node: `Starting`, `Running`, `Stopping`, `Stopped`. It never goes back.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::error::Error;
 use crate::model::event::EventKind;
 use crate::model::moment::{Moment, Now};
-use crate::model::readiness::Stall;
 use crate::model::status::Lifecycle;
 
 use super::Engine;
@@ -14,8 +14,11 @@ use super::node::MaintenanceSource;
 use super::scope::ScopeKind;
 
 impl Engine {
-    /// Starts the schedules of all checks.
+    /// Starts the schedules of all checks, unless the node was started or is stopping.
     pub(crate) fn start(&mut self, now: Now) -> Result<(), Error> {
+        if self.node.started || self.node.lifecycle >= Lifecycle::Stopping {
+            return Ok(());
+        }
         for scope in &self.scopes {
             if let ScopeKind::Group { name, members } = &scope.kind {
                 self.check_members(name, members)?;
@@ -33,27 +36,12 @@ impl Engine {
         self.node.started
     }
 
-    /// Sets whether a check keeps the node in `Starting`.
-    pub(super) fn set_awaited(&mut self, name: &str, awaited: bool, now: Now) {
-        if self.node.lifecycle != Lifecycle::Starting {
-            return;
-        }
-        let changed = if awaited {
-            self.node.awaited.insert(name.into())
-        } else {
-            self.node.awaited.remove(name)
-        };
-        if changed && self.node.started && !self.replacing {
-            self.update_lifecycle(now);
-        }
-    }
-
     /// Enters `Running` if no check is awaited any more. Otherwise the messages of the probes are updated:
     /// they name the awaited checks.
     pub(super) fn update_lifecycle(&mut self, now: Now) {
         if self.node.lifecycle == Lifecycle::Starting
             && self.node.started
-            && self.node.awaited.is_empty()
+            && !self.node.is_waiting()
         {
             self.node.has_run = true;
             self.enter_lifecycle(Lifecycle::Running, now);
@@ -77,7 +65,8 @@ impl Engine {
         }
     }
 
-    pub(crate) fn set_stall(&mut self, stall: Option<Stall>, now: Now) {
+    /// Sets how long the application's runtime has not responded.
+    pub(crate) fn set_stall(&mut self, stall: Duration, now: Now) {
         if std::mem::replace(&mut self.node.stall, stall) != stall {
             self.evaluate_all(now);
         }

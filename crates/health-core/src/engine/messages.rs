@@ -56,12 +56,11 @@ pub(crate) fn too_few(tallies: &Tallies, needed: u32) -> Arc<str> {
 /// The sentence while the node is starting.
 pub(crate) fn starting<'a>(
     started: bool,
-    awaited: impl ExactSizeIterator<Item = &'a str>,
+    (awaited, total): (impl Iterator<Item = &'a str>, usize),
 ) -> Arc<str> {
     if !started {
         return "starting: `Health::start` has not been called".into();
     }
-    let total = awaited.len();
     format!("starting: waiting for {}", names(awaited, total)).into()
 }
 
@@ -95,7 +94,7 @@ mod tests {
             );
         }
         assert_eq!(
-            &*starting(true, ["db", "cache"].into_iter()),
+            &*starting(true, (["db", "cache"].into_iter(), 2)),
             "starting: waiting for db, cache"
         );
     }

@@ -19,6 +19,8 @@ pub(super) struct ProbeLog {
     message: Arc<str>,
     /// Whether the probe passed in the state that was logged last.
     logged_passing: bool,
+    /// Whether the first start is still the last thing that a reader of the log knows.
+    is_first_start: bool,
     /// When a change between passing and failing was last logged.
     flipped: Option<Moment>,
 }
@@ -36,6 +38,7 @@ impl ProbeLog {
             passing: probe == Probe::Live,
             message: Arc::default(),
             logged_passing: probe == Probe::Live,
+            is_first_start: true,
             flipped: None,
         }
     }
@@ -65,7 +68,8 @@ impl ProbeLog {
             (Probe::Live, false) => NodeStatus::Unhealthy,
             _ => status,
         };
-        if self.log.logged() == NodeStatus::Starting {
+        self.is_first_start &= self.log.logged() == NodeStatus::Starting;
+        if self.is_first_start {
             // The start is logged as a change of the lifecycle. Checks that have not run yet
             // may degrade the node for a moment.
             if self.status == NodeStatus::Healthy {

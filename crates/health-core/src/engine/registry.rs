@@ -64,6 +64,8 @@ impl Engine {
             failed =
                 old.state.counted && matches!(old.state.effective, None | Some(Status::Unhealthy));
             entry.index = old.index;
+            // A new reporter stands for a new attempt at the work.
+            entry.has_passed = old.has_passed && !reporter;
             // Keep the log state, so that a recovery from the old check's failure is logged.
             entry.log = old.log;
             entry.log.hold(now.mono);
@@ -123,14 +125,14 @@ impl Engine {
 
     /// Expects the first result of a check, if the node was started.
     ///
-    /// A check that is added to a running node has a grace period. It has none if it replaces a check that
-    /// failed (`unknown`), or if the node is starting.
+    /// A check that is added to a running node has a grace period. It has none if it holds readiness, if it replaces a
+    /// check that failed (`unknown`), or if the node is starting.
     pub(super) fn expect_result(&mut self, key: Key, unknown: bool, now: Now) {
         let unknown = unknown || self.node.lifecycle == Lifecycle::Starting;
         let (started, seed) = (self.node.started, self.seed);
         self.change(key, now, |entry| {
             if started && entry.enabled {
-                entry.expect_result(unknown, now.mono);
+                entry.expect_result(unknown || entry.holds_readiness(), now.mono);
                 if !entry.is_reporter() {
                     let jitter =
                         schedule::jitter(seed ^ key.0, entry.started_runs, entry.spec.jitter);

@@ -209,6 +209,11 @@ fn next_start(entry: &Entry, began: Moment, seed: u64, now: Moment) -> Moment {
     let confirming = entry.confirms_after().map_or(Moment::NEVER, |interval| {
         now.after(interval.saturating_sub(jitter(interval / 4)))
     });
+    let retry = if entry.holds_readiness() {
+        now.after(schedule::backoff(entry.state.consecutive_failures))
+    } else {
+        Moment::NEVER
+    };
     let earliest = began.after(spec.min_interval);
-    regular.min(confirming).max(earliest)
+    regular.min(confirming).min(retry).max(earliest)
 }

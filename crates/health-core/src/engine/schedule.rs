@@ -34,6 +34,11 @@ pub(crate) fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
     Moment(periods.saturating_mul(interval).saturating_add(offset))
 }
 
+/// The pause before a check that has never passed runs again: 1 s after the first failure, doubling up to 16 s.
+pub(crate) fn backoff(failures: u64) -> Duration {
+    Duration::from_secs(1 << failures.saturating_sub(1).min(4))
+}
+
 /// A pseudorandom delay in `0..max`, different for each run.
 pub(crate) fn jitter(seed: u64, run: u64, max: Duration) -> Duration {
     let mut random = fastrand::Rng::with_seed(seed.rotate_left(32) ^ run);

@@ -154,13 +154,15 @@ impl Scope {
         self.verdict.answers = self.answers(node);
         let overriding = node.overriding(self.probe());
         self.verdict.is_overridden = overriding.is_some();
-        self.verdict.message = match (overriding, node.overriding(Some(Probe::Ready))) {
-            (Some(reason), _) => reason.to_string().into(),
-            // The report explains why a healthy node gets no traffic.
-            (None, Some(reason)) if self.probe() == Some(Probe::Health) => {
+        self.verdict.message = match overriding {
+            // The report still explains the state of the checks.
+            Some(reason @ ReadinessOverride::Maintenance(_))
+                if self.probe() == Some(Probe::Health) =>
+            {
                 format!("{reason}; {}", self.message(node)).into()
             }
-            _ => self.message(node),
+            Some(reason) => reason.to_string().into(),
+            None => self.message(node),
         };
         self.update_expiries(node);
     }
@@ -189,14 +191,14 @@ impl Scope {
             Some(_) => return (NodeStatus::Unhealthy, false),
             None => {}
         }
-        match (node.lifecycle, self.probe()) {
+        match (node.lifecycle_for(self.probe()), self.probe()) {
             // A restart would cut the drain short, but a shutdown that hangs has to end.
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) => (
                 NodeStatus::Stopping,
                 expired.is_empty() && !node.shutdown_overrun,
             ),
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Startup)) => {
-                (NodeStatus::Stopping, node.has_run)
+                (NodeStatus::Stopping, node.has_started())
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, _) => (NodeStatus::Stopping, false),
             (Lifecycle::Starting, Some(Probe::Live)) => match self.status_without(expired) {
@@ -232,12 +234,10 @@ impl Scope {
         let failing = self.failing.iter().flatten().map(AsRef::as_ref);
         let count = self.failing.iter().map(Names::len).sum();
         let checks = || messages::checks(&self.tallies, failing, count);
-        match (node.lifecycle, self.probe()) {
+        match (node.lifecycle_for(self.probe()), self.probe()) {
             (Lifecycle::Starting, Some(Probe::Live)) if passing => "alive, starting".into(),
             (Lifecycle::Starting, Some(Probe::Live)) => checks(),
-            (Lifecycle::Starting, _) => {
-                messages::starting(node.started, node.awaited.iter().map(AsRef::as_ref))
-            }
+            (Lifecycle::Starting, _) => messages::starting(node.started, node.awaited()),
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
                 stale_message(NodeStatus::Stopping).into()
             }

@@ -68,8 +68,8 @@ impl HealthBuilder {
     /// Masks the values of keys that contain `key` (case and separators aside), in addition to the built-in
     /// keys such as `password` and `token`.
     ///
-    /// Redaction is best effort. It finds the user info of URLs, the values of secret keys, and bearer tokens. It cannot
-    /// recognize a secret that appears without any of these.
+    /// Redaction is best effort. It finds the user info of URLs, secret keys in `KEY=value`, in JSON and before a quoted
+    /// value, and authorization headers. Other text is left alone.
     ///
     /// # Examples
     ///

@@ -29,7 +29,7 @@ impl Health {
     /// Takes the node out of service until [`end_maintenance`](Self::end_maintenance). A second call replaces the
     /// reason.
     ///
-    /// Only readiness fails. The checks keep running, no shutdown begins, and no budget keeps the node ready.
+    /// Health and readiness fail, and liveness passes. The checks keep running, no shutdown begins, and no budget keeps the node ready.
     ///
     /// # Examples
     ///

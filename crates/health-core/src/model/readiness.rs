@@ -13,7 +13,12 @@ pub enum ReadinessOverride {
     /// Not ready: the node is in [maintenance](crate::Health::begin_maintenance), for this reason.
     Maintenance(Arc<str>),
     /// Not ready: the application's runtime does not respond.
-    Stalled(Stall),
+    Stalled {
+        /// How long the runtime has not responded.
+        duration: Duration,
+        /// Whether the stall is long enough to fail liveness too.
+        fails_liveness: bool,
+    },
     /// Ready although a critical check fails, because of a cluster's budget.
     KeptReady(KeptReady),
 }
@@ -24,7 +29,7 @@ impl ReadinessOverride {
         match self {
             Self::Stopping => "stopping",
             Self::Maintenance(_) => "maintenance",
-            Self::Stalled(_) => "stalled",
+            Self::Stalled { .. } => "stalled",
             Self::KeptReady(_) => "kept_ready",
         }
     }
@@ -36,23 +41,14 @@ impl fmt::Display for ReadinessOverride {
             Self::Stopping => f.write_str("stopping"),
             Self::Maintenance(reason) if reason.is_empty() => f.write_str("in maintenance"),
             Self::Maintenance(reason) => write!(f, "in maintenance: {reason}"),
-            Self::Stalled(stall) => write!(
+            Self::Stalled { duration, .. } => write!(
                 f,
                 "the application has not responded for {} s",
-                stall.duration.as_secs()
+                duration.as_secs()
             ),
             Self::KeptReady(reason) => reason.fmt(f),
         }
     }
-}
-
-/// A stall of the application's runtime. It fails health and readiness.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stall {
-    /// How long the runtime has not responded.
-    pub duration: Duration,
-    /// Whether the stall is long enough to fail liveness too.
-    pub fails_liveness: bool,
 }
 
 /// Why a cluster's budget keeps the node ready while a critical check fails.

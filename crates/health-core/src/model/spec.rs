@@ -1,4 +1,4 @@
-//! The options of a check, and their validation. Users set them on [`Registration`](crate::Registration).
+//! The options of a check, and their validation. Users set them with [`CheckExt`](crate::CheckExt).
 
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ pub struct Spec {
     pub probes: Probes,
     /// How many members of a cluster may be unready because of it; no limit by default.
     pub budget: Option<Budget>,
-    /// Time between the starts of two runs; 10 s by default.
+    /// Time between the starts of two runs; 5 s by default.
     pub interval: Duration,
     /// A lower bound on `interval`; 0 by default.
     pub min_interval: Duration,
     /// How soon a result that disagrees with the status is checked again; by default 2 s, or
     /// as scheduled if it counts for liveness. It never delays a run of the schedule.
     pub confirm_interval: Option<Duration>,
-    /// How long a run may take; 10 s by default.
+    /// How long a run may take; 5 s by default.
     pub timeout: Duration,
     /// Results in a row that change the status; 1 and 1 by default.
     pub thresholds: Thresholds,
@@ -98,10 +98,10 @@ impl Spec {
             impact: Impact::NonCritical,
             probes: Probes::default(),
             budget: None,
-            interval: Duration::from_secs(10),
+            interval: Duration::from_secs(5),
             min_interval: Duration::ZERO,
             confirm_interval: None,
-            timeout: Duration::from_secs(10),
+            timeout: Duration::from_secs(5),
             thresholds: Thresholds::default(),
             initial_delay: Duration::ZERO,
             jitter: Duration::ZERO,
@@ -110,6 +110,13 @@ impl Spec {
             tags: Vec::new(),
             enabled: true,
         }
+    }
+
+    /// Replaces health and readiness by `probes`. Liveness and startup stay, because they may have been set first.
+    pub(crate) fn set_probes(&mut self, probes: Probes) {
+        let added = [Probe::Live, Probe::Startup].into_iter();
+        let added = added.filter(|probe| self.probes.contains(*probe));
+        self.probes = added.fold(probes, Probes::with);
     }
 
     /// The age from which a result is stale.

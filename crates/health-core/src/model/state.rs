@@ -14,8 +14,8 @@ use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 
 /// The state of a check or reporter at one moment.
 ///
-/// `status` and `since` are those that are shown. `raw`, `cause`, `message`, `latency` and `at` belong to the latest
-/// result, also while a threshold still holds the status.
+/// `status` has the thresholds applied. `cause`, `message`, `latency`, `at` and `consecutive_failures` belong to the
+/// latest result, also while a threshold still holds the status.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct CheckState {
@@ -26,12 +26,12 @@ pub struct CheckState {
     pub reporter: bool,
     /// Whether it is enabled.
     pub enabled: bool,
-    /// The displayed status, thresholds applied.
+    /// The status, with the thresholds applied.
     pub status: CheckStatus,
     /// The status that counts for the probes; `None` is unknown.
-    pub effective: Option<Status>,
+    pub(crate) effective: Option<Status>,
     /// The status of the latest result, before thresholds.
-    pub raw: Option<Status>,
+    pub(crate) raw: Option<Status>,
     /// The progress towards a threshold, while the latest result disagrees with the status.
     pub confirmation: Option<Confirmation>,
     /// How the latest result came about, or why there is none that counts.
@@ -61,7 +61,7 @@ pub struct CheckState {
     /// When it was last healthy or degraded.
     pub last_success: Option<SystemTime>,
     /// Whether it counts: a disabled check does not, nor does a new check during its grace period.
-    pub counted: bool,
+    pub(crate) counted: bool,
     /// The share of healthy results in its history, in 0..=1. A degraded result counts half. It is 0 before the
     /// first result.
     pub score: f64,

@@ -66,7 +66,7 @@ pub enum NodeStatus {
     Starting,
     /// It is shutting down.
     Stopping,
-    /// It is in [maintenance](crate::Health::begin_maintenance). Only readiness has this status.
+    /// It is in [maintenance](crate::Health::begin_maintenance). Only health and readiness have this status.
     Maintenance,
 }
 wire_names!(NodeStatus {
@@ -88,7 +88,7 @@ impl From<Status> for NodeStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CheckStatus {
     /// Its results are healthy. A single other result may not count yet, because of
-    /// [`thresholds`](crate::Registration::thresholds).
+    /// [`thresholds`](crate::CheckExt::thresholds).
     Healthy,
     /// Its results are degraded.
     Degraded,
@@ -125,7 +125,7 @@ impl From<Option<Status>> for CheckStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lifecycle {
     /// Until the node was [started](crate::Health::start), each critical check has a result, and each check for
-    /// startup has passed.
+    /// startup has passed. A check that is added later changes the probes, but not the lifecycle.
     Starting,
     /// In service.
     Running,

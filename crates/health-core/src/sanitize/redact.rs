@@ -1,11 +1,8 @@
-//! Replaces credentials in text by `***`: those in URLs, the values of secret keys, and bearer tokens.
-//! One pass, linear in the input.
-
-mod secret_span;
+//! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys in `KEY=value` and
+//! in JSON, and authorization headers. Prose is left alone. One pass, linear in the input.
 
 use std::borrow::Cow;
-
-use secret_span::{bare_length, quoted, rest_of, until, value_span, wrapped_length};
+use std::ops::Range;
 
 use crate::sanitize::truncate::truncate;
 
@@ -13,7 +10,7 @@ use crate::sanitize::truncate::truncate;
 pub const MASK: &str = "***";
 
 /// Parts of a key, folded to lower case without separators, that make it secret.
-const SECRET_PARTS: [&str; 20] = [
+const SECRET_PARTS: [&str; 21] = [
     "password",
     "passwd",
     "passphrase",
@@ -34,21 +31,14 @@ const SECRET_PARTS: [&str; 20] = [
     "cookie",
     "sessionid",
     "signature",
-];
-/// Keys that are secret only as a whole.
-const SECRET_WORDS: [&str; 4] = ["auth", "sig", "jwt", "session"];
-/// Endings of folded keys that name a password, as in `DB_PASS` and `requirepass`.
-const PASSWORD_ENDINGS: [&str; 7] = [
-    "pass",
-    "password",
-    "passwd",
-    "passcode",
-    "pwd",
-    "pw",
     "masterauth",
 ];
+/// Keys that are secret only as a whole.
+const SECRET_WORDS: [&str; 5] = ["auth", "sig", "jwt", "session", "pin"];
 /// Endings of environment variables that make them secret.
 const VARIABLE_ENDINGS: [&str; 4] = ["_KEY", "_AUTH", "_PIN", "_JWT"];
+/// The schemes of authorization headers, after which the credential follows.
+const SCHEMES: [&str; 6] = ["basic", "bearer", "digest", "negotiate", "token", "apikey"];
 /// How many bytes of a password with spaces are searched for its end.
 const MAX_PASSWORD: usize = 128;
 
@@ -80,18 +70,13 @@ impl Redaction {
     /// Whether a value under `key` is to be masked.
     pub(crate) fn is_secret(&self, key: &str) -> bool {
         let folded = fold(key);
+        let ends_with = |endings: [&str; 2]| endings.iter().any(|end| folded.ends_with(end));
         SECRET_WORDS.contains(&folded.as_str())
             || SECRET_PARTS.iter().any(|part| folded.contains(part))
+            || self.extra.iter().any(|part| folded.contains(part))
             || VARIABLE_ENDINGS.iter().any(|end| key.ends_with(end))
-            || self.is_password(&folded)
-    }
-
-    /// Whether even a short number under the `folded` key is a secret.
-    fn is_password(&self, folded: &str) -> bool {
-        let ends_with = |endings: &[&str]| endings.iter().any(|end| folded.ends_with(end));
-        folded == "pin"
-            || ends_with(&PASSWORD_ENDINGS) && !ends_with(&["bypass", "compass"])
-            || self.extra.iter().any(|part| folded.contains(part.as_str()))
+            // As in `DB_PASS` and `requirepass`.
+            || ends_with(["pass", "pw"]) && !ends_with(["bypass", "compass"])
     }
 
     /// `text` without credentials; borrowed when there were none.
@@ -103,54 +88,112 @@ impl Redaction {
             plain_until: 0,
         };
         let mut at = 0;
-        while let Some(found) = text.get(at..).and_then(|rest| rest.find([':', '=', ' '])) {
+        while let Some(found) = rest_of(text, at).find([':', '=']) {
             let separator = at + found;
-            at = match text.as_bytes().get(separator) {
-                Some(b':') if rest_of(text, separator).starts_with("://") => {
-                    mask_url(&mut out, separator)
-                }
-                Some(b' ') => mask_bearer(&mut out, separator),
-                _ => self.mask_pair(&mut out, separator),
+            at = if rest_of(text, separator).starts_with("://") {
+                mask_url(&mut out, separator)
+            } else if let Some(secret) = self.secret_after(text, separator) {
+                out.mask_value(secret)
+            } else {
+                separator + 1
             };
         }
         out.finish()
     }
 
-    /// `key=value`, `key: value`, `"key": "value"`: masks the value if the key looks secret.
-    fn mask_pair(&self, out: &mut Masked<'_>, separator: usize) -> usize {
-        let next = separator + 1;
-        let before = out.text.get(..separator).unwrap_or_default();
-        let before = before.trim_end_matches(|c: char| {
-            c.is_whitespace() || matches!(c, '"' | '\'' | '\\' | '`' | ']')
-        });
-        let key_start = before
-            .char_indices()
-            .rev()
-            .take(80)
-            .take_while(|(_, c)| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'))
-            .last()
-            .map_or(before.len(), |(i, _)| i);
-        let key = before.get(key_start..).unwrap_or_default();
-        if key.is_empty() || !self.is_secret(key) {
-            return next;
+    /// The value after the `=` or `:` at `separator`, if it is a secret.
+    fn secret_after(&self, text: &str, separator: usize) -> Option<Range<usize>> {
+        let (before, after) = text.split_at_checked(separator)?;
+        let name = before.trim_end_matches([' ', '\t', '"', '\'', '\\', ']']);
+        let key = name.rsplit(|c| !is_key_char(c)).next()?;
+        if !self.is_secret(key) {
+            return None;
         }
-        let rest = rest_of(out.text, next);
-        // `auth:8080` is an address.
-        let follows_key = rest_of(out.text, before.len()).starts_with(':');
-        if follows_key && starts_with_port(rest) && !self.is_password(&fold(key)) {
-            return next;
+        let value = rest_of(after, 1).trim_start();
+        // The `Debug` output of an option.
+        let value = value.strip_prefix("Some(").unwrap_or(value);
+        let start = text.len() - value.len();
+        if let Some(quoted) = quoted_span(value) {
+            return Some(start + quoted.start..start + quoted.end);
         }
-        let value =
-            rest.trim_start_matches(|c: char| c.is_whitespace() || matches!(c, '=' | '>' | ':'));
-        let start = next + (rest.len() - value.len());
-        let (start, length) = match wrapped_length(value) {
-            // Text directly after the closing bracket belongs to the value.
-            Some(length) => (start, length + value_span(rest_of(value, length), 0).1),
-            None if quoted(value) => value_span(value, start),
-            None => (start, bare_length(&fold(key), value)),
+        let is_assignment = after.starts_with('=');
+        let is_json = before.trim_end().ends_with('"')
+            && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
+        let scheme = truncate(value, 16).split_once(' ');
+        let has_scheme = scheme.is_some_and(|(word, _)| SCHEMES.contains(&fold(word).as_str()));
+        let is_header = key.ends_with("Authorization")
+            || has_scheme && (is_assignment || fold(key).ends_with("authorization"));
+        let length = if is_header {
+            until(value, |c| matches!(c, '\n' | '\r')).len()
+        } else if is_assignment || is_json {
+            unquoted_length(value)
+        } else {
+            // A colon after a word is punctuation, as in `auth: connection refused`.
+            return None;
         };
-        out.mask_value(start, start + length)
+        Some(start..start + length)
     }
+}
+
+fn is_key_char(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '-' | '.')
+}
+
+/// The text between the quotes with which `value` begins. If the quote is not closed, that is the rest of the text.
+fn quoted_span(value: &str) -> Option<Range<usize>> {
+    let opened = value.trim_start_matches('\\');
+    let quote = opened.chars().next().filter(|c| matches!(c, '"' | '\''))?;
+    // In JSON within JSON, the closing quote is escaped as the opening one is.
+    let is_nested = opened.len() < value.len();
+    let mut is_escaped = false;
+    let mut inner = until(rest_of(opened, 1), |c| {
+        let closes = c == quote && (!is_escaped || is_nested);
+        is_escaped = c == '\\' && !is_escaped;
+        closes
+    });
+    if is_nested {
+        inner = inner.trim_end_matches('\\');
+    }
+    let start = value.len() - opened.len() + 1;
+    Some(start..start + inner.len())
+}
+
+/// The length of the value without quotes with which `value` begins.
+fn unquoted_length(value: &str) -> usize {
+    // A key in PEM has spaces and lines.
+    if value.starts_with("-----BEGIN") {
+        return value.len();
+    }
+    let is_nested = value.starts_with(['[', '{']);
+    let mut depth = 0_usize;
+    let end = value.char_indices().find(|&(at, c)| {
+        let ends = depth == 0 && ends_value(c, rest_of(value, at + 1));
+        match c {
+            '[' | '{' if is_nested => depth += 1,
+            ']' | '}' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        ends
+    });
+    end.map_or(value.len(), |(at, _)| at)
+}
+
+/// Whether `c` ends a value without quotes. A password may contain punctuation, so punctuation ends it only if
+/// another key follows, or no word.
+fn ends_value(c: char, after: &str) -> bool {
+    let is_delimiter = || {
+        let word = until(truncate(after, 64), |c| !is_key_char(c));
+        word.is_empty() || rest_of(after, word.len()).starts_with(['=', ':'])
+    };
+    c.is_whitespace() || "&\"',;)}]".contains(c) && is_delimiter()
+}
+
+fn until(text: &str, stop: impl FnMut(char) -> bool) -> &str {
+    text.split(stop).next().unwrap_or_default()
+}
+
+fn rest_of(text: &str, at: usize) -> &str {
+    text.get(at..).unwrap_or_default()
 }
 
 /// Masks the user info of the URL whose scheme ends at `colon`.
@@ -204,25 +247,6 @@ fn starts_with_port(text: &str) -> bool {
     word.trim_end_matches('.').parse::<u16>().is_ok()
 }
 
-/// Masks the token after the word `Bearer`.
-fn mask_bearer(out: &mut Masked<'_>, space: usize) -> usize {
-    let next = space + 1;
-    let before = out
-        .text
-        .as_bytes()
-        .get(space.saturating_sub(6)..space)
-        .unwrap_or_default();
-    if !before.eq_ignore_ascii_case(b"bearer") {
-        return next;
-    }
-    let (start, length) = value_span(rest_of(out.text, next), next);
-    if length >= 8 {
-        out.mask_value(start, start + length)
-    } else {
-        next
-    }
-}
-
 fn fold(key: &str) -> String {
     key.chars()
         .filter(|c| c.is_alphanumeric())
@@ -252,9 +276,8 @@ impl<'a> Masked<'a> {
         end.max(start)
     }
 
-    /// Masks the value of a key. In `token: password: x` the value is itself a key, so the search
-    /// continues there.
-    fn mask_value(&mut self, start: usize, end: usize) -> usize {
+    /// Masks the value of a key. In `token= password= x` the value is itself a key, so the search continues there.
+    fn mask_value(&mut self, Range { start, end }: Range<usize>) -> usize {
         let value = self.text.get(start..end).unwrap_or_default().trim_end();
         let next = self.mask(start, end);
         if value.ends_with([':', '=']) {
@@ -286,6 +309,14 @@ mod tests {
         for (text, expected) in [
             ("all well", "all well"),
             (
+                "authorization: basic aHVudGVy\nnext",
+                "authorization: ***\nnext",
+            ),
+            ("Proxy-Authorization: hunter2", "Proxy-Authorization: ***"),
+            ("TOKEN=Bearer hunter2", "TOKEN=***"),
+            ("{\"pin\":1234,\"a\":1}", "{\"pin\":***,\"a\":1}"),
+            ("{\"tokens\": [\"a\", \"b\"]} x", "{\"tokens\": ***} x"),
+            (
                 "postgres://app:hunter2@db:5432/x refused",
                 "postgres://***@db:5432/x refused",
             ),
@@ -316,37 +347,28 @@ mod tests {
                 "{\\\"secret\\\": \\\"hunter2\\\"}",
                 "{\\\"secret\\\": \\\"***\\\"}",
             ),
-            ("API-Key: abc; next", "API-Key: ***; next"),
             ("db.password=hunter2&x=1", "db.password=***&x=1"),
             ("?access_token=abc&y=2", "?access_token=***&y=2"),
             ("Authorization: Bearer abcdefgh.ijk", "Authorization: ***"),
             ("Authorization: ApiKey hunter2", "Authorization: ***"),
-            ("Cookie: a=b; sid=hunter2", "Cookie: ***"),
-            ("token: Bearer hunter2 x", "token: *** x"),
             (
                 "password: Some(\"hunter2\"), port: 1",
-                "password: ***, port: 1",
+                "password: Some(\"***\"), port: 1",
             ),
-            ("token: Some(Token(\"hunter2\"))", "token: ***"),
-            ("password: b\"hunter2\" x", "password: *** x"),
-            ("passwords: [\"hunter2\", \"b\"] x", "passwords: *** x"),
             (
                 "{\"password\":{\"value\":\"hunter2\"}}",
                 "{\"password\":***}",
             ),
-            ("password:\thunter2", "password:\t***"),
             ("password\t= hunter2", "password\t= ***"),
-            ("password:\n  hunter2", "password:\n  ***"),
             (
-                "private_key: -----BEGIN X\nhunter2\n-----",
-                "private_key: ***",
+                "private_key=-----BEGIN X\nhunter2\n-----",
+                "private_key=***",
             ),
             ("password=hun,ter2", "password=***"),
             ("a=1,password=hunter2,b=2", "a=1,password=***,b=2"),
             ("(password=hunter2)", "(password=***)"),
             ("AccountKey=hunter2;x=1", "AccountKey=***;x=1"),
             ("token= api_key: \"hunter2\"", "token= *** \"***\""),
-            ("sent bearer abcdefghij to db", "sent bearer *** to db"),
             ("DB_PASSWORD=\"a\\\"b\" c", "DB_PASSWORD=\"***\" c"),
             ("password:", "password:"),
             ("password=", "password="),
@@ -357,7 +379,6 @@ mod tests {
                 "latency: 3 ms, compass=north",
                 "latency: 3 ms, compass=north",
             ),
-            ("secret => hunter2", "secret => ***"),
             ("postgres://app:hun'ter2@db/x", "postgres://***@db/x"),
             ("'postgres://app:1\"<2>`@db/x'", "'postgres://***@db/x'"),
             ("postgres://app:hun ter2@db/x", "postgres://***@db/x"),
@@ -370,10 +391,26 @@ mod tests {
             ("password=hun'te&r2 x", "password=*** x"),
             ("auth:8080: refused", "auth:8080: refused"),
             ("http://token-api:80/x", "http://token-api:80/x"),
-            ("auth:8080x token:12-ab", "auth:*** token:***"),
-            ("pin:1234 password:1234", "pin:*** password:***"),
         ] {
             assert_eq!(redaction.text(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn prose_is_left_alone() {
+        for text in [
+            "auth: connection refused",
+            "check \"auth\": connection refused",
+            "check `token-service`: no result in time",
+            "token: expired at 12:00; session: not found",
+            "authorization: denied by policy",
+            "invalid password: too short",
+            "auth: [Errno 111] refused",
+            "password authentication failed for user \"app\"",
+            "bearer authentication is required",
+            "invalid signature: 3 of 5 keys tried",
+        ] {
+            assert_eq!(Redaction::default().text(text), text);
         }
     }
 

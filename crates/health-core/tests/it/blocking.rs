@@ -2,7 +2,7 @@
 
 use std::panic::panic_any;
 
-use health_core::{CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
+use health_core::{CheckExt, CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
 use tokio::task::JoinSet;
 
 use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};

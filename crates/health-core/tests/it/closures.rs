@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use health_core::{Health, Outcome, Registration, Status, check_fn, check_fn_with_state};
+use health_core::{CheckExt, Health, Outcome, Registration, Status, check_fn, check_fn_with_state};
 
 /// Something of the service that a check uses, such as a connection pool.
 #[derive(Clone)]
@@ -21,7 +21,7 @@ async fn status(check: Registration) -> Status {
     health.register(check).unwrap();
     health.start().unwrap();
     health.run_now(&name).await.unwrap();
-    health.check(&name).unwrap().effective.unwrap()
+    health.history(&name).unwrap().entries[0].status
 }
 
 #[tokio::test(start_paused = true)]

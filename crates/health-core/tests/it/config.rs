@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use health_core::model::Spec;
-use health_core::{Health, Registration, check_fn};
+use health_core::{CheckExt, Health, Registration, check_fn};
 use serde_json::{Value, from_value, json};
 
 fn in_code(check: Registration) -> Registration {

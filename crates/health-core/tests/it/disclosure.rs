@@ -1,6 +1,6 @@
 //! Credentials are removed, and log lines are limited.
 
-use health_core::{Group, Health, Outcome, Probe, ReporterSpec, Subscription, check_fn};
+use health_core::{CheckExt, Group, Health, Outcome, Probe, ReporterSpec, Subscription, check_fn};
 use serde_json::json;
 
 use crate::support::{check, ms, settle};

@@ -5,8 +5,8 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex};
 
 use health_core::{
-    CheckStatus, Event, EventKind, Health, Outcome, Probe, Report, ReporterSpec, check_fn,
-    model::Lifecycle,
+    CheckExt, CheckStatus, Event, EventKind, Health, Outcome, Probe, Report, ReporterSpec,
+    check_fn, model::Lifecycle,
 };
 use tokio::time::sleep;
 

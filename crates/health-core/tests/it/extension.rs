@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use health_core::extension::{Extension, ExtensionState, Metric, Row, Section};
 use health_core::integration::{extension_json, extension_metrics, extension_sections};
 use health_core::model::Budget;
-use health_core::{Error, Health, check_fn};
+use health_core::{CheckExt, Error, Health, check_fn};
 use serde_json::{Value, json};
 
 struct Leaky;

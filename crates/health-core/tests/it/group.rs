@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use health_core::{
-    Aggregation, Error, Group, Health, NodeStatus, Outcome, Probe, Registration, ReporterSpec,
-    Status, check_fn,
+    Aggregation, CheckExt, Error, Group, Health, NodeStatus, Outcome, Probe, Registration,
+    ReporterSpec, Status, check_fn,
 };
 
 use crate::support::{ManualCheck, settle};

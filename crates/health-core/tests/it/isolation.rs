@@ -1,6 +1,6 @@
 //! Two nodes in one process are independent.
 
-use health_core::{Health, Probe, ReporterSpec, model::Lifecycle};
+use health_core::{CheckExt, Health, Probe, ReporterSpec, model::Lifecycle};
 use tokio::time::sleep;
 
 use crate::support::{Meter, check, metered, ms, secs, settle};

@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use health_core::{BlockingPool, Health, Registration, ReporterSpec, blocking_fn, check_fn};
+use health_core::{CheckExt, Health, Registration, ReporterSpec, blocking_fn, check_fn};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
@@ -14,7 +14,6 @@ fn busy(held: &Arc<()>, gate: &Gate) -> Health {
     let health = Health::new();
     let mut events = health.subscribe();
     health.spawn(async move { while events.next().await.is_some() {} });
-    let pool = BlockingPool::new(2);
     for i in 0..20 {
         let (held, gate) = (Arc::clone(held), gate.clone());
         let check: Registration = match i % 5 {
@@ -29,7 +28,7 @@ fn busy(held: &Arc<()>, gate: &Gate) -> Health {
                 let held = Arc::clone(&held);
                 async move { std::panic::resume_unwind(Box::new(held)) as bool }
             }),
-            2 => pool.check(format!("stuck-{i}"), move |_| {
+            2 => blocking_fn(format!("stuck-{i}"), move |_| {
                 gate.pass();
                 drop(Arc::clone(&held));
             }),

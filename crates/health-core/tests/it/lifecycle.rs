@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use health_core::{
-    Error, Health, NodeStatus, Outcome, Probe, Probes, ReporterSpec, check_fn,
+    CheckExt, Error, Health, NodeStatus, Outcome, Probe, Probes, ReporterSpec, check_fn,
     model::{Cause, Lifecycle},
 };
 use tokio::time::sleep;
@@ -192,7 +192,7 @@ async fn a_stopping_node_stays_stopping() {
     let stopping = [false, false, true, true];
     for attempt in 0..8 {
         match attempt {
-            0 => assert_eq!(health.start(), Err(Error::Started)),
+            0 => health.start().unwrap(),
             1 => health
                 .replace(manual.check("db").interval(secs(1)))
                 .unwrap(),
@@ -215,9 +215,9 @@ async fn a_stopping_node_stays_stopping() {
     assert_eq!(health.lifecycle(), Lifecycle::Stopped);
     health.begin_shutdown();
     health.stop().await;
+    health.start().unwrap();
     assert_eq!(health.lifecycle(), Lifecycle::Stopped);
     assert_eq!(passing(&health), stopping);
-    assert_eq!(health.start(), Err(Error::Started));
 }
 
 #[tokio::test(start_paused = true)]
@@ -281,11 +281,11 @@ fn errors_of_start() {
         assert_eq!(health.lifecycle(), Lifecycle::Starting);
         health.register(check_fn("unknown", |_| async {})).unwrap();
         health.start().unwrap();
-        assert_eq!(health.start(), Err(Error::Started));
+        health.start().unwrap();
         health.run_now("db").await.unwrap();
-        assert_eq!(health.start(), Err(Error::Started));
+        health.start().unwrap();
         health.stop().await;
-        assert_eq!(health.start(), Err(Error::Started));
+        health.start().unwrap();
     });
 }
 

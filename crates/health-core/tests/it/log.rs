@@ -1,6 +1,8 @@
 //! The log has each lasting state of a check, of readiness and of liveness.
 
-use health_core::{EventKind, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn};
+use health_core::{
+    CheckExt, EventKind, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn,
+};
 use tokio::time::{advance, sleep};
 
 use crate::support::{ManualCheck, paused_runtime, secs, settle};

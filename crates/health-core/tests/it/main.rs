@@ -18,6 +18,7 @@ mod config;
 mod disclosure;
 mod events;
 mod extension;
+mod first_success;
 mod group;
 mod heartbeat;
 mod isolation;

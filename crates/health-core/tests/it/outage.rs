@@ -2,7 +2,7 @@
 
 use std::future::pending;
 
-use health_core::{CheckStatus, Health, Outcome, Probe, Registration, Status};
+use health_core::{CheckExt, CheckStatus, Health, Outcome, Probe, Registration, Status};
 use tokio::time::{Instant, advance, sleep};
 
 use crate::support::{ManualCheck, Meter, check, metered, ms, secs, settle};

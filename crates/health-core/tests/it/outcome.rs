@@ -3,7 +3,7 @@
 use std::future::pending;
 
 use health_core::{
-    CheckStatus, Health, Outcome, Probe, Status, check_fn,
+    CheckExt, CheckStatus, Health, Outcome, Probe, Status, check_fn,
     integration::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };
@@ -89,11 +89,8 @@ async fn raw_and_effective_status_are_both_visible() {
     for (step, (raw, effective)) in steps.into_iter().enumerate() {
         manual.set(move || Outcome::new(raw, format!("step {step}")));
         let state = health.run_now("db").await.unwrap();
-        assert_eq!(
-            (state.raw, state.effective),
-            (Some(raw), Some(effective)),
-            "step {step}"
-        );
+        let history = health.history("db").unwrap();
+        assert_eq!(history.entries.back().unwrap().status, raw, "step {step}");
         assert_eq!(state.status, CheckStatus::from(Some(effective)));
         assert_eq!(health.verdict(Probe::Ready).passing, effective == up);
     }

@@ -6,8 +6,8 @@ use std::panic::panic_any;
 use std::pin::Pin;
 
 use health_core::{
-    Check, CheckContext, CheckStatus, Health, NodeStatus, Outcome, Registration, check_fn,
-    model::Cause,
+    Check, CheckContext, CheckExt, CheckStatus, Health, NodeStatus, Outcome, Registration,
+    check_fn, model::Cause,
 };
 use tokio::time::sleep;
 

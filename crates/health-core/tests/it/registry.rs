@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use health_core::{
-    CheckStatus, Error, EventKind, Health, Outcome, Probe, Report, ReporterSpec, check_fn,
-    integration::MAX_HISTORY, model::Cause,
+    CheckExt, CheckStatus, Error, EventKind, Health, Outcome, Probe, Report, ReporterSpec,
+    check_fn, integration::MAX_HISTORY, model::Cause,
 };
 use tokio::time::{sleep, timeout};
 

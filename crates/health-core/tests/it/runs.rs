@@ -4,8 +4,8 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 
 use health_core::{
-    CheckContext, CheckStatus, Error, Health, NodeStatus, Outcome, Probe, Status, check_fn,
-    model::Cause,
+    CheckContext, CheckExt, CheckStatus, Error, Health, NodeStatus, Outcome, Probe, Status,
+    check_fn, model::Cause,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

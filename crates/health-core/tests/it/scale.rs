@@ -4,11 +4,11 @@ use std::future::pending;
 use std::sync::Arc;
 
 use health_core::{
-    BlockingPool, Health, NodeStatus, Outcome, Probe, Registration, check_fn, model::Cause,
+    CheckExt, Health, NodeStatus, Outcome, Probe, Registration, blocking_fn, check_fn, model::Cause,
 };
 use tokio::time::sleep;
 
-use crate::support::{Gate, Meter, check, metered, secs};
+use crate::support::{Gate, Meter, check, metered, secs, until};
 
 const MANY: usize = 2_000;
 
@@ -43,14 +43,14 @@ async fn thousands_of_checks() {
 }
 
 /// A check that hangs, panics, blocks its thread, or returns many details.
-fn bad_check(i: usize, pool: &BlockingPool, gate: &Gate, held: &Meter) -> Registration {
+fn bad_check(i: usize, gate: &Gate, held: &Meter) -> Registration {
     let (gate, held) = (gate.clone(), held.clone());
     match i % 4 {
         0 => check_fn(format!("hangs-{i}"), |_| pending::<()>()),
         1 => check_fn(format!("panics-{i}"), |_| async {
             std::panic::resume_unwind(Box::new("no")) as bool
         }),
-        2 => pool.check(format!("blocks-{i}"), move |_| {
+        2 => blocking_fn(format!("blocks-{i}"), move |_| {
             let _inside = held.start_run();
             gate.pass();
         }),
@@ -68,11 +68,10 @@ async fn bad_checks_do_not_delay_the_others() {
     let tasks = metrics.num_alive_tasks();
     let (health, gate, held) = (Health::new(), Gate::default(), Meter::default());
     let _end = gate.open_on_drop();
-    let pool = BlockingPool::new(4);
     let (mut good, mut bad) = (Vec::new(), Vec::new());
     for i in 0..MANY {
         if i % 3 == 0 {
-            let faulty = bad_check(i / 3, &pool, &gate, &held);
+            let faulty = bad_check(i / 3, &gate, &held);
             let faulty = faulty.interval(secs(20)).timeout(secs(5)).history(2);
             bad.push(faulty.spec().name.clone());
             health.register(faulty).unwrap();
@@ -91,8 +90,7 @@ async fn bad_checks_do_not_delay_the_others() {
         meter.assert_cadence(name, secs(10), 4);
         assert!(check(&health, name).healthy(), "{name}");
     }
-    assert_eq!(held.runs(), 4, "as many threads as the pool has");
-    let (mut running, mut waiting) = (0, 0);
+    let mut running = 0;
     for name in &bad {
         let state = check(&health, name);
         let expected = match name.split('-').next().unwrap() {
@@ -103,10 +101,11 @@ async fn bad_checks_do_not_delay_the_others() {
         assert_eq!(state.cause, expected, "{name}");
         assert!(state.runs >= 3, "{name}: {}", state.runs);
         running += usize::from(state.reason().starts_with("still running"));
-        waiting += usize::from(state.reason().starts_with("no free thread"));
     }
     let blocks = bad.iter().filter(|name| name.starts_with("blocks")).count();
-    assert_eq!((running, running + waiting), (4, blocks));
+    assert_eq!(running, blocks);
+    until("each blocked check has a thread", || held.runs() >= blocks);
+    assert_eq!(held.runs(), blocks);
     assert_eq!(health.report().status, NodeStatus::Degraded);
     assert!(health.verdict(Probe::Ready).passing);
     health.stop().await;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use health_core::{
-    Aggregation, CheckStatus, Group, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn,
-    model::Cause,
+    Aggregation, CheckExt, CheckStatus, Group, Health, NodeStatus, Outcome, Probe, ReporterSpec,
+    check_fn, model::Cause,
 };
 use tokio::time::sleep;
 
@@ -67,7 +67,7 @@ fn all_reads_show_that_a_result_is_stale() {
             (state.status, state.cause),
             (CheckStatus::Unknown, Cause::Stale)
         );
-        assert_eq!(state.effective, None);
+        assert_eq!(state.status, CheckStatus::Unknown);
         assert!(state.reason().contains("max age"), "{}", state.reason());
         assert!(state.details.is_some(), "the last details stay visible");
         let report = health.report();

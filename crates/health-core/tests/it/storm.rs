@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use fastrand::Rng;
 use health_core::{
-    CheckStatus, EventKind, Group, Health, NodeStatus, Outcome, Probe, Registration, Report,
-    ReporterSpec, Status, check_fn, model::Lifecycle,
+    CheckExt, CheckState, CheckStatus, EventKind, Group, Health, NodeStatus, Outcome, Probe,
+    Registration, Report, ReporterSpec, Status, check_fn, model::Cause,
 };
 use tokio::task::JoinSet;
 
@@ -44,15 +44,30 @@ fn some_check(name: &str, random: &mut Rng) -> Registration {
 /// Asserts that a report is consistent.
 fn assert_consistent(report: &Report) {
     assert!(report.checks.is_sorted_by(|a, b| a.name() < b.name()));
-    for check in &report.checks {
-        assert!(!check.healthy() || check.effective == Some(Status::Healthy));
-    }
-    if report.lifecycle == Lifecycle::Running {
-        let counted = report.checks.iter().filter(|check| check.counted);
-        let worst = counted.map(|check| check.spec.impact.node_status(check.effective));
-        let status = worst.max().unwrap_or(Status::Healthy);
-        assert_eq!(report.status, NodeStatus::from(status));
-    }
+    let status = match report.status {
+        NodeStatus::Healthy => Status::Healthy,
+        NodeStatus::Degraded => Status::Degraded,
+        NodeStatus::Unhealthy => Status::Unhealthy,
+        _ => return,
+    };
+    let worst = |with_pending: bool| {
+        let counts =
+            |check: &CheckState| check.enabled && (with_pending || check.cause != Cause::Pending);
+        let statuses = report
+            .checks
+            .iter()
+            .filter(|check| counts(check))
+            .map(|check| {
+                check.spec.impact.node_status(match check.status {
+                    CheckStatus::Healthy => Some(Status::Healthy),
+                    CheckStatus::Degraded => Some(Status::Degraded),
+                    _ => None,
+                })
+            });
+        statuses.max().unwrap_or(Status::Healthy)
+    };
+    // A check without a result counts only after its grace period.
+    assert!((worst(false)..=worst(true)).contains(&status), "{report:?}");
 }
 
 fn read(health: &Health, done: &AtomicBool, reads: &AtomicU64) {

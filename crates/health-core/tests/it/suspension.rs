@@ -1,6 +1,6 @@
 //! A node whose process was suspended.
 
-use health_core::{Health, Probe, check_fn};
+use health_core::{CheckExt, Health, Probe, check_fn};
 use tokio::time::advance;
 
 use crate::support::{Meter, metered, secs, settle};

@@ -1,6 +1,6 @@
 //! The check of `health_core::testing`.
 
-use health_core::{Health, Outcome, Status, testing};
+use health_core::{CheckExt, CheckStatus, Health, Outcome, testing};
 
 use crate::support::{check, secs, settle};
 
@@ -17,8 +17,8 @@ async fn a_manual_check_follows_its_handle() {
     tokio::time::sleep(secs(20)).await;
     let state = check(&health, "db");
     assert_eq!(
-        (state.raw, &*state.message),
-        (Some(Status::Degraded), "slow")
+        (state.status, &*state.message),
+        (CheckStatus::Degraded, "slow")
     );
 
     handle.set(true);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, ConnectOptions};
-use health_core::{CheckState, CheckStatus, Registration};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 use health_etcd::{ConnectionSource, EtcdCheck};
 
 use crate::{client, endpoint, member, start, wait_for_leader};

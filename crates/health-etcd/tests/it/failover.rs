@@ -6,7 +6,7 @@ use etcd_client::Client;
 use futures_util::future::join_all;
 use health_checks::distributed::KeyValueCheck;
 use health_cluster::{Cluster, Store};
-use health_core::{CheckStatus, Health};
+use health_core::{CheckExt, CheckStatus, Health};
 use health_etcd::{ConnectionSource, EtcdCheck, EtcdKeyValue, EtcdStore};
 use health_testkit::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::server::{Server, free_port};

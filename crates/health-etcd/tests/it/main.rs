@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Command;
 
 use etcd_client::Client;
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_etcd::EtcdCheck;
 
 use health_testkit::harness::Monitored;

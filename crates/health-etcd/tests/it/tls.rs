@@ -3,7 +3,7 @@
 use std::fs::write;
 
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_etcd::{ConnectionSource, EtcdCheck, EtcdStore};
 use health_testkit::authority::Authority;
 use health_testkit::cluster;

@@ -177,7 +177,7 @@ async fn run_audited(
     command: &Command,
     arguments: Value,
 ) -> Result<Value, CommandError> {
-    let log = audit_log(&health);
+    let log = audit_log(health);
     let what = health.redact(&describe(command.name, &arguments));
     log.record(who, &what, "requested");
     let recorded = with_timeout(log.flush()).await;

@@ -82,9 +82,9 @@ fn reason(subject: &Subject<'_>) -> Option<&'static str> {
         NodeStatus::Stopping => Some("shutdown"),
         NodeStatus::Maintenance => Some("maintenance"),
         _ => match subject.report?.readiness_override {
-            Some(ReadinessOverride::Stalled(stall)) => (stall.fails_liveness
-                || subject.scope != Scope::Probe(Probe::Live))
-            .then_some("runtime"),
+            Some(ReadinessOverride::Stalled { fails_liveness, .. }) => {
+                (fails_liveness || subject.scope != Scope::Probe(Probe::Live)).then_some("runtime")
+            }
             _ => None,
         },
     }

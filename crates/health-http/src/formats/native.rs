@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use health_core::integration::raw_status;
 use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
     model::{Cause, Confirmation, History, HistoryEntry, Kind, ReadinessOverride},
@@ -185,7 +186,6 @@ impl<'a> CheckJson<'a> {
         let CheckState {
             ref spec,
             status,
-            raw,
             confirmation,
             cause,
             ref message,
@@ -215,7 +215,7 @@ impl<'a> CheckJson<'a> {
             details_dropped: Some(details_dropped).filter(|dropped| *dropped > 0),
             impact: spec.impact,
             cause,
-            raw_status: raw,
+            raw_status: raw_status(check),
             confirmation,
             since: Timestamp(since),
             score,
@@ -298,11 +298,16 @@ struct KeyMetricsJson {
 /// `/health/summary`: the node in a few figures.
 pub(crate) fn summary(report: &Report) -> Vec<u8> {
     let enabled = || report.checks.iter().filter(|check| check.enabled);
-    let count = |status| {
-        let counted = enabled().filter(|check| check.counted && check.effective == status);
-        counted.count()
+    let count = |statuses: &[CheckStatus]| {
+        let matching = enabled().filter(|check| statuses.contains(&check.status));
+        matching.count()
     };
-    let (unhealthy, unknown) = (count(Some(Status::Unhealthy)), count(None));
+    let (healthy, degraded) = (
+        count(&[CheckStatus::Healthy]),
+        count(&[CheckStatus::Degraded]),
+    );
+    let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
+    let unhealthy = enabled().count() - healthy - degraded - unknown;
     let slowest = enabled().filter_map(|check| check.latency).max();
     json(&SummaryJson {
         status: report.status,
@@ -318,9 +323,9 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
         failed_checks: unhealthy + unknown,
         check_scores: check_map(&report.checks, |check| (check.name(), check.score)),
         key_metrics: KeyMetricsJson {
-            degraded_checks: count(Some(Status::Degraded)),
+            degraded_checks: degraded,
             disabled_checks: report.checks.len() - enabled().count(),
-            healthy_checks: count(Some(Status::Healthy)),
+            healthy_checks: healthy,
             runs_total: report.checks.iter().map(|check| check.runs).sum(),
             slowest_check_ms: slowest.unwrap_or_default().as_millis(),
             unhealthy_checks: unhealthy,
@@ -396,6 +401,7 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use health_core::CheckExt;
     use health_core::{Health, ReporterSpec, check_fn};
 
     use super::*;

@@ -133,7 +133,7 @@ pub(super) fn render(
 /// one.
 fn changed(check: &CheckState, after: u64) -> bool {
     let after = after.saturating_sub(OVERLAP);
-    check.effective.is_none()
+    matches!(check.status, CheckStatus::Unknown | CheckStatus::Starting)
         || unix_millis(check.since) >= after
         || check.at.is_some_and(|at| unix_millis(at) >= after)
 }

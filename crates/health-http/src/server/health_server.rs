@@ -1,12 +1,10 @@
 //! The server that an application starts: a bound address with the health service on it.
 
 use health_core::Health;
+use health_core::integration::watch_runtime;
 use tokio::runtime;
 
-use super::stall::StallDetector;
-use super::{
-    Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle, StallLimits,
-};
+use super::{Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle};
 use crate::service::{HealthService, HealthServiceBuilder};
 
 /// The options of a health server.
@@ -15,7 +13,7 @@ use crate::service::{HealthService, HealthServiceBuilder};
 pub struct HealthServerBuilder {
     health: Health,
     limits: Limits,
-    stall: Option<StallLimits>,
+    has_own_thread: bool,
     service: HealthServiceBuilder,
 }
 
@@ -44,7 +42,7 @@ pub struct HealthServer {
     server: Server<HealthService>,
     internal: Option<Server<HealthService>>,
     health: Health,
-    stall: Option<StallLimits>,
+    has_own_thread: bool,
     /// The service that shows the details: that of the internal address, if there is one.
     details: HealthService,
 }
@@ -56,7 +54,7 @@ impl HealthServer {
             service: HealthService::builder(health),
             health: health.clone(),
             limits: Limits::default(),
-            stall: None,
+            has_own_thread: false,
         }
     }
 
@@ -78,19 +76,14 @@ impl HealthServer {
     ///
     /// Fails outside a tokio runtime, or if the listener or its thread cannot start.
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
-        let has_own_thread = self.stall.is_some();
-        let handle = match self.stall {
-            None => self.server.serve()?,
-            Some(limits) => {
-                let application =
-                    runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
-                let detector =
-                    StallDetector::new(self.health, limits).map_err(ServeError::Thread)?;
-                let timeline = self.details.record_timeline();
-                self.server.serve_on_own_thread_with(async move {
-                    tokio::join!(detector.run(application), timeline);
-                })?
-            }
+        let has_own_thread = self.has_own_thread;
+        let handle = if has_own_thread {
+            let application = runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
+            watch_runtime(&self.health, application).map_err(ServeError::Thread)?;
+            self.server
+                .serve_on_own_thread_with(self.details.record_timeline())?
+        } else {
+            self.server.serve()?
         };
         #[cfg(feature = "prometheus")]
         self.details.add_server(handle.counts_reader());
@@ -113,13 +106,13 @@ impl HealthServerBuilder {
 
     /// Serves on a thread and runtime of its own, so that probes are answered while the application is
     /// stalled. If the runtime of the application does not respond while the node is running, readiness
-    /// and liveness fail after the times in `limits` (3 s and 10 s by default).
+    /// fails after 3 s, and liveness after 10 s.
     ///
     /// A suspension of the process (a SIGSTOP, a frozen container) is not mistaken for a stall. The
     /// results of its checks grow old meanwhile, so the node may be unready until the overdue checks
     /// have run.
-    pub fn own_thread(mut self, limits: StallLimits) -> Self {
-        self.stall = Some(limits);
+    pub fn own_thread(mut self) -> Self {
+        self.has_own_thread = true;
         self
     }
 
@@ -202,7 +195,7 @@ impl HealthServerBuilder {
             server: Server::new(listener, service, self.limits),
             internal: None,
             health: self.health,
-            stall: self.stall,
+            has_own_thread: self.has_own_thread,
         }
     }
 
@@ -229,10 +222,11 @@ impl HealthServerBuilder {
 
     fn build_service(&self, mut service: HealthServiceBuilder) -> HealthService {
         service.has_own_server = true;
-        match self.stall {
+        if self.has_own_thread {
             // The server's thread records the timeline, so that a stall shows while it lasts.
-            Some(_) => service.build_without_recording(),
-            None => service.build(),
+            service.build_without_recording()
+        } else {
+            service.build()
         }
     }
 }

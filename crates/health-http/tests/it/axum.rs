@@ -11,7 +11,7 @@ use ::axum::body::Body;
 use ::axum::extract::State;
 use ::axum::http::{Request, StatusCode};
 use ::axum::routing::{get, post};
-use health_core::Health;
+use health_core::{CheckExt, Health};
 use health_http::axum::{nested, router};
 use health_http::{Format, HealthService};
 use http_body_util::BodyExt;

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use health_core::extension::{Extension, Field, Metric, Row, Section};
-use health_core::{Health, Registration, ReporterSpec, blocking_fn, check_fn};
+use health_core::{CheckExt, Health, Registration, ReporterSpec, blocking_fn, check_fn};
 use health_http::HealthService;
 use health_testkit::log::Log;
 use http_body_util::BodyExt;

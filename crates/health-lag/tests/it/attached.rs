@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use health_core::integration::{extension_metrics, extension_sections};
-use health_core::{CheckStatus, Health};
+use health_core::{CheckExt, CheckStatus, Health};
 use health_lag::{
     BuildError, FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError,
 };
@@ -47,7 +47,7 @@ async fn all_texts_pass_the_redaction_of_the_node() {
         log.text(),
         scrape(&health),
         format!("{:?}", health.check("lag")),
-        format!("{:?}", extension_sections(&health,)),
+        format!("{:?}", extension_sections(&health)),
         format!("{:?}", monitor.alerts().since(1)),
         format!("{:?}", pollings.map(|it| it.state())),
         monitor.follower("ssn=hunter2").unwrap_err().to_string(),
@@ -70,7 +70,7 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
     assert_eq!(log.lines_with("lag is critical").len(), 20);
     assert_eq!(log.lines_with("9980 more replication alerts").len(), 1);
     assert_eq!(scrape(&health).matches("health_lag_level{").count(), 1_000);
-    assert_eq!(extension_sections(&health,)["lag"].dropped, 10_000 - 256);
+    assert_eq!(extension_sections(&health)["lag"].dropped, 10_000 - 256);
 }
 
 #[tokio::test(start_paused = true)]
@@ -101,5 +101,5 @@ fn a_refused_monitor_leaves_the_node_unchanged() {
     assert!(builder().check(|check| check.tag("")).build().is_err());
     builder().build().unwrap();
     assert_eq!(builder().build().unwrap_err(), BuildError::Duplicate);
-    assert!(!extension_metrics(&health,).is_empty());
+    assert!(!extension_metrics(&health).is_empty());
 }

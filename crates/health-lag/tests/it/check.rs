@@ -1,6 +1,6 @@
 //! The monitor's check.
 
-use health_core::{Health, NodeStatus, Probe, Registration};
+use health_core::{CheckExt, Health, NodeStatus, Probe};
 use health_lag::{FollowerSpec, LagMonitor, Sample, SourceError};
 use tokio::time::{Duration, sleep};
 
@@ -10,7 +10,7 @@ use crate::started;
 async fn the_health_of_a_node_follows_the_lag() {
     let health = Health::new();
     let monitor = LagMonitor::builder(&health)
-        .check(Registration::critical)
+        .check(CheckExt::critical)
         .check(|check| check.tag("db"))
         .build()
         .unwrap();

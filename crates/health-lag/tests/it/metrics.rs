@@ -11,7 +11,7 @@ use crate::started;
 /// A line for each series, with its labels sorted.
 pub(crate) fn scrape(health: &Health) -> String {
     let mut lines = Vec::new();
-    for metric in extension_metrics(&health) {
+    for metric in extension_metrics(health) {
         for mut sample in metric.samples {
             sample.labels.sort();
             let labels: Vec<_> = sample
@@ -74,7 +74,7 @@ async fn each_follower_has_its_metrics() {
         "no breach is in sight"
     );
 
-    assert_eq!(extension_state(&health,).lag, Some(Duration::from_secs(40)));
+    assert_eq!(extension_state(&health).lag, Some(Duration::from_secs(40)));
 
     monitor.get("b").unwrap().unregister();
     tokio::time::advance(Duration::from_secs(40)).await;

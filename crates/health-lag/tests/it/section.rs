@@ -38,7 +38,7 @@ async fn the_section_shows_the_followers() {
 
     follower.unregister();
     sleep(Duration::from_secs(2)).await;
-    assert!(extension_sections(&health,).is_empty());
+    assert!(extension_sections(&health).is_empty());
     for number in 0..300 {
         monitor.follower(format!("f{number:03}").as_str()).unwrap();
     }

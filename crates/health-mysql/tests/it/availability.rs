@@ -1,6 +1,6 @@
 //! A server that responds, but refuses queries or blocks writes, is not healthy.
 
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_mysql::MysqlCheck;
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::Monitored;

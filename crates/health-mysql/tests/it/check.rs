@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckState, CheckStatus, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, model::Cause};
 use health_mysql::{DatabaseRole, MysqlCheck};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder, Pool, PoolConstraints, PoolOpts};

@@ -1,6 +1,6 @@
 //! A pool of the service without a free connection, and one whose connections hang.
 
-use health_core::{CheckState, model::Cause};
+use health_core::{CheckExt, CheckState, model::Cause};
 use health_mysql::MysqlCheck;
 use mysql_async::prelude::Queryable;
 

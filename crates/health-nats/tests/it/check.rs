@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_nats::ConnectOptions;
-use health_core::{CheckStatus, Registration};
+use health_core::{CheckExt, CheckStatus, Registration};
 use health_nats::{ConnectionSource, NatsCheck};
 use rustix::process::Signal;
 

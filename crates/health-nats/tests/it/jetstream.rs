@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_nats::NatsCheck;
 use health_testkit::assertions::assert_unhealthy;
 use health_testkit::harness::{Monitored, result};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckState, CheckStatus, Health, Probe, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, Health, Probe, Registration, model::Cause};
 use health_postgres::{DatabaseRole, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result, until_async};

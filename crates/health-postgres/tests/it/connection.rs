@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckState, model::Cause};
+use health_core::{CheckExt, CheckState, model::Cause};
 use health_postgres::PostgresCheck;
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};

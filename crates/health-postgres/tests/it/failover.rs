@@ -4,7 +4,7 @@ use std::net::{Ipv6Addr, TcpListener};
 use std::time::Duration;
 
 use health_cluster::{Store, StoreError, keys::LEADER};
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_lag::LagSource;
 use health_postgres::lag::PostgresSlots;
 use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};

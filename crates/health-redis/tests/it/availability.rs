@@ -1,5 +1,6 @@
 //! A server that responds, but refuses commands, is not healthy.
 
+use health_core::CheckExt;
 use health_core::CheckStatus::{self, Degraded, Healthy, Unhealthy};
 use health_redis::{DatabaseRole, RedisCheck};
 use health_testkit::harness::Monitored;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckState, CheckStatus};
+use health_core::{CheckExt, CheckState, CheckStatus};
 use health_redis::{DatabaseRole, RedisCheck};
 use health_testkit::assertions::{assert_unhealthy, detail};
 use health_testkit::harness::{Monitored, result};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckState, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, Registration, model::Cause};
 use health_redis::RedisCheck;
 use health_redis::lag::RedisPrimary;
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};

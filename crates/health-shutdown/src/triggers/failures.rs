@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use health_core::{CheckState, CheckStatus, Probe, Status};
+use health_core::{CheckState, CheckStatus, Probe};
 
 use super::policy::CriticalPolicy;
 
@@ -29,7 +29,7 @@ impl<'a> CheckObservation<'a> {
         let fails = match check.status {
             CheckStatus::Unhealthy | CheckStatus::Panicked | CheckStatus::Stopped => true,
             // A check that blocks its thread times out once, and then that result expires.
-            CheckStatus::Unknown => !check.reporter && check.raw == Some(Status::Unhealthy),
+            CheckStatus::Unknown => !check.reporter && check.consecutive_failures > 0,
             _ => false,
         };
         // While a recovery is being confirmed, the latest result was a success.

@@ -143,7 +143,7 @@ impl CriticalPolicy {
     pub(super) fn guards(&self, health: &Health) -> Vec<Arc<dyn Guard>> {
         let mut guards = self.guards.clone();
         if self.extension_guards {
-            guards.extend(extension_guards(&health));
+            guards.extend(extension_guards(health));
         }
         guards
     }

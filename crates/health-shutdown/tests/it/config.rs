@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use health_core::check_fn;
+use health_core::{CheckExt, check_fn};
 use health_shutdown::CriticalPolicy;
 use serde_json::{from_value, json};
 use tokio::time::timeout;

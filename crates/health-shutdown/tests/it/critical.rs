@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{
-    Health, Registration, ReporterSpec, check_fn,
+    CheckExt, Health, Registration, ReporterSpec, check_fn,
     extension::{CriticalFailure, Extension, Guard, Veto},
     integration::keep_ready,
     model::KeptReady,
@@ -53,7 +53,7 @@ async fn begins_within(shutdown: &Shutdown, time: Duration) -> Option<Reason> {
 
 #[tokio::test(start_paused = true)]
 async fn a_critical_failure_that_lasts_begins_a_shutdown() {
-    let (health, shutdown) = failing(Registration::critical, policy());
+    let (health, shutdown) = failing(CheckExt::critical, policy());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(5)).await, None);
     let Some(Reason::Critical(reason)) = begins_within(&shutdown, secs(3)).await else {
@@ -86,29 +86,21 @@ async fn other_failures_begin_no_shutdown() {
     type Register = fn(Registration) -> Registration;
     let disabled: Register = |check| check.critical().disabled();
     for (what, registration, policy) in [
-        (
-            "non-critical",
-            Registration::non_critical as Register,
-            policy(),
-        ),
-        ("informational", Registration::informational, policy()),
+        ("non-critical", CheckExt::non_critical as Register, policy()),
+        ("informational", CheckExt::informational, policy()),
         ("disabled", disabled, policy()),
-        ("excepted", Registration::critical, policy().except(["db"])),
+        ("excepted", CheckExt::critical, policy().except(["db"])),
         (
             "in the grace",
-            Registration::critical,
+            CheckExt::critical,
             policy().grace(secs(1_000)),
         ),
         (
             "not for long enough",
-            Registration::critical,
+            CheckExt::critical,
             CriticalPolicy::after(Duration::MAX),
         ),
-        (
-            "not listed",
-            Registration::critical,
-            policy().only(["disk"]),
-        ),
+        ("not listed", CheckExt::critical, policy().only(["disk"])),
     ] {
         let (health, shutdown) = failing(registration, policy);
         health.start().unwrap();
@@ -158,7 +150,7 @@ async fn a_failure_is_confirmed_by_a_new_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dry_run_counts_a_failure_once() {
-    let (health, shutdown) = failing(Registration::critical, policy().dry_run());
+    let (health, shutdown) = failing(CheckExt::critical, policy().dry_run());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(1_000)).await, None);
     assert_eq!(
@@ -200,7 +192,7 @@ async fn a_veto_a_panic_and_silence_keep_the_node_running() {
     ];
     for (what, answer, begins) in scripts {
         let (health, shutdown) = failing(
-            Registration::critical,
+            CheckExt::critical,
             policy().guard(ScriptedGuard(AtomicU32::new(0), answer)),
         );
         health.start().unwrap();
@@ -225,7 +217,7 @@ async fn the_task_ends_with_the_last_handle_and_when_a_shutdown_begins() {
             assert!(Arc::strong_count(&held) == 1);
             Some(Err(Veto::new("no")))
         });
-        let (health, shutdown) = failing(Registration::critical, policy().guard(guard));
+        let (health, shutdown) = failing(CheckExt::critical, policy().guard(guard));
         health.start().unwrap();
         tokio::time::sleep(secs(20)).await;
         assert!(weak.upgrade().is_some());
@@ -243,7 +235,7 @@ async fn the_task_ends_with_the_last_handle_and_when_a_shutdown_begins() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_counts_from_when_the_node_is_no_longer_kept_ready() {
-    let (health, shutdown) = failing(Registration::critical, policy());
+    let (health, shutdown) = failing(CheckExt::critical, policy());
     health.start().unwrap();
     assert_eq!(begins_within(&shutdown, secs(4)).await, None);
     keep_ready(&health, "db", Some(KeptReady::NoHealthyMember));

@@ -26,12 +26,12 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
     assert_eq!(metric("health_shutdown_steps_left"), [0.0]);
     assert_eq!(metric("health_shutdown_vetoes_total"), [0.0]);
     assert_eq!(extension_json(&health, "shutdown"), None);
-    assert!(extension_sections(&health,).is_empty());
+    assert!(extension_sections(&health).is_empty());
 
     shutdown.request("a test");
     let during = async {
         tokio::time::sleep(secs(6)).await;
-        assert_eq!(extension_state(&health,).shutdown_phase, Some(Phase::Flush));
+        assert_eq!(extension_state(&health).shutdown_phase, Some(Phase::Flush));
         assert_eq!(metric("health_shutdown_steps_left"), [1.0]);
         assert_eq!(metric("health_shutdown_elapsed_seconds"), [6.0]);
         assert_eq!(metric("health_shutdown_phase")[4..7], [0.0, 1.0, 0.0]);
@@ -52,7 +52,7 @@ async fn an_order_to_stop_counts_as_a_failure_if_liveness_fails() {
         let part = health.reporter(ReporterSpec::new("part").live()).unwrap();
         part.report(is_alive);
         shutdown.request("a test");
-        assert_eq!(extension_state(&health,).has_failed, !is_alive);
+        assert_eq!(extension_state(&health).has_failed, !is_alive);
         let _ = shutdown.run().await;
     }
 }

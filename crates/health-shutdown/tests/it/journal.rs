@@ -74,7 +74,7 @@ pub(crate) fn running() -> (Health, ShutdownBuilder) {
 /// The value of the metric `health_shutdown_NAME_total`.
 pub(crate) fn counter(health: &Health, name: &str) -> u64 {
     let name = format!("health_shutdown_{name}_total");
-    let metrics = extension_metrics(&health);
+    let metrics = extension_metrics(health);
     let metric = metrics.iter().find(|it| it.name == name).unwrap();
     metric.samples[0].value.to_string().parse().unwrap()
 }

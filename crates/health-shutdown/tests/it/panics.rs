@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{
-    Health, blocking_fn, check_fn,
+    CheckExt, Health, blocking_fn, check_fn,
     extension::{CriticalFailure, Guard, Veto},
     model::Cause,
 };

@@ -4,7 +4,7 @@ use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
 use std::process::Command;
 
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_sqlite::SqliteCheck;
 use health_testkit::conformance;
 use health_testkit::harness::{

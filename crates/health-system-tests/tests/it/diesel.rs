@@ -1,6 +1,6 @@
 //! Runs the diesel code of `docs/databases.md` against a primary and its standby.
 
-use health_core::CheckState;
+use health_core::{CheckExt, CheckState};
 use health_postgres::PostgresCheck;
 use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::assertions::assert_failed_with;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use health_bench::{nanoseconds_per_unit, own_cpu_time};
-use health_core::{Health, Outcome, check_fn};
+use health_core::{CheckExt, Health, Outcome, check_fn};
 use health_http::HealthService;
 use hyper::{Request, StatusCode};
 

@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
-use health_core::{Health, Outcome, Probe, check_fn};
+use health_core::{CheckExt, Health, Outcome, Probe, check_fn};
 use health_http::HealthServer;
-use health_http::server::StallLimits;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -62,7 +61,7 @@ async fn serve(flags: &Flags) -> Result<(), Box<dyn Error>> {
     }
     let mut server = HealthServer::builder(&health);
     if flags.runtime == Runtime::OwnThread {
-        server = server.own_thread(StallLimits::default());
+        server = server.own_thread();
     }
     let server = server.bind("127.0.0.1:0")?.serve()?;
     println!("listening on http://{}", server.local_addr());

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
 use health_checks::http::HttpCheck;
+use health_core::CheckExt;
 
 use super::{assert_healthy, assert_times_out, assert_unhealthy, detail, raw, run_once};
 

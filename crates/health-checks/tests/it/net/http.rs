@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use health_checks::http::HttpCheck;
-use health_core::{CheckState, CheckStatus, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 
 use super::{
     SHORT, assert_healthy, assert_times_out, assert_unhealthy, detail, nginx, raw, run_once,

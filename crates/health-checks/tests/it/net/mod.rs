@@ -16,7 +16,7 @@ mod zone;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckState, CheckStatus, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 use health_testkit::raw;
 
 use crate::harness::{RecordedOutcomes, WAIT_LIMIT};

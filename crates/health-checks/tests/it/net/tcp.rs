@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use health_checks::net::TcpCheck;
-use health_core::{CheckState, Registration};
+use health_core::{CheckExt, CheckState, Registration};
 use socket2::{Domain, Socket, Type};
 
 use super::{SHORT, assert_healthy, assert_unhealthy, detail, run_once};

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use health_checks::http::{CertificateCheck, HttpCheck, Tls, rustls};
-use health_core::{CheckStatus, Registration};
+use health_core::{CheckExt, CheckStatus, Registration};
 use rustls::pki_types::pem::PemObject as _;
 
 use super::{

@@ -4,7 +4,7 @@ use std::os::unix::net::{UnixDatagram, UnixListener};
 use std::path::Path;
 
 use health_checks::net::UnixSocketCheck;
-use health_core::Registration;
+use health_core::{CheckExt, Registration};
 use socket2::{Domain, SockAddr, Socket, Type};
 use tempfile::TempDir;
 

@@ -6,7 +6,7 @@ use std::process::{Child, Command};
 
 use health_checks::http::HttpCheck;
 use health_checks::net::TcpCheck;
-use health_core::Registration;
+use health_core::{CheckExt, Registration};
 
 use super::tcp::FullListener;
 use super::{assert_healthy, assert_unhealthy, detail, run_once};

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use health_checks::process::CommandCheck;
-use health_core::{CheckStatus, Health, Registration, model::Cause};
+use health_core::{CheckExt, CheckStatus, Health, Registration, model::Cause};
 use tempfile::TempDir;
 
 use crate::harness::{

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_checks::process::CommandCheck;
-use health_core::{CheckStatus, Registration, model::Cause};
+use health_core::{CheckExt, CheckStatus, Registration, model::Cause};
 
 use crate::harness::result;
 use crate::support::detail;

@@ -11,7 +11,7 @@ mod process;
 use std::time::Duration;
 
 use health_checks::system::{DiskCheck, MemoryCheck, defaults};
-use health_core::Registration;
+use health_core::{CheckExt, Registration};
 
 use crate::harness::result;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_checks::time::NtpDriftCheck;
-use health_core::{CheckState, CheckStatus, Registration};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 
 use super::fake::{FakeNtpServer, Reply};
 use crate::harness::{Monitored, alone, leak_runs, leaks_nothing, pass, result};

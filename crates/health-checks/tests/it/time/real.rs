@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use health_checks::time::NtpDriftCheck;
-use health_core::{CheckStatus, Registration};
+use health_core::{CheckExt, CheckStatus, Registration};
 
 use crate::harness::Monitored;
 use crate::server::Server;

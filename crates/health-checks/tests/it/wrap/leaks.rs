@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_checks::wrap::{Wrap, all_of, any_of, quorum};
-use health_core::{Outcome, Registration, Status, check_fn};
+use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
 
 use super::{Behavior, degraded, healthy, part, unhealthy};
 use crate::harness::{alone, leaks_nothing};

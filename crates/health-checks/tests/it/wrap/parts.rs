@@ -1,7 +1,7 @@
 //! Checks that combine others: a part that fails does not affect the others.
 
 use health_checks::wrap::{all_of, any_of, quorum};
-use health_core::{CheckStatus, Outcome, Registration, model::Cause};
+use health_core::{CheckExt, CheckStatus, Outcome, Registration, model::Cause};
 use tokio::time::{Instant, sleep};
 
 use super::{Behavior, degraded, healthy, part, unhealthy};

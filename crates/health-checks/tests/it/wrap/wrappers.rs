@@ -1,7 +1,7 @@
 //! Each wrapper around checks that answer, hang and panic.
 
 use health_checks::wrap::Wrap;
-use health_core::{CheckStatus, Outcome, Registration, Status};
+use health_core::{CheckExt, CheckStatus, Outcome, Registration, Status};
 
 use super::{Behavior, degraded, healthy, part, unhealthy};
 use crate::harness::result;
@@ -20,7 +20,7 @@ async fn statuses_are_changed_but_a_panic_or_timeout_stays_unhealthy() {
         (Behavior::Return(Outcome::timeout("late")), Unhealthy),
     ] {
         let state = result(part("c", behavior.clone()).map_status(|_| Healthy)).await;
-        assert_eq!(state.raw, Some(mapped), "{behavior:?}: {state:?}");
+        assert_eq!(state.status, Some(mapped).into(), "{behavior:?}: {state:?}");
     }
 }
 

@@ -11,6 +11,9 @@ use super::schedule::{CheckModel, Schedule};
 
 impl Schedule {
     pub(super) fn check_invariants(&mut self) {
+        for (name, model) in &mut self.checks {
+            model.has_passed |= self.engine.check(name).unwrap().last_success.is_some();
+        }
         // Probes read the last verdicts, even if the engine has not run since.
         self.check_verdicts(false);
         self.step(|_, _| ());
@@ -32,7 +35,9 @@ impl Schedule {
             let verdict = self.verdicts.probe(probe);
             let tallies = self.tallies(|state| state.impact_for(probe), probe == Probe::Live);
             let expected = verdict.aggregation.status(&tallies);
-            if probe != Probe::Live || self.verdicts.lifecycle == Lifecycle::Running {
+            if probe != Probe::Live && self.checks.values().any(is_awaited) {
+                assert!(!verdict.at(self.now).passing, "{probe} does not wait");
+            } else if probe != Probe::Live || self.verdicts.lifecycle == Lifecycle::Running {
                 self.check_verdict(probe.as_str(), verdict, expected, is_up_to_date);
             }
         }
@@ -121,4 +126,10 @@ impl Schedule {
         };
         Some(state.effective.filter(counts))
     }
+}
+
+/// Whether readiness must fail whatever the other checks report.
+fn is_awaited(model: &CheckModel) -> bool {
+    let is_missing = model.spec.impact == Impact::Critical && model.valid_until.is_none();
+    model.enabled && !model.has_passed && (is_missing || model.spec.probes.contains(Probe::Startup))
 }

@@ -42,6 +42,7 @@ pub(super) struct Schedule {
 }
 
 /// The expected state of a check or reporter.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct CheckModel {
     key: Key,
     reporter: bool,
@@ -53,6 +54,8 @@ pub(super) struct CheckModel {
     pub(super) valid_until: Option<Moment>,
     /// Whether the latest result came without a valid one before it. Thresholds do not apply to it.
     pub(super) is_first_result: bool,
+    /// Whether it, or a check that it has replaced, was ever healthy or degraded.
+    pub(super) has_passed: bool,
 }
 
 /// The task that runs a check.
@@ -260,8 +263,10 @@ impl Schedule {
     fn replace(&mut self) {
         let (name, spec) = self.spec();
         if let Ok((old, (key, wake))) = self.step(|engine, now| engine.replace(spec.clone(), now)) {
+            let has_passed = self.checks[name].has_passed;
             self.remove_task(old);
             self.add_check(name, spec, key, wake);
+            self.checks.get_mut(name).unwrap().has_passed = has_passed;
         }
     }
 
@@ -374,7 +379,8 @@ impl Schedule {
     }
 
     fn start(&mut self) {
-        let can_start = self.started_at.is_none() && self.engine.lifecycle() == Lifecycle::Starting;
+        let can_start =
+            self.started_at.is_none() && self.engine.node.lifecycle == Lifecycle::Starting;
         if can_start && self.step(Engine::start).is_ok() {
             self.started_at = Some(self.now);
             for task in &mut self.tasks {
@@ -450,6 +456,7 @@ impl CheckModel {
             since: now,
             valid_until: None,
             is_first_result: false,
+            has_passed: false,
         }
     }
 

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use health_core::{Group, Health, Outcome, Reporter, ReporterSpec, check_fn};
+use health_core::{CheckExt, Group, Health, Outcome, Reporter, ReporterSpec, check_fn};
 use health_http::HealthService;
 use hyper::header;
 use serde_json::{Value, json};

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use health_core::{Group, Health, Outcome, Reporter, ReporterSpec, check_fn, check_fn_with_state};
+use health_core::{
+    CheckExt, Group, Health, Outcome, Reporter, ReporterSpec, check_fn, check_fn_with_state,
+};
 use health_http::HealthService;
 use hyper::{Request, header};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{Health, Outcome, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::{HealthCollector, HealthService};
 use prometheus::{IntCounter, Registry, TextEncoder};
 

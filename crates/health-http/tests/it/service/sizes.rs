@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{Health, Outcome, check_fn};
+use health_core::{CheckExt, Health, Outcome, check_fn};
 use health_http::HealthService;
 
 use super::{get, node};

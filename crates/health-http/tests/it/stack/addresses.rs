@@ -1,7 +1,7 @@
 //! Probes on one address, details on another.
 
 use health_core::{Health, ReporterSpec};
-use health_http::server::{BindError, ServerHandle, StallLimits};
+use health_http::server::{BindError, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder, Token};
 
 use super::node::runtime;
@@ -41,7 +41,7 @@ fn only_the_internal_address_has_details() {
         health.start().unwrap();
         let mut builder = HealthServer::builder(&health).service(HealthServiceBuilder::status_only);
         if own_thread {
-            builder = builder.own_thread(StallLimits::default());
+            builder = builder.own_thread();
         }
         let server = builder
             .bind_with_internal("127.0.0.1:0", "127.0.0.1:0")

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::{
-    CheckState, CheckStatus, Health, Outcome, Registration, blocking_fn, check_fn,
+    CheckExt, CheckState, CheckStatus, Health, Outcome, Registration, blocking_fn, check_fn,
     integration::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use health_core::{Health, Outcome, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::server::Limits;
 use health_testkit::harness::until;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use health_core::{Health, check_fn};
+use health_core::{CheckExt, Health, check_fn};
 use health_http::server::Limits;
 use health_testkit::harness::until;
 

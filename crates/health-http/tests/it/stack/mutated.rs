@@ -9,7 +9,7 @@ use std::panic;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use health_core::{Health, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, ReporterSpec, check_fn};
 use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 

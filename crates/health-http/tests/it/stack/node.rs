@@ -4,19 +4,19 @@ use std::net::SocketAddr;
 
 use health_core::Health;
 use health_http::HealthServer;
-use health_http::server::{Limits, ServerHandle, StallLimits};
+use health_http::server::{Limits, ServerHandle};
 use tokio::runtime::Runtime;
 
 /// Where the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Placement {
     Application,
-    OwnThread(StallLimits),
+    OwnThread,
 }
 
 impl Placement {
     pub(crate) fn own_thread() -> Self {
-        Self::OwnThread(StallLimits::default())
+        Self::OwnThread
     }
 
     pub(crate) fn both() -> [Self; 2] {
@@ -52,8 +52,8 @@ pub(crate) fn serve_started(
     limits: Limits,
 ) -> (ServerHandle, SocketAddr) {
     let mut server = HealthServer::builder(health).limits(limits);
-    if let Placement::OwnThread(stall) = placement {
-        server = server.own_thread(stall);
+    if let Placement::OwnThread = placement {
+        server = server.own_thread();
     }
     let handle = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
     let address = handle.local_addr().tcp().unwrap();

@@ -95,8 +95,8 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
     let mut server = HealthServer::builder(&health)
         .limits(Limits::default().connections(8))
         .service(|service| service.token(valid(0)).token(valid(1)));
-    if let Placement::OwnThread(stall) = placement {
-        server = server.own_thread(stall);
+    if let Placement::OwnThread = placement {
+        server = server.own_thread();
     }
     write!(output, "{server:?}").unwrap();
     let bound = server.clone().bind("127.0.0.1:0").unwrap();

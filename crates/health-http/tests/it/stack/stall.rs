@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
-use health_core::{Health, Probe, ReporterSpec, check_fn};
-use health_http::server::{Limits, StallLimits};
+use health_core::{CheckExt, Health, ReporterSpec, check_fn};
+use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 use tokio::runtime::Runtime;
 
@@ -16,9 +16,6 @@ const WORKERS: usize = 2;
 
 #[test]
 fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
-    let stall = StallLimits::default()
-        .readiness(Duration::from_millis(300))
-        .liveness(Duration::from_millis(1_500));
     let runtime = runtime(WORKERS);
     let health = Health::new();
     let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
@@ -30,12 +27,7 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
                 .interval(Duration::from_millis(50)),
         )
         .unwrap();
-    let (handle, address) = serve(
-        &runtime,
-        &health,
-        Placement::OwnThread(stall),
-        Limits::default(),
-    );
+    let (handle, address) = serve(&runtime, &health, Placement::OwnThread, Limits::default());
     let status = |path| get(address, path).status;
     until("a running node", || status("/ready") == 200);
 
@@ -43,6 +35,9 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
         let blocked = block_every_worker(&runtime);
         until("a failure of readiness", || status("/ready") == 503);
         assert_reports_the_stall(address);
+        until("the stall in the timeline while it lasts", || {
+            stalls_in_the_timeline(address, "readiness").len() == 2 * round + 1
+        });
         until("a failure of liveness", || {
             let live = get(address, "/live");
             if live.status == 503 {
@@ -81,22 +76,6 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
 }
 
 #[test]
-fn the_node_and_the_timeline_show_a_stall_until_the_server_closes() {
-    let stall = StallLimits::default().readiness(Duration::from_millis(300));
-    let application = runtime(WORKERS);
-    let health = Health::new();
-    let placement = Placement::OwnThread(stall);
-    let (handle, address) = serve(&application, &health, placement, Limits::default());
-    let _blocked = block_every_worker(&application);
-    until("the stall", || !health.verdict(Probe::Ready).passing);
-    until("the stall in the timeline", || {
-        !stalls_in_the_timeline(address, "readiness").is_empty()
-    });
-    runtime(1).block_on(handle.close());
-    assert!(health.verdict(Probe::Ready).passing);
-}
-
-#[test]
 fn a_stall_is_reported_while_the_log_blocks() {
     static LOG: Mutex<usize> = Mutex::new(0);
     alone(
@@ -107,11 +86,8 @@ fn a_stall_is_reported_while_the_log_blocks() {
                 std::io::sink()
             };
             tracing_subscriber::fmt().with_writer(writer).init();
-            let stall = StallLimits::default()
-                .readiness(Duration::from_millis(300))
-                .liveness(Duration::from_millis(600));
             let (runtime, health) = (runtime(WORKERS), Health::new());
-            let placement = Placement::OwnThread(stall);
+            let placement = Placement::OwnThread;
             let (_handle, address) = serve(&runtime, &health, placement, Limits::default());
             let _blocked = block_every_worker(&runtime);
             let mut lines = LOG.lock().unwrap();
@@ -128,8 +104,6 @@ fn a_stall_is_reported_while_the_log_blocks() {
 /// The stall detector runs on, but does not renew the results of checks.
 #[test]
 fn results_of_checks_expire_while_the_runtime_is_blocked() {
-    let long = Duration::from_secs(3_600);
-    let stall = StallLimits::default().readiness(long).liveness(long);
     let runtime = runtime(WORKERS);
     let health = Health::new();
     let often = Duration::from_millis(100);
@@ -137,7 +111,7 @@ fn results_of_checks_expire_while_the_runtime_is_blocked() {
         .interval(often)
         .timeout(often);
     health.register(check.critical()).unwrap();
-    let placement = Placement::OwnThread(stall);
+    let placement = Placement::OwnThread;
     let (handle, address) = serve(&runtime, &health, placement, Limits::default());
     let ready = || get(address, "/ready");
     until("a running node", || ready().status == 200);

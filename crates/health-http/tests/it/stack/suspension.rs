@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use health_core::{Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
-use health_http::server::{Limits, StallLimits};
+use health_core::{CheckExt, Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
+use health_http::server::Limits;
 use health_testkit::harness::until;
 
 use super::node::{Placement, runtime, serve};
@@ -18,15 +18,13 @@ use crate::client::{Client, get};
 
 /// Longer than both limits of the node, and long enough for all its results to expire. This is a
 /// real wait, because a suspended process cannot signal anything.
-const SUSPENDED: Duration = Duration::from_secs(4);
+const SUSPENDED: Duration = Duration::from_secs(12);
 /// How long a run may take: together with three intervals, less than the suspension.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(100);
 /// With this many steps a run is in progress nearly all the time.
 const STEPS: u32 = 50;
 const STEP: Duration = Duration::from_millis(10);
-const READINESS: Duration = Duration::from_secs(1);
-const LIVENESS: Duration = Duration::from_secs(2);
 
 const ADDRESS: &str = "serves on ";
 
@@ -58,15 +56,7 @@ fn a_node_in_a_process_of_its_own() {
     let worker = health.reporter(spec).unwrap();
     let runtime = runtime(2);
     drop(runtime.spawn(work(worker)));
-    let stall = StallLimits::default()
-        .readiness(READINESS)
-        .liveness(LIVENESS);
-    let (handle, address) = serve(
-        &runtime,
-        &health,
-        Placement::OwnThread(stall),
-        Limits::default(),
-    );
+    let (handle, address) = serve(&runtime, &health, Placement::OwnThread, Limits::default());
     println!("\n{ADDRESS}{address}");
     let _ = std::io::stdin().read(&mut [0]);
     runtime.block_on(handle.close());

@@ -8,10 +8,9 @@ use std::io;
 use std::process::{ExitCode, Termination};
 
 use clap::Parser;
-use health_core::Health;
+use health_core::{CheckExt, Health};
 use health_examples::{USAGE, fail, print};
 use health_http::HealthServer;
-use health_http::server::StallLimits;
 use health_shutdown::{Phase, ShutdownReport, Step};
 use tokio::net::TcpListener;
 
@@ -44,7 +43,7 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         .on_panic()
         .install()?;
     let endpoint = HealthServer::builder(&health)
-        .own_thread(StallLimits::default())
+        .own_thread()
         .bind(flags.health.as_str())?
         .serve()?;
     let listener = TcpListener::bind(&flags.listen).await?;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use health_core::{Outcome, Registration, check_fn};
+use health_core::{CheckExt, Outcome, Registration, check_fn};
 use health_shutdown::{Phase, Shutdown, Signals, Step, StepContext};
 use hyper::Response;
 use hyper::header::{CONNECTION, HeaderValue};

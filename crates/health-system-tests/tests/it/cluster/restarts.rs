@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
-use health_core::{Health, Probe, check_fn_with_state};
+use health_core::{CheckExt, Health, Probe, check_fn_with_state};
 use health_shutdown::{CriticalPolicy, Shutdown};
 use tokio::task::JoinSet;
 use tokio::time::sleep;

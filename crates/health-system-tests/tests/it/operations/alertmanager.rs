@@ -1,6 +1,6 @@
 //! Alertmanager mutes the alerts on single nodes during a cluster-wide incident.
 
-use health_core::{Health, check_fn};
+use health_core::{CheckExt, Health, check_fn};
 use health_http::HealthServer;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use serde_json::Value;

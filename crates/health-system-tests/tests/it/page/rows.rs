@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::check_fn;
+use health_core::{CheckExt, check_fn};
 use serde_json::Value;
 use tokio::sync::{Mutex, mpsc};
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use health_core::{
-    CheckStatus, check_fn,
+    CheckExt, CheckStatus, check_fn,
     extension::{Extension, Field, Row, Section, Series},
 };
 use health_shutdown::{Phase, Shutdown, Step, StepContext};
