@@ -146,7 +146,7 @@ mod tests {
             assert!(text.contains(word), "{text}");
         }
         assert_eq!(Spec::new("db").validate(false), Ok(()));
-        assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(40));
+        assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(20));
     }
 
     #[test]

@@ -120,8 +120,8 @@ fn assert_defaults(name: &str, check: &Registration) {
     let spec = check.spec();
     assert_eq!(spec.name, name);
     assert_eq!(spec.impact, Impact::NonCritical);
-    assert_eq!(spec.interval, Duration::from_secs(10));
-    assert_eq!(spec.timeout, Duration::from_secs(10));
+    assert_eq!(spec.interval, Duration::from_secs(5));
+    assert_eq!(spec.timeout, Duration::from_secs(5));
     assert_eq!((spec.thresholds.down, spec.thresholds.up), (3, 2));
 }
 

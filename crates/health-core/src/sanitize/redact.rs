@@ -120,7 +120,7 @@ impl Redaction {
         let is_json = before.trim_end().ends_with('"')
             && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
         let scheme = truncate(value, 16).split_once(' ');
-        let has_scheme = scheme.is_some_and(|(word, _)| SCHEMES.contains(&fold(word).as_str()));
+        let has_scheme = scheme.is_some_and(|(word, _)| SCHEMES.contains(&&*word.to_lowercase()));
         let is_header = key.ends_with("Authorization")
             || has_scheme && (is_assignment || fold(key).ends_with("authorization"));
         let length = if is_header {

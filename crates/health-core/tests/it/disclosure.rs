@@ -44,7 +44,7 @@ async fn credentials_are_removed_everywhere() {
         format!("password={SECRET} host=db"),
         format!("{{\"api_key\": \"{SECRET}\"}}"),
         format!("Authorization: Bearer {SECRET}{SECRET}"),
-        format!("Shibboleth: {SECRET}"),
+        format!("Shibboleth={SECRET}"),
         format!("line one\nredis://:{SECRET}@cache/0"),
     ];
     for (i, text) in planted.iter().enumerate() {

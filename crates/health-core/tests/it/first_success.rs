@@ -5,7 +5,7 @@ use std::future::pending;
 use health_core::{CheckExt, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn};
 use tokio::time::sleep;
 
-use crate::support::{ManualCheck, Meter, metered, ms, secs, settle};
+use crate::support::{ManualCheck, Meter, metered, secs, settle};
 
 fn started() -> Health {
     let health = Health::new();
@@ -123,20 +123,25 @@ async fn a_check_that_has_never_passed_is_retried_with_backoff() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_the_defaults_a_check_that_hangs_fails_readiness_within_11_s() {
-    let (health, meter) = (started(), Meter::default());
-    let runs = meter.clone();
-    let check = metered("db", &meter, move || {
-        let hangs = runs.runs() > 1;
-        async move {
-            if hangs {
-                pending::<()>().await;
+async fn with_the_defaults_a_check_that_hangs_soon_fails_readiness() {
+    // The checks of databases wait for three failures.
+    for (failures, limit) in [(1, secs(11)), (3, secs(25))] {
+        let (health, meter) = (started(), Meter::default());
+        let runs = meter.clone();
+        let check = metered("db", &meter, move || {
+            let hangs = runs.runs() > 1;
+            async move {
+                if hangs {
+                    pending::<()>().await;
+                }
             }
-        }
-    });
-    health.register(check.critical()).unwrap();
-    sleep(ms(10)).await;
-    assert!(is_ready(&health));
-    sleep(secs(11)).await;
-    assert!(!is_ready(&health));
+        });
+        health
+            .register(check.critical().thresholds(failures, 1))
+            .unwrap();
+        settle().await;
+        assert!(is_ready(&health));
+        sleep(limit).await;
+        assert!(!is_ready(&health), "{failures} failures");
+    }
 }

@@ -54,7 +54,11 @@ async fn by_tag_and_by_list() {
     health
         .register(part("db-2", Status::Unhealthy).tag("db"))
         .unwrap();
-    assert_eq!(verdict(&health, "storage"), NodeStatus::Healthy, "pending");
+    assert_eq!(
+        verdict(&health, "storage"),
+        NodeStatus::Unhealthy,
+        "pending"
+    );
     settle().await;
     assert_eq!(verdict(&health, "storage"), NodeStatus::Unhealthy);
     health.disable("db-2").unwrap();
@@ -157,9 +161,11 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
     health.register(member()).unwrap();
     assert_eq!(
         verdict(&health, "storage"),
-        H,
+        NodeStatus::Unhealthy,
         "its first result is pending"
     );
+    settle().await;
+    assert_eq!(verdict(&health, "storage"), H);
     settle().await;
     assert_eq!(verdict(&health, "storage"), H);
     health.replace(member()).unwrap();

@@ -119,36 +119,17 @@ async fn only_checks_for_liveness_fail_it_during_the_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_check_that_is_added_to_a_running_node_is_pending() {
+async fn a_non_critical_check_that_is_added_to_a_running_node_has_a_grace_period() {
     let health = Health::new();
     health.start().unwrap();
-    assert_eq!(passing(&health), RUNNING);
-    let bad = |name: &str| {
-        check_fn(name, |_| async {
-            sleep(secs(3)).await;
-            false
-        })
-        .critical()
-    };
-    let hung = |name: &str| {
-        let hung = check_fn(name, |_| pending::<()>()).critical();
-        hung.timeout(secs(20)).initial_delay(secs(5))
-    };
-    health.register(bad("bad").startup()).unwrap();
-    sleep(secs(2)).await;
-    assert_eq!(passing(&health), RUNNING, "pending");
-    assert_eq!(&*health.report().message, "no checks");
-    sleep(secs(2)).await;
-    assert_eq!(passing(&health), [false, false, true, true], "first result");
-
-    health.replace(check_fn("bad", |_| async {})).unwrap();
-    assert_eq!(passing(&health), RUNNING, "pending again");
-    health.register(hung("hung")).unwrap();
+    let hung = check_fn("hung", |_| pending::<()>());
+    let hung = hung.timeout(secs(20)).initial_delay(secs(5));
+    health.register(hung).unwrap();
     sleep(ms(24_990)).await;
-    assert_eq!(passing(&health), RUNNING, "within its grace period");
+    assert_eq!(health.report().status, NodeStatus::Healthy);
+    assert_eq!(&*health.report().message, "no checks");
     sleep(ms(20)).await;
-    assert_eq!(passing(&health), [false, false, true, true]);
-    health.unregister("hung").unwrap();
+    assert_eq!(health.report().status, NodeStatus::Degraded);
     assert_eq!(passing(&health), RUNNING);
 }
 

@@ -18,7 +18,8 @@ async fn neither_a_budget_nor_an_exclusion_overrides_maintenance() {
 
     health.begin_maintenance("moving to postgres://app:hunter2@db");
     for probe in Probe::ALL {
-        assert_eq!(health.verdict(*probe).passing, *probe != Probe::Ready);
+        let passes = matches!(probe, Probe::Live | Probe::Startup);
+        assert_eq!(health.verdict(*probe).passing, passes, "{probe}");
     }
     assert_eq!(
         reason(),

@@ -91,7 +91,9 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
         sleep(secs(5)).await;
         Outcome::unhealthy("old").detail("old", 1)
     });
-    health.register(slow.interval(secs(10)).critical()).unwrap();
+    health
+        .register(slow.interval(secs(10)).timeout(secs(10)))
+        .unwrap();
     health.start().unwrap();
     sleep(secs(12)).await;
     assert_eq!(old.inside(), 1);
@@ -126,7 +128,11 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
     sleep(secs(20)).await;
     let ready = || health.verdict(Probe::Ready).passing;
     let mut events = health.subscribe();
-    let slow = || check_fn("db", |_| sleep(secs(5))).critical();
+    let slow = || {
+        check_fn("db", |_| sleep(secs(5)))
+            .timeout(secs(10))
+            .critical()
+    };
     health.replace(slow()).unwrap();
     let part = part().unwrap();
     sleep(secs(4)).await;
@@ -150,9 +156,10 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
             answers.push(passing);
         }
     }
-    assert_eq!(answers, [true]);
+    // The node is starting while it waits for the new check and reporter.
+    assert_eq!(answers, [false, true]);
     let lines = log.lines_with("probe=\"ready\"");
-    assert_eq!(lines.len(), 2, "{lines:?}");
+    assert_eq!(lines.len(), 3, "unhealthy, starting, healthy: {lines:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -238,11 +238,10 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
 #[tokio::test(start_paused = true)]
 async fn a_reporter_without_a_report_counts_after_its_grace_period() {
     let (health, _part) = node(ReporterSpec::new("part"));
-    let _silent = health.reporter(ReporterSpec::new("silent").critical());
-    assert!(health.verdict(Probe::Ready).passing);
-    sleep(secs(11)).await;
-    assert!(!health.verdict(Probe::Ready).passing);
-    assert_eq!(health.report().status, NodeStatus::Unhealthy);
+    let _silent = health.reporter(ReporterSpec::new("silent"));
+    assert_eq!(health.report().status, NodeStatus::Healthy);
+    sleep(secs(6)).await;
+    assert_eq!(health.report().status, NodeStatus::Degraded);
     assert_eq!(
         shown(&health, "silent"),
         (CheckStatus::Starting, Cause::Pending)

@@ -170,7 +170,9 @@ async fn a_check_that_is_disabled_and_enabled_during_a_run_runs_again_at_once() 
         sleep(secs(5)).await;
         true
     };
-    let slow = metered("slow", &meter, body).interval(secs(600));
+    let slow = metered("slow", &meter, body)
+        .interval(secs(600))
+        .timeout(secs(10));
     health.register(slow.critical()).unwrap();
     health.start().unwrap();
     health.run_now("slow").await.unwrap();

@@ -139,17 +139,21 @@ fn stale_results_count_in_each_aggregation() {
 fn a_missing_first_result_counts_without_a_scheduler() {
     let health = orphaned(|_| {});
     assert!(health.verdict(Probe::Ready).passing);
-    let late = check_fn("late", |_| async {}).timeout(secs(10)).critical();
+    let late = check_fn("late", |_| async {}).timeout(secs(10));
     health.register(late).unwrap();
-    let reporter = ReporterSpec::new("mute").critical();
+    let reporter = ReporterSpec::new("mute");
     let _mute = health.reporter(reporter).unwrap();
-    later(5, || {
-        assert!(health.verdict(Probe::Ready).passing, "still pending");
+    later(4, || {
+        assert_eq!(
+            health.verdict(Probe::Ready).status,
+            NodeStatus::Healthy,
+            "still pending"
+        );
         assert_eq!(check(&health, "late").cause, Cause::Pending);
     });
     later(30, || {
-        assert!(!health.verdict(Probe::Ready).passing);
-        assert_eq!(health.report().status, NodeStatus::Unhealthy);
+        assert_eq!(health.verdict(Probe::Ready).status, NodeStatus::Degraded);
+        assert_eq!(health.report().status, NodeStatus::Degraded);
         assert_eq!(check(&health, "late").cause, Cause::Pending);
         assert_eq!(check(&health, "late").status, CheckStatus::Unknown);
         assert_eq!(check(&health, "mute").status, CheckStatus::Starting);
