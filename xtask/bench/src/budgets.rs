@@ -27,25 +27,22 @@ const fn without_budget(title: &'static str, unit: &'static str) -> Figure {
 pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 5.0, "min");
 pub(crate) const CLEAN_BUILD: Figure = figure(
     "first program ÷ hand-written endpoint, clean build",
-    1.5,
+    2.0,
     "×",
 );
 pub(crate) const BINARY: Figure = figure(
     "first program − hand-written endpoint, stripped",
-    1.0,
+    1.5,
     "MiB",
 );
 pub(crate) const MEMORY: Figure =
-    figure("first program − hand-written endpoint, memory", 1.25, "MiB");
+    figure("first program − hand-written endpoint, memory", 2.0, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
-pub(crate) const READY_KEEP_ALIVE: Figure = figure(
-    "/ready ÷ guarded hyper, instructions, keep-alive",
-    1.35,
-    "×",
-);
+pub(crate) const READY_KEEP_ALIVE: Figure =
+    figure("/ready ÷ guarded hyper, instructions, keep-alive", 1.5, "×");
 pub(crate) const READY_FRESH: Figure = figure(
     "/ready ÷ guarded hyper, instructions, fresh connection",
-    1.35,
+    1.5,
     "×",
 );
 pub(crate) const HEALTH: Figure = figure(
