@@ -1,13 +1,12 @@
-//! Contributes the shutdown's phase, report, metrics and section to the node.
+//! Contributes the shutdown's phase, report and metrics to the node.
 
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use health_core::extension::{Extension, ExtensionState, Metric, Section};
+use health_core::extension::{Extension, ExtensionState, Metric};
 use health_core::model::Phase;
 
 use crate::report::{Reason, ShutdownReport};
-use crate::section;
 use crate::state::Inner;
 
 pub(crate) const NAME: &str = "shutdown";
@@ -68,10 +67,5 @@ impl Extension for ShutdownExtension {
             Metric::counter("health_shutdown_vetoes_total", "Vetoes of guards.")
                 .value(count(&shutdown.critical.vetoes)),
         ]
-    }
-
-    fn section(&self) -> Option<Section> {
-        let rows = section::rows(&self.report()?, self.0.upgrade()?.deadline);
-        Some(Section::new("Shutdown", rows))
     }
 }

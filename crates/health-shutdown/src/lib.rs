@@ -47,7 +47,7 @@
 //!
 //! # Metrics
 //!
-//! The node gets the extension `shutdown`, with the report as its JSON, a page section, and these metrics:
+//! The node gets the extension `shutdown`, with the report as its JSON, and these metrics:
 //!
 //! | metric | type | meaning |
 //! |---|---|---|
@@ -62,7 +62,6 @@
 //!
 //! - `actix`: `Shutdown::serve_actix`, for actix-web
 //! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
-//! - `process`: `Step::process`, which stops a child process
 //! - `systemd`: `ShutdownBuilder::systemd`
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -77,12 +76,9 @@ mod extension;
 mod log;
 mod output;
 mod plan;
-#[cfg(feature = "process")]
-mod process;
 mod progress;
 mod report;
 mod run;
-mod section;
 mod server;
 mod shutdown;
 mod state;
@@ -101,8 +97,6 @@ pub use config::ShutdownConfig;
 pub use error::Error;
 pub use health_core::integration::TaskOutput;
 pub use health_core::model::Phase;
-#[cfg(feature = "process")]
-pub use process::ChildProcess;
 pub use report::{
     EXIT_CRITICAL, EXIT_DEADLINE, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
 };

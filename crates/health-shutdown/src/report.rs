@@ -1,6 +1,5 @@
 //! The report of a shutdown: a table for people, and one line of JSON for machines.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::process::{ExitCode, Termination};
 use std::time::{Duration, SystemTime};
@@ -154,9 +153,6 @@ pub struct ShutdownReport {
     pub liveness_failures: Vec<String>,
     /// The steps, in the order in which they run.
     pub steps: Vec<StepReport>,
-    /// When each phase began, since the beginning of the shutdown.
-    #[serde(skip)]
-    pub(crate) phase_starts: BTreeMap<Phase, Duration>,
     /// Whether the plan has ended.
     #[serde(skip)]
     pub(crate) finished: bool,
@@ -224,7 +220,6 @@ impl ShutdownReport {
             still_running: Vec::new(),
             liveness_failures: Vec::new(),
             steps: Vec::new(),
-            phase_starts: BTreeMap::new(),
             finished: false,
             run_called: false,
         }

@@ -72,13 +72,7 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
         if phase_start >= deadline && !shutdown.plan().is_empty() {
             break;
         }
-        progress.update(|report, elapsed| {
-            report.phase = Some(phase);
-            report.phase_starts.insert(phase, elapsed);
-        });
-        shutdown
-            .log
-            .write(move || tracing::info!(%phase, "shutdown phase begins"));
+        progress.update(|report, _| report.phase = Some(phase));
         if phase == Phase::StopIntake {
             shutdown.close_intake();
         }

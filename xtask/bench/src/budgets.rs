@@ -53,11 +53,6 @@ pub(crate) const HEALTH: Figure = figure(
 pub(crate) const RENDER: Figure = without_budget("rendering after a change, per check", "ns");
 pub(crate) const CHECK_RUN: Figure = without_budget("running a trivial check", "ns");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
-pub(crate) const SHUTDOWN: Figure = figure(
-    "shutdown of 10,000 steps ÷ tokio-graceful-shutdown",
-    1.0,
-    "×",
-);
 
 pub(crate) const FLOOD_FAILURES: Figure =
     figure("flood of connections: good probes that failed", 0.0, "");

@@ -1,4 +1,4 @@
-//! Runs the programs that measure themselves: `core_costs`, `lag_costs` and `shutdown_costs`.
+//! Runs the programs that measure themselves: `core_costs` and `lag_costs`.
 
 use std::path::Path;
 use std::process::Command;

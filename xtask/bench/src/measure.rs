@@ -16,7 +16,6 @@ mod metrics;
 mod overload;
 mod ready;
 mod render;
-mod shutdown;
 mod sigterm;
 mod throttle;
 mod traffic;
@@ -57,7 +56,6 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("budgets", "render", render::run, "CPU time to render a report after a change"),
     measurement("budgets", "check_run", check_run::run, "CPU time to run a trivial check"),
     measurement("budgets", "metrics", metrics::run, "CPU time of /metrics with 1,000 checks"),
-    measurement("budgets", "shutdown", shutdown::run, "duration of a shutdown with 10,000 steps"),
     measurement("reliability", "flood", flood::run, "probes during a flood of connections (40 s)"),
     measurement("reliability", "sigterm", sigterm::run, "time from SIGTERM until readiness fails"),
     measurement("reliability", "deadline", deadline::run, "shutdown deadline with a blocked runtime (25 s)"),

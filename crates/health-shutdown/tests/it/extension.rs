@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use health_core::ReporterSpec;
 use health_core::extension::Extension;
 use health_core::integration::{
-    extension_json, extension_metrics, extension_sections, extension_state,
+    extension_json, extension_metrics, extension_state,
 };
 use health_shutdown::Phase;
 
@@ -26,7 +26,6 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
     assert_eq!(metric("health_shutdown_steps_left"), [0.0]);
     assert_eq!(metric("health_shutdown_vetoes_total"), [0.0]);
     assert_eq!(extension_json(&health, "shutdown"), None);
-    assert!(extension_sections(&health).is_empty());
 
     shutdown.request("a test");
     let during = async {
@@ -38,8 +37,6 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
         let json = extension_json(&health, "shutdown").unwrap();
         assert_eq!(json["phase"], "flush");
         assert_eq!(json["steps"][0]["name"], "queue");
-        let rows = &extension_sections(&health)["shutdown"].rows;
-        assert!(rows.iter().any(|row| row.name == "queue"));
     };
     let _ = tokio::join!(shutdown.run(), during);
 }

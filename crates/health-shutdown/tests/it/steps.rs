@@ -1,4 +1,4 @@
-//! The kinds of steps: closures, tasks, threads, child processes.
+//! The kinds of steps: closures, tasks and threads.
 
 use std::time::Duration;
 
@@ -131,76 +131,4 @@ async fn a_thread_may_block() {
     let step = Step::thread("hangs", move |_| assert!(never.recv().is_ok()));
     let report = run(step.deadline(millis(50))).await;
     assert_eq!(report.result, Some(StepResult::Aborted));
-}
-
-#[cfg(all(target_os = "linux", feature = "process"))]
-mod processes {
-    use std::process::Stdio;
-
-    use health_shutdown::ChildProcess;
-    use health_testkit::harness::eventually;
-    use tokio::io::AsyncReadExt;
-    use tokio::process::Command;
-
-    use super::*;
-
-    /// Starts a shell script that prints its process id. If nested, another shell is its parent, which ends
-    /// at once when it gets a SIGTERM.
-    async fn start(script: &str, is_nested: bool) -> (ChildProcess, u32) {
-        let mut command = Command::new("sh");
-        if is_nested {
-            let parent = "sh -c \"$0\" & wait";
-            command.args(["-c", parent, script]);
-        } else {
-            command.args(["-c", script]);
-        }
-        command.stdout(Stdio::piped());
-        let mut child = ChildProcess::spawn(command).unwrap();
-        let stdout = child.stdout.as_mut().unwrap();
-        let mut line = String::new();
-        while !line.ends_with('\n') {
-            line.push(stdout.read_u8().await.unwrap().into());
-        }
-        (child, line.trim().parse().unwrap())
-    }
-
-    async fn until_gone(pid: u32) {
-        // A process that has ended stays a zombie until its parent waits for it.
-        let runs = |stat: &String| !stat.rsplit(')').next().unwrap().starts_with(" Z");
-        eventually("the process to end", || {
-            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"));
-            stat.ok().filter(runs)
-        })
-        .await;
-    }
-
-    #[tokio::test]
-    async fn a_process_is_asked_to_end_and_killed_at_the_deadline() {
-        for (on_sigterm, is_nested, deadline, expected) in [
-            ("trap - TERM", false, 24_000, StepResult::Done),
-            ("trap 'exit 0' TERM", false, 24_000, StepResult::Done),
-            ("trap 'exit 3' TERM", false, 24_000, StepResult::Failed),
-            ("trap '' TERM", false, 200, StepResult::Failed),
-            ("trap 'exit 0' TERM", true, 24_000, StepResult::Done),
-            ("trap '' TERM", true, 200, StepResult::Failed),
-        ] {
-            let script = format!("{on_sigterm}; echo $$; while :; do sleep 0.01; done");
-            let (child, pid) = start(&script, is_nested).await;
-            let report = run(Step::process("child", child).deadline(millis(deadline))).await;
-            assert_eq!(report.result, Some(expected), "{script}: {report:?}");
-            until_gone(pid).await;
-        }
-    }
-
-    #[tokio::test]
-    async fn a_process_does_not_outlive_its_step() {
-        let (child, pid) = start("echo $$; exec sleep 1000", true).await;
-        drop(Step::process("child", child));
-        until_gone(pid).await;
-
-        let (child, pid) = start("echo $$", false).await;
-        until_gone(pid).await;
-        let report = run(Step::process("child", child)).await;
-        assert_eq!(report.result, Some(StepResult::Done));
-    }
 }
