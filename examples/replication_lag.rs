@@ -7,9 +7,9 @@
 use std::error::Error;
 use std::time::Duration;
 
-use health_core::Health;
+use health_core::{BoxError, Health};
 use health_http::HealthServer;
-use health_lag::{Follower, LagMonitor, Sample, SampleError};
+use health_lag::{Follower, LagMonitor, Sample};
 use health_shutdown::{Shutdown, ShutdownReport, Worker};
 
 #[tokio::main]
@@ -25,7 +25,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .build()?;
     let standby = lag.follower("standby")?;
     standby.push(Sample::new(0, 0))?;
-    health.start()?;
 
     let shutdown = Shutdown::new(&health)?;
     shutdown.spawn_worker("replication", Duration::from_secs(10), |worker| {
@@ -37,7 +36,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 }
 
 /// The leader writes 100 entries per second. The follower applies 40 at first, and 300 later.
-async fn replicate(mut worker: Worker, standby: Follower) -> Result<(), SampleError> {
+async fn replicate(mut worker: Worker, standby: Follower) -> Result<(), BoxError> {
     let (mut written, mut applied) = (0, 0);
     let pause = Duration::from_secs(1);
     while worker.idle(tokio::time::sleep(pause)).await.is_some() {

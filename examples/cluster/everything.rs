@@ -30,12 +30,14 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let health = Health::new();
     let store = PostgresStore::connect(&url)?;
     let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
-    cluster.while_leader(|epoch| async move { tracing::info!("leading in epoch {epoch}") });
+    cluster.while_leader(|epoch| async move {
+        tracing::info!("leading in epoch {epoch}");
+        Ok(())
+    });
 
     // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
     let database = PostgresCheck::connect(&url)?.interval(secs(2));
     health.register(database.critical().within(cluster.budget(0.3)))?;
-    health.start()?;
 
     let shutdown = Shutdown::builder(&health)
         .on_critical_failure(CriticalPolicy::after(secs(20)))

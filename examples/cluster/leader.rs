@@ -15,7 +15,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     // The default is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();
-    health.start()?;
     let shutdown = Shutdown::new(&health)?;
 
     // Replicas on several machines use `PostgresStore` or `EtcdStore`.

@@ -160,7 +160,6 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         tracing::info!("the admin service listens on {}", admin.local_addr());
         admin.detach();
     }
-    health.start()?;
     // The work stops before another replica leads.
     cluster.while_leader(|epoch| async move {
         loop {

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use health_core::BoxError;
 use health_core::Health;
-use health_core::integration::TaskOutput;
 use health_core::model::Budget;
 use tokio::sync::{broadcast, watch};
 
@@ -30,7 +30,10 @@ const MAX_FIGURES: usize = 8;
 /// # use health_cluster::{Cluster, MemoryStore};
 /// # async fn example(health: health_core::Health, store: MemoryStore) -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = Cluster::join(&health, store).await?;
-/// cluster.while_leader(|epoch| async move { println!("leading in epoch {epoch}") });
+/// cluster.while_leader(|epoch| async move {
+///     println!("leading in epoch {epoch}");
+///     Ok(())
+/// });
 /// health.start()?;
 /// # Ok(()) }
 /// ```
@@ -47,6 +50,7 @@ impl Cluster {
     ///
     /// The future is dropped at an await before the lease ends, so it must not block its thread. If it returns
     /// an error or panics, another member takes over after about a lease. If it succeeds, the member keeps leading.
+    /// `?` works with any error.
     ///
     /// # Examples
     ///
@@ -62,7 +66,7 @@ impl Cluster {
     /// ```
     pub fn while_leader<W>(&self, work: impl FnMut(u64) -> W + Send + 'static)
     where
-        W: Future<Output: TaskOutput> + Send + 'static,
+        W: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         self.health.spawn(self.lead(work));
     }
@@ -71,7 +75,7 @@ impl Cluster {
     pub(crate) fn lead<F, W>(&self, work: F) -> impl Future<Output = ()> + Send + use<F, W>
     where
         F: FnMut(u64) -> W + Send + 'static,
-        W: Future<Output: TaskOutput> + Send + 'static,
+        W: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         let shared = Arc::clone(&self.shared);
         self.leadership

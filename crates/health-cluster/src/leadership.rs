@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
+use health_core::BoxError;
 use health_core::integration::{TaskOutput, catch_panic, error_chain};
 use tokio::sync::{RwLock, watch};
 use tokio::time::{sleep, timeout};
@@ -101,7 +102,7 @@ impl TermPublisher {
                     prepare.await.into_result()?;
                     sender.send_replace(Some(epoch));
                     let _end = TermGuard(sender);
-                    pending::<Result<(), Box<dyn std::error::Error + Send + Sync>>>().await
+                    pending::<Result<(), BoxError>>().await
                 }
             },
             notify,
@@ -154,17 +155,12 @@ impl Leadership {
     /// Runs `work` once in each term, and drops it before the term ends.
     pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, notify: impl Fn(JobEvent))
     where
-        W: Future<Output: TaskOutput>,
+        W: Future<Output = Result<(), BoxError>>,
     {
         while let Some(epoch) = self.next_term().await {
             let working = self.lease.working.read().await;
             let ended = self.clone().ended(epoch);
-            let work = async {
-                work(epoch)
-                    .await
-                    .into_result()
-                    .map_err(|error| error_chain(&*error))
-            };
+            let work = async { work(epoch).await.map_err(|error| error_chain(&*error)) };
             // Within `catch_panic`, as dropping the work may panic too.
             let result = catch_panic(|| async {
                 tokio::select! {
@@ -273,7 +269,7 @@ mod tests {
         let begun = AtomicU64::new(0);
         let work = |epoch| {
             begun.store(epoch, Ordering::Relaxed);
-            pending::<()>()
+            pending()
         };
         let stepping_down = terms.leadership.lease.working.write().await;
         let run = timeout(Duration::from_secs(1), terms.leadership().run(work, drop));

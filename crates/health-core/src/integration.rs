@@ -11,6 +11,7 @@ mod task;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::engine::effect::LogLine;
 use crate::health::Health;
 use crate::model::readiness::KeptReady;
 use crate::model::state::CheckState;
@@ -36,11 +37,13 @@ pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 
 /// Like [`Health::begin_shutdown_within`], but returns the log lines instead of writing them. For a caller that
-/// must not wait for a blocked log.
+/// must not wait for a blocked log. The caller knows the reason, so it logs that the node is stopping.
 pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> PendingLogs {
-    health.shared().update_deferring_logs(|engine, now| {
+    let PendingLogs(mut lines) = health.shared().update_deferring_logs(|engine, now| {
         engine.begin_shutdown(now.mono.after(deadline), now);
-    })
+    });
+    lines.retain(|line| !matches!(line, LogLine::Lifecycle { .. }));
+    PendingLogs(lines)
 }
 
 /// Keeps the node ready while the critical check `name` fails. `reason` is shown with the check; `None` lets the

@@ -1,7 +1,7 @@
 //! Writes the log lines that the engine decides on.
 
 use crate::engine::effect::LogLine;
-use crate::model::status::{CheckStatus, NodeStatus};
+use crate::model::status::{CheckStatus, Lifecycle, NodeStatus};
 
 /// Log lines that are not written yet, for a caller that must not wait for a log that blocks.
 #[derive(Debug)]
@@ -76,6 +76,10 @@ fn write(line: &LogLine) {
                         "probe changed"
                     );
                 }
+                // The line of the lifecycle covers all probes.
+                NodeStatus::Stopping => {
+                    tracing::debug!(probe, from, to = to.as_str(), "probe changed");
+                }
                 _ => {
                     tracing::info!(
                         probe,
@@ -88,6 +92,10 @@ fn write(line: &LogLine) {
                 }
             }
         }
+        LogLine::Lifecycle {
+            to: Lifecycle::Stopped,
+            ..
+        } => tracing::debug!("node stopped"),
         LogLine::Lifecycle { from, to } => {
             tracing::info!(from = from.as_str(), to = to.as_str(), "node lifecycle");
         }

@@ -130,7 +130,7 @@ const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
 /// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 /// # use health_cluster::Cluster;
 /// # use health_postgres::{PostgresCheck, PostgresStore};
-/// # async fn run_scheduler(_epoch: u64) {}
+/// # async fn run_scheduler(_epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
 /// cluster.while_leader(|epoch| run_scheduler(epoch));
 /// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;

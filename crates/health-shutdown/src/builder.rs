@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use health_core::Health;
+use health_core::integration::watch_runtime;
 use health_core::model::Phase;
+use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, SetOnce};
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +19,8 @@ use crate::error::Error;
 use crate::extension::{self, ShutdownExtension};
 use crate::log::BackgroundLog;
 use crate::output::Output;
+use crate::ownership::Ownership;
+use crate::plan::reserve;
 use crate::shutdown::Shutdown;
 use crate::state::{CriticalCounters, Inner};
 #[cfg(all(feature = "systemd", unix))]
@@ -36,24 +40,20 @@ const MAX_DEADLINE: Duration = Duration::from_secs(24 * 365 * 3600);
 ///
 /// # Examples
 ///
-/// A test that shuts down a service within its own process turns off the signals and the watchdog:
-///
 /// ```
-/// # use health_core::Health;
+/// # use std::time::Duration;
 /// # use health_shutdown::Shutdown;
-/// # let health = Health::new();
-/// let shutdown = Shutdown::builder(&health).signals(None).watchdog(false).install()?;
+/// # let health = health_core::Health::new();
+/// let shutdown = Shutdown::builder(&health).deadline(Duration::from_secs(8)).install()?;
 /// # Ok::<(), health_shutdown::Error>(())
 /// ```
 #[derive(Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "each is an option")]
 #[must_use = "call `install`"]
 pub struct ShutdownBuilder {
     health: Health,
     deadline: Duration,
     drain_delay: Option<Duration>,
     signals: Option<Signals>,
-    watchdog: bool,
     on_panic: bool,
     policy: Option<CriticalPolicy>,
     phase_deadlines: BTreeMap<Phase, Duration>,
@@ -83,7 +83,6 @@ impl Shutdown {
             deadline: DEFAULT_DEADLINE,
             drain_delay: None,
             signals: Some(Signals::default()),
-            watchdog: true,
             on_panic: false,
             policy: None,
             phase_deadlines: BTreeMap::new(),
@@ -108,7 +107,8 @@ impl ShutdownBuilder {
     }
 
     /// How long the service still serves everything after readiness has failed; by default 5 s, or a
-    /// fifth of a deadline below 25 s. There is none after Ctrl-C at a terminal.
+    /// fifth of a deadline below 25 s. There is none after SIGINT, or while a
+    /// [startup task](Shutdown::spawn_startup) has kept the node from ever being ready.
     ///
     /// Load balancers must notice within this time that readiness fails. So it must be at least the
     /// interval of their probes times their failure threshold (`periodSeconds` × `failureThreshold` of
@@ -118,26 +118,18 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Configures the handling of signals. With `None` no signal handlers are installed.
+    /// Configures the handling of signals. `None` is for a program that handles signals itself, and calls
+    /// [`Shutdown::request`].
     pub fn signals(mut self, signals: impl Into<Option<Signals>>) -> Self {
         self.signals = signals.into();
-        self
-    }
-
-    /// Whether a thread ends the process at the deadline with exit code 124, even if every runtime is
-    /// blocked; on by default.
-    ///
-    /// The deadline also applies to what follows after [`Shutdown::run`], such as destructors. The exit code is then
-    /// that of the report.
-    pub fn watchdog(mut self, watchdog: bool) -> Self {
-        self.watchdog = watchdog;
         self
     }
 
     /// Begins a shutdown when a task or thread of the service panics. Panics in checks, observers, guards and
     /// steps do not count. The exit code is 71; the panic of a worker gives 70, with or without this option.
     ///
-    /// This installs a panic hook, which also calls the previous one.
+    /// This installs a panic hook, which also calls the previous one. A shutdown that is neither installed nor run on
+    /// the main thread, as in a test, counts only the panics of its own runtime and of unnamed threads.
     pub fn on_panic(mut self) -> Self {
         self.on_panic = true;
         self
@@ -156,7 +148,8 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Whether the final report is printed, as a table to stderr and as a line of JSON to stdout; on by default.
+    /// Whether a shutdown that is not clean prints its report to stderr; on by default. A forced exit always
+    /// explains itself there.
     pub fn print_report(mut self, print: bool) -> Self {
         self.print_report = print;
         self
@@ -182,15 +175,15 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Installs the signal handlers and the watchdog, and attaches the metrics and the page section to the node.
+    /// Installs the signal handlers and the watchdog, and attaches the metrics to the node.
     ///
     /// Call it before slow initialisation, so that a signal during it is not lost.
     ///
     /// # Errors
     ///
-    /// The drain delay or the deadline of a phase does not fit into the deadline, a deadline is zero, the node has a
-    /// shutdown already, a configured policy has no `after`, or the system refuses a thread, a signal handler or the
-    /// socket for systemd.
+    /// The drain delay takes four fifths of the deadline or more, the deadline of a phase is zero or exceeds it, the
+    /// node has a shutdown already, a configured policy has no `after`, or the system refuses a thread, a signal
+    /// handler or the socket for systemd.
     #[cfg_attr(
         not(feature = "deserialize"),
         expect(unused_mut, reason = "no configuration")
@@ -204,7 +197,7 @@ impl ShutdownBuilder {
         let drain_delay = self
             .drain_delay
             .unwrap_or(DEFAULT_DRAIN_DELAY.min(deadline / 5));
-        if drain_delay >= deadline {
+        if drain_delay >= deadline.saturating_sub(reserve(deadline)) {
             return Err(Error::NoTime {
                 drain_delay,
                 deadline,
@@ -223,15 +216,19 @@ impl ShutdownBuilder {
         let path = self.termination_log;
         let output = Arc::new(Output {
             prints: self.print_report,
-            termination_log: path.exists().then(|| Mutex::new(path)),
+            termination_log: path.exists().then(|| Arc::new(Mutex::new(path))),
         });
-        let runtime = self
-            .policy
-            .as_ref()
-            .and(tokio::runtime::Handle::try_current().ok());
-        let watchdog = self
-            .watchdog
-            .then(|| Watchdog::start(Arc::clone(&output), runtime));
+        if let (Some(_), Ok(runtime)) = (&self.policy, Handle::try_current()) {
+            // One task that blocks its thread can stop all timers of an idle runtime, and with them the policy.
+            watch_runtime(&self.health, runtime).map_err(Error::Watchdog)?;
+        }
+        let (ownership, workers) = (Arc::<Ownership>::default(), Arc::default());
+        ownership.record_caller();
+        let watchdog = Watchdog::start(
+            Arc::clone(&ownership),
+            Arc::clone(&workers),
+            Arc::clone(&output),
+        );
         #[cfg(all(feature = "systemd", unix))]
         let systemd = self.systemd.then(SystemdNotifier::from_env).transpose();
         let inner = Arc::new(Inner {
@@ -243,29 +240,33 @@ impl ShutdownBuilder {
             plan: Mutex::default(),
             triggered: AtomicBool::new(false),
             begun: SetOnce::new(),
+            announced: CancellationToken::new().drop_guard(),
+            startup: Mutex::default(),
             intake_closed: CancellationToken::new(),
             run_called: Once::new(),
             ended: OnceCell::new(),
-            workers: Arc::default(),
+            workers,
             critical: CriticalCounters::default(),
             log: BackgroundLog::default(),
             output,
-            watchdog: watchdog.transpose().map_err(Error::Watchdog)?,
+            watchdog: watchdog.map_err(Error::Watchdog)?,
             #[cfg(all(feature = "systemd", unix))]
             systemd: systemd.map_err(Error::Systemd)?.flatten(),
+            _handle: ownership.handles.token(),
+            ownership,
         });
         let handle = || Arc::downgrade(&inner);
         inner
             .health
             .attach(extension::NAME, ShutdownExtension(handle()))?;
         if let Some(signals) = self.signals
-            && let Err(error) = signals::listen(signals, handle())
+            && let Err(error) = signals::listen(signals, &inner)
         {
             inner.health.detach(extension::NAME);
             return Err(Error::Signals(error));
         }
         if self.on_panic {
-            panics::install_hook(handle());
+            panics::install_hook(&inner);
         }
         if let Some(policy) = self.policy {
             inner.health.spawn(critical::watch(handle(), policy));

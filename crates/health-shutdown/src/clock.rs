@@ -12,3 +12,8 @@ pub(crate) fn instant() -> Instant {
 pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }
+
+/// The monotonic clock, which a runtime cannot pause.
+pub(crate) fn real_instant() -> Instant {
+    Instant::now()
+}

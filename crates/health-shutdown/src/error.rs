@@ -9,9 +9,9 @@ use health_core::model::Phase;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The drain delay is not shorter than the deadline.
+    /// The drain delay takes four fifths of the deadline or more. The last fifth is reserved for later steps.
     #[error(
-        "the drain delay of {drain_delay:?} leaves nothing of the deadline of {deadline:?}; \
+        "the drain delay of {drain_delay:?} leaves nothing of the deadline of {deadline:?} for requests; \
          shorten the delay or extend the deadline"
     )]
     NoTime {
@@ -51,7 +51,7 @@ pub enum Error {
     /// The timeout of this worker is zero.
     #[error("the timeout of worker `{0}` is zero; allow the time that its longest job takes")]
     ZeroTimeout(String),
-    /// The node refused the shutdown manager or a worker's name, or there is no tokio runtime.
+    /// The node refused the shutdown manager or the name of a task, or there is no tokio runtime.
     #[error(transparent)]
     Health(#[from] health_core::Error),
     /// The signal handlers were not installed.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use health_core::extension::{Extension, ExtensionState, Metric};
 use health_core::model::Phase;
 
-use crate::report::{Reason, ShutdownReport};
+use crate::report::ShutdownReport;
 use crate::state::Inner;
 
 pub(crate) const NAME: &str = "shutdown";
@@ -24,8 +24,7 @@ impl Extension for ShutdownExtension {
         if let Some(report) = self.report() {
             state.shutdown_phase = report.phase;
             // Kubernetes responds to failed liveness with the same signal as in a deployment.
-            state.has_failed = !matches!(report.reason, Reason::Signal(_) | Reason::Requested(_))
-                || !report.liveness_failures.is_empty();
+            state.has_failed = report.reason.is_failure() || !report.liveness_failures.is_empty();
         }
     }
 

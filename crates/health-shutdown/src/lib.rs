@@ -13,15 +13,14 @@
 //!     let shutdown = Shutdown::new(&health)?;
 //!     let app = Router::new().route("/", get(|| async { "hello" }));
 //!     let listener = TcpListener::bind("127.0.0.1:8080").await?;
-//!     health.start()?;
 //!     Ok(shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await)
 //! }
 //! ```
 //!
-//! On SIGTERM readiness fails at once. The server keeps running for the [drain delay](ShutdownBuilder::drain_delay),
-//! 5 s, so that load balancers notice. Then `stop` completes, and the server finishes its requests. If all this
-//! takes longer than the [deadline](ShutdownBuilder::deadline), 25 s, a watchdog ends the process with exit code
-//! 124, even if every thread of the runtime is blocked.
+//! [`serve`](Shutdown::serve) starts the node. On SIGTERM readiness fails at once. The server keeps running for the
+//! [drain delay](ShutdownBuilder::drain_delay), 5 s, so that load balancers notice. Then `stop` completes, and the
+//! server finishes its requests. If all this takes longer than the [deadline](ShutdownBuilder::deadline), 25 s, a
+//! watchdog ends the process with exit code 124, even if every thread of the runtime is blocked.
 //!
 //! # Steps
 //!
@@ -32,18 +31,23 @@
 //! # Triggers
 //!
 //! A shutdown begins with a [signal](Signals), a [request](Shutdown::request), a failed
-//! [worker](Shutdown::spawn_worker), and optionally with a [panic](ShutdownBuilder::on_panic) or a
-//! [critical check](CriticalPolicy) that keeps failing.
+//! [worker](Shutdown::spawn_worker) or [startup task](Shutdown::spawn_startup), and optionally with a
+//! [panic](ShutdownBuilder::on_panic) or a [critical check](CriticalPolicy) that keeps failing.
 //!
 //! # Exit codes
 //!
 //! | code | meaning |
 //! |---|---|
 //! | 0 | every step succeeded |
-//! | 70 | a failed worker or critical check began the shutdown |
+//! | 70 | a failed start, worker or critical check began the shutdown |
 //! | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
-//! | 124 | the deadline passed |
+//! | 124 | the deadline passed, also while the process exited after a clean shutdown |
 //! | 130, 131 | a SIGINT (Ctrl-C) or SIGQUIT during the shutdown ended the process |
+//!
+//! # Tests
+//!
+//! A test starts and stops a service exactly as `main` does, with [`Shutdown::request`] in place of the signal. The
+//! watchdog spares the test binary: see [`Shutdown`].
 //!
 //! # Metrics
 //!
@@ -75,12 +79,14 @@ mod error;
 mod extension;
 mod log;
 mod output;
+mod ownership;
 mod plan;
 mod progress;
 mod report;
 mod run;
 mod server;
 mod shutdown;
+mod startup;
 mod state;
 mod step;
 #[cfg(all(feature = "systemd", unix))]
@@ -102,7 +108,7 @@ pub use report::{
 };
 pub use server::StopSignal;
 pub use shutdown::Shutdown;
-pub use step::{Step, StepContext, StepOutput};
+pub use step::{Step, StepContext};
 pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;
 pub use worker::Worker;

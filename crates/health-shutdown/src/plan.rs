@@ -14,8 +14,6 @@ use crate::step::Step;
 const DEFAULT_STEP_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a step may keep running after its deadline before it is aborted.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
-/// The most time that draining leaves to later steps.
-const MAX_RESERVE: Duration = Duration::from_secs(5);
 
 /// The steps that have not run yet.
 #[derive(Debug, Default)]
@@ -62,12 +60,18 @@ impl Plan {
     }
 }
 
+/// The time that the drain leaves to later steps.
+pub(crate) fn reserve(deadline: Duration) -> Duration {
+    deadline / 5
+}
+
 /// The time that is available to steps that start now.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeLeft {
-    /// The deadline of the whole shutdown.
-    pub(crate) deadline: Duration,
-    /// What is left of that deadline.
+    pub(crate) phase: Phase,
+    /// See [`reserve`].
+    pub(crate) reserve: Duration,
+    /// What is left of the deadline of the whole shutdown.
     pub(crate) overall: Duration,
     /// What is left of the phase's deadline, if it has one.
     pub(crate) in_phase: Option<Duration>,
@@ -84,15 +88,23 @@ pub(crate) struct StepLimits {
 }
 
 impl TimeLeft {
-    /// The limits of a step with the deadline `own`. A step that `drains` work may wait that long for it, but leaves
-    /// a reserve to later steps.
-    pub(crate) fn limits(self, own: Option<Duration>, drains: Option<Duration>) -> StepLimits {
-        let reserve = if own.is_none() && drains.is_some() && self.has_later_steps {
-            MAX_RESERVE.min(self.deadline / 10).min(self.overall / 2)
-        } else {
-            Duration::ZERO
+    /// What is left of the whole shutdown, without the time that later steps keep.
+    pub(crate) fn usable(self) -> Duration {
+        let reserve = match self.phase {
+            _ if !self.has_later_steps => Duration::ZERO,
+            // The servers need time too.
+            Phase::Announce | Phase::DrainDelay | Phase::StopIntake => self.reserve * 3 / 2,
+            Phase::DrainInFlight => self.reserve,
+            // After a long drain, the workers share the reserve with the steps that flush their work.
+            Phase::StopServices => self.reserve.min(self.overall / 3),
+            _ => Duration::ZERO,
         };
-        let overall = self.overall.saturating_sub(reserve);
+        self.overall.saturating_sub(reserve)
+    }
+
+    /// The limits of a step with the deadline `own`. A step that `drains` work may wait that long for it.
+    pub(crate) fn limits(self, own: Option<Duration>, drains: Option<Duration>) -> StepLimits {
+        let overall = self.usable();
         let left = self.in_phase.map_or(overall, |left| left.min(overall));
         // A short phase has a short grace period, so that most of its time is left for its steps.
         let grace_period = GRACE_PERIOD.min(left / 10);
@@ -114,26 +126,32 @@ mod tests {
 
     #[test]
     fn the_limits_of_a_step() {
+        use Phase::{Announce, DrainInFlight, Flush, StopServices};
         let all = Some(u64::MAX);
         #[rustfmt::skip]
         let cases = [
             // Milliseconds.
-            (None, None, 25_000, None, true, (5_000, 5_500, false)),
-            (Some(3_000), None, 25_000, None, true, (3_000, 3_500, false)),
-            (Some(25_000), all, 25_000, None, true, (24_500, 25_000, true)),
-            (Some(3_000), None, 25_000, Some(2_000), true, (1_800, 2_000, false)),
-            (None, None, 25_000, Some(9_000), true, (8_500, 9_000, false)),
-            (None, None, 100, None, true, (90, 100, true)),
-            (None, None, 0, None, true, (0, 0, true)),
-            (None, all, 20_000, None, false, (19_500, 20_000, true)),
-            (None, all, 20_000, None, true, (17_000, 17_500, true)),
-            (None, all, 2_000, None, true, (900, 1_000, true)),
-            (None, Some(8_000), 20_000, None, true, (8_000, 8_500, false)),
+            (Flush, None, None, 25_000, None, true, (5_000, 5_500, false)),
+            (Flush, Some(3_000), None, 25_000, None, true, (3_000, 3_500, false)),
+            (Flush, Some(25_000), None, 25_000, None, true, (24_500, 25_000, true)),
+            (Flush, Some(3_000), None, 25_000, Some(2_000), true, (1_800, 2_000, false)),
+            (Flush, None, None, 25_000, Some(9_000), true, (8_500, 9_000, false)),
+            (Flush, None, None, 100, None, true, (90, 100, true)),
+            (Flush, None, None, 0, None, true, (0, 0, true)),
+            (Announce, Some(25_000), None, 25_000, None, true, (17_000, 17_500, true)),
+            (DrainInFlight, None, all, 20_000, None, false, (19_500, 20_000, true)),
+            (DrainInFlight, None, all, 20_000, None, true, (14_500, 15_000, true)),
+            (DrainInFlight, Some(25_000), all, 20_000, None, true, (14_500, 15_000, true)),
+            (DrainInFlight, None, all, 20_000, Some(25_000), true, (14_500, 15_000, true)),
+            (StopServices, None, Some(8_000), 20_000, None, true, (8_000, 8_500, false)),
+            (StopServices, None, Some(60_000), 20_000, None, true, (14_500, 15_000, true)),
+            (StopServices, None, Some(60_000), 4_500, None, true, (2_700, 3_000, true)),
         ];
         let ms = Duration::from_millis;
-        for (own, drains, overall, in_phase, has_later_steps, expected) in cases {
+        for (phase, own, drains, overall, in_phase, has_later_steps, expected) in cases {
             let left = TimeLeft {
-                deadline: ms(25_000),
+                phase,
+                reserve: reserve(ms(25_000)),
                 overall: ms(overall),
                 in_phase: in_phase.map(ms),
                 has_later_steps,

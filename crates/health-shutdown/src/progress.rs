@@ -1,7 +1,7 @@
-//! The state of a shutdown that has begun. The running plan updates it; the report, the metrics, the page,
+//! The state of a shutdown that has begun. The running plan updates it; the report, the metrics,
 //! systemd and the watchdog read it.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use health_core::integration::Redaction;
@@ -16,30 +16,27 @@ pub(crate) type StepId = usize;
 pub(crate) struct ShutdownProgress {
     pub(crate) began: Instant,
     pub(crate) reason: Reason,
+    pub(crate) drain_delay: Duration,
     report: Mutex<ShutdownReport>,
     redaction: Redaction,
-    writer: OnceLock<ReportWriter>,
-}
-
-/// The final report is written once: by
-/// [`Shutdown::run`](crate::Shutdown::run), or by the watchdog at the deadline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReportWriter {
-    Service,
-    Watchdog,
 }
 
 impl ShutdownProgress {
-    pub(crate) fn new(reason: Reason, steps: Vec<StepReport>, redaction: Redaction) -> Self {
+    pub(crate) fn new(
+        reason: Reason,
+        drain_delay: Duration,
+        steps: Vec<StepReport>,
+        redaction: Redaction,
+    ) -> Self {
         Self {
             began: clock::instant(),
             reason: reason.clone(),
+            drain_delay,
             report: Mutex::new(ShutdownReport {
                 steps,
                 ..ShutdownReport::new(reason, clock::wall())
             }),
             redaction,
-            writer: OnceLock::new(),
         }
     }
 
@@ -60,6 +57,13 @@ impl ShutdownProgress {
         self.lock().as_of(self.elapsed())
     }
 
+    /// The name and the time of the slowest step that has ended.
+    pub(crate) fn slowest_step(&self) -> Option<(String, Duration)> {
+        let report = self.lock();
+        let step = report.steps.iter().max_by_key(|step| step.elapsed)?;
+        Some((step.name.clone(), step.elapsed?))
+    }
+
     /// Changes the report. The closure also gets the time since the beginning.
     pub(crate) fn update(&self, change: impl FnOnce(&mut ShutdownReport, Duration)) {
         change(&mut self.lock(), self.elapsed());
@@ -69,10 +73,5 @@ impl ShutdownProgress {
         if let Some(step) = self.lock().steps.get_mut(step) {
             change(step, self.elapsed());
         }
-    }
-
-    /// Whether `writer` writes the final report. The first caller does.
-    pub(crate) fn claim_report(&self, writer: ReportWriter) -> bool {
-        *self.writer.get_or_init(|| writer) == writer
     }
 }

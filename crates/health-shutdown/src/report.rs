@@ -1,4 +1,4 @@
-//! The report of a shutdown: a table for people, and one line of JSON for machines.
+//! The report of a shutdown, and its exit code.
 
 use std::fmt;
 use std::process::{ExitCode, Termination};
@@ -8,8 +8,11 @@ use health_core::Health;
 use health_core::model::Phase;
 use serde::{Serialize, Serializer};
 use tokio::task::AbortHandle;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// The exit code after a failed worker or critical check began the shutdown.
+use crate::ownership::is_main_thread;
+
+/// The exit code after a failed start, worker or critical check began the shutdown.
 pub const EXIT_CRITICAL: u8 = 70;
 /// The exit code after a step failed, panicked or was aborted, or after a panic began the shutdown.
 pub const EXIT_STEP: u8 = 71;
@@ -29,29 +32,37 @@ pub enum Reason {
     Critical(String),
     /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
     Worker(String),
+    /// A [startup task](crate::Shutdown::spawn_startup) failed or panicked, or the node did not start.
+    Startup(String),
     /// A task or thread of the service panicked.
     Panic(String),
 }
 
 impl Reason {
-    /// `signal`, `requested`, `critical`, `worker` or `panic`.
-    pub const fn kind(&self) -> &'static str {
+    /// Whether a failure began the shutdown, and not an order to stop.
+    pub(crate) const fn is_failure(&self) -> bool {
+        !matches!(self, Self::Signal(_) | Self::Requested(_))
+    }
+
+    const fn kind(&self) -> &'static str {
         match self {
             Self::Signal(_) => "signal",
             Self::Requested(_) => "requested",
             Self::Critical(_) => "critical",
             Self::Worker(_) => "worker",
+            Self::Startup(_) => "startup",
             Self::Panic(_) => "panic",
         }
     }
 
     /// The signal, the request, the failed check or worker, or the message of the panic.
-    pub fn detail(&self) -> &str {
+    fn detail(&self) -> &str {
         match self {
             Self::Signal(name) => name,
             Self::Requested(text)
             | Self::Critical(text)
             | Self::Worker(text)
+            | Self::Startup(text)
             | Self::Panic(text) => text,
         }
     }
@@ -62,6 +73,7 @@ impl Reason {
             Self::Requested(text)
             | Self::Critical(text)
             | Self::Worker(text)
+            | Self::Startup(text)
             | Self::Panic(text) => *text = health.redact(text),
         }
         self
@@ -71,7 +83,7 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Signal(_) | Self::Worker(_) => f.write_str(self.detail()),
+            Self::Signal(_) | Self::Worker(_) | Self::Startup(_) => f.write_str(self.detail()),
             _ => write!(f, "{}: {}", self.kind(), self.detail()),
         }
     }
@@ -104,7 +116,7 @@ pub enum StepResult {
 
 impl StepResult {
     /// The name in logs and reports, such as `done`.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Done => "done",
             Self::Late => "late",
@@ -116,7 +128,7 @@ impl StepResult {
     }
 
     /// Whether the step did its work: [`Done`](Self::Done) or [`Late`](Self::Late).
-    pub const fn is_success(self) -> bool {
+    pub(crate) const fn is_success(self) -> bool {
         matches!(self, Self::Done | Self::Late)
     }
 }
@@ -159,6 +171,9 @@ pub struct ShutdownReport {
     /// Whether the program has called `Shutdown::run`.
     #[serde(skip)]
     pub(crate) run_called: bool,
+    /// Keeps the watchdog armed while `main` returns the report.
+    #[serde(skip)]
+    pub(crate) token: Option<TaskTrackerToken>,
 }
 
 /// The result or progress of one step.
@@ -222,6 +237,7 @@ impl ShutdownReport {
             steps: Vec::new(),
             finished: false,
             run_called: false,
+            token: None,
         }
     }
 
@@ -249,6 +265,19 @@ impl ShutdownReport {
         self.still_running.extend(running);
     }
 
+    /// What the shutdown waits for now.
+    pub(crate) fn waits_for(&self) -> String {
+        let steps = self.steps.iter();
+        let started = steps.filter(|step| step.started.is_some() && step.result.is_none());
+        let names: Vec<_> = started.map(|step| format!("`{}`", step.name)).collect();
+        match self.phase {
+            _ if !names.is_empty() => names.join(", "),
+            _ if self.finished => "the program to exit".to_owned(),
+            Some(phase) => format!("the phase `{phase}`"),
+            None => "the program's initialisation".to_owned(),
+        }
+    }
+
     fn running_steps(&self) -> Vec<String> {
         let running = self.steps.iter().filter(|step| step.is_running());
         running.map(|step| step.name.clone()).collect()
@@ -259,8 +288,7 @@ impl ShutdownReport {
         if deadline_passed && self.steps_left() > 0 {
             self.overrun_by(self.running_steps());
             if self.still_running.is_empty() {
-                let phase = self.phase.map(|phase| format!("the phase `{phase}`"));
-                self.overrun_by([phase.unwrap_or("the program's initialisation".into())]);
+                self.overrun_by([self.waits_for()]);
             }
         }
         for step in &mut self.steps {
@@ -272,9 +300,12 @@ impl ShutdownReport {
         self.finished = true;
     }
 
-    /// Records that the watchdog ends the process.
+    /// Records that the watchdog ends the process. The exit code is not 0 afterwards.
     pub(crate) fn abandon(&mut self) {
         if self.finished {
+            self.overran |= self.exit_code() == 0;
+            let cause = "a destructor or a blocked thread, after the last step";
+            self.still_running.push(cause.to_owned());
             return;
         }
         let cause = if self.run_called {
@@ -298,14 +329,14 @@ impl ShutdownReport {
     ///
     /// | code | meaning |
     /// |---|---|
-    /// | 70 | a failed worker began the shutdown |
+    /// | 70 | a failed start or worker began the shutdown |
     /// | 124 | the deadline of the whole shutdown passed |
     /// | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
     /// | 70 | a critical failure began the shutdown |
     /// | 0 | otherwise |
     pub fn exit_code(&self) -> u8 {
         let succeeded = |step: &StepReport| step.result.is_some_and(StepResult::is_success);
-        if matches!(self.reason, Reason::Worker(_)) {
+        if matches!(self.reason, Reason::Worker(_) | Reason::Startup(_)) {
             EXIT_CRITICAL
         } else if self.overran {
             EXIT_DEADLINE
@@ -317,16 +348,14 @@ impl ShutdownReport {
             0
         }
     }
-
-    /// One line of JSON, without a line break.
-    pub fn to_json(&self) -> String {
-        // The report has only strings and numbers, which always serialize.
-        serde_json::to_string(self).unwrap_or_default()
-    }
 }
 
 impl Termination for ShutdownReport {
-    fn report(self) -> ExitCode {
+    fn report(mut self) -> ExitCode {
+        if is_main_thread() {
+            // An async `main` that returns the exit code has yet to drop its runtime, which may hang.
+            std::mem::forget(self.token.take());
+        }
         self.exit_code().into()
     }
 }
@@ -338,7 +367,7 @@ impl fmt::Display for ShutdownReport {
         if self.finished {
             let summary = match (self.exit_code(), &self.reason) {
                 (EXIT_DEADLINE, _) => "deadline passed",
-                (EXIT_STEP, _) | (_, Reason::Worker(_)) => "with failures",
+                (EXIT_STEP, _) | (_, Reason::Worker(_) | Reason::Startup(_)) => "with failures",
                 _ => "clean",
             };
             write!(
@@ -379,7 +408,7 @@ impl fmt::Display for ShutdownReport {
 }
 
 /// Displays `340 ms` or `6.2 s`.
-struct DisplayDuration(Duration);
+pub(crate) struct DisplayDuration(pub(crate) Duration);
 
 impl fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -452,12 +481,12 @@ mod tests {
     }
 
     #[test]
-    fn one_line_of_json() {
+    fn the_json_of_the_extension() {
         let results = [Some(StepResult::Done), None];
         let mut report = report(Reason::Signal("SIGTERM"), false, &results);
         report.steps[0].note = Some("9 of 9\nwritten".to_owned());
         assert_eq!(
-            report.to_json(),
+            serde_json::to_string(&report).unwrap(),
             concat!(
                 r#"{"reason":{"kind":"signal","detail":"SIGTERM"},"began":"1970-01-01T00:00:00.000Z","#,
                 r#""elapsed_ms":6240,"phase":"final","overran":false,"steps":["#,

@@ -1,12 +1,11 @@
 //! Runs a shutdown: one phase after the other, each step in a separate task.
 
-use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
-use health_core::integration::{catch_panic, error_chain, warn_if_unstarted};
+use futures_util::future::join_all;
+use health_core::integration::{catch_panic, error_chain};
 use health_core::model::Phase;
 use tokio::time::{sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -16,9 +15,9 @@ use tracing::instrument::WithSubscriber;
 
 use crate::clock;
 use crate::log::BackgroundLog;
-use crate::plan::{StepLimits, TimeLeft};
-use crate::progress::{ReportWriter, ShutdownProgress, StepId};
-use crate::report::{Reason, ShutdownReport, StepResult};
+use crate::plan::{StepLimits, TimeLeft, reserve};
+use crate::progress::{ShutdownProgress, StepId};
+use crate::report::{DisplayDuration, Reason, ShutdownReport, StepResult};
 use crate::state::Inner;
 use crate::step::{Step, StepContext};
 
@@ -31,42 +30,52 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See [`Shutdown::run`](crate::Shutdown::run).
 pub(crate) async fn run(shutdown: &Inner) -> ShutdownReport {
-    shutdown
-        .run_called
-        .call_once(|| warn_about_wiring(shutdown));
+    start(shutdown);
     let progress = shutdown.begun.wait().await;
+    let ownership = &shutdown.ownership;
+    let token = Some(ownership.reports.token());
     let run = || async {
         run_phases(shutdown, progress).await;
         stop_node(shutdown, progress).await;
-        if !progress.claim_report(ReportWriter::Service) {
-            // The watchdog writes the report and ends the process.
-            std::future::pending::<()>().await;
-        }
+        let has_failed = progress.report().exit_code() != 0;
+        ownership.has_failed.store(has_failed, Ordering::Relaxed);
+        ownership.has_ended.store(true, Ordering::Relaxed);
         shutdown.output.write_report(progress);
         if shutdown.workers.has_hung.load(Ordering::Relaxed) {
-            shutdown.exit_within(EXIT_TIMEOUT, progress);
+            shutdown.watchdog.arm(EXIT_TIMEOUT, progress);
         }
     };
     shutdown.ended.get_or_init(run).await;
-    progress.report()
+    ShutdownReport {
+        token,
+        ..progress.report()
+    }
 }
 
-/// Warns about settings that have no effect. By now the program has registered its checks.
-fn warn_about_wiring(shutdown: &Inner) {
-    warn_if_unstarted(&shutdown.health);
-    if let Some(policy) = &shutdown.policy
-        && let Some(problem) = policy.problem(&shutdown.health.report())
-    {
-        shutdown.log.write(move || tracing::warn!("{problem}"));
-    }
+/// Starts the node, and warns about settings that have no effect. By now the program has registered its checks.
+pub(crate) fn start(shutdown: &Inner) {
+    shutdown.run_called.call_once(|| {
+        shutdown.ownership.record_caller();
+        if let Err(error) = shutdown.health.start() {
+            shutdown.begin(Reason::Startup(format!("the node did not start: {error}")));
+        }
+        if let Some(policy) = &shutdown.policy
+            && let Some(problem) = policy.problem(&shutdown.health.report())
+        {
+            shutdown.log.write(move || tracing::warn!("{problem}"));
+        }
+    });
 }
 
 /// Runs the steps, at most until the deadline of the shutdown.
 async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
     let _intake = IntakeGuard(shutdown);
     progress.update(|report, _| report.run_called = true);
-    let drain_delay = drain_delay(shutdown, progress);
     let deadline = progress.began + shutdown.deadline;
+    // Readiness may have failed long ago, during a slow initialisation.
+    let drain_delay = progress.drain_delay.saturating_sub(progress.elapsed());
+    let available = shutdown.deadline.saturating_sub(progress.elapsed());
+    let reserve = reserve(shutdown.deadline).min(available / 2);
     for phase in Phase::ALL {
         let phase_start = clock::instant();
         if phase_start >= deadline && !shutdown.plan().is_empty() {
@@ -76,42 +85,32 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
         if phase == Phase::StopIntake {
             shutdown.close_intake();
         }
-        let phase_end = shutdown
-            .phase_deadlines
-            .get(&phase)
-            .map(|limit| phase_start + *limit);
+        let limit = shutdown.phase_deadlines.get(&phase);
+        let time_left = |now| TimeLeft {
+            phase,
+            reserve,
+            overall: deadline.saturating_duration_since(now),
+            in_phase: limit.map(|limit| (phase_start + *limit).saturating_duration_since(now)),
+            has_later_steps: !shutdown.plan().is_empty(),
+        };
         let drains = (phase == Phase::DrainInFlight).then_some(Duration::MAX);
         let next_steps = || shutdown.plan().next_steps(phase);
         while let Some(steps) = next_steps() {
             let now = clock::instant();
-            let left = TimeLeft {
-                deadline: shutdown.deadline,
-                overall: deadline.saturating_duration_since(now),
-                in_phase: phase_end.map(|end| end.saturating_duration_since(now)),
-                has_later_steps: !shutdown.plan().is_empty(),
-            };
-            let running = FuturesUnordered::new();
-            for (id, step) in steps {
+            let left = time_left(now);
+            let running = steps.into_iter().map(|(id, step)| {
                 let limits = left.limits(step.deadline, step.drains.or(drains));
-                running.push(run_step(step, id, now, limits, progress, &shutdown.log));
-            }
-            running.collect::<()>().await;
+                run_step(step, id, now, limits, progress, &shutdown.log)
+            });
+            join_all(running).await;
         }
         if phase == Phase::DrainDelay && !drain_delay.is_zero() {
-            sleep_until((phase_start + drain_delay).min(deadline).into()).await;
+            // Slow steps postpone the end of the delay, but not into the time of later steps.
+            let postponed = phase_start + drain_delay.min(time_left(phase_start).usable());
+            sleep_until(postponed.max(progress.began + progress.drain_delay).into()).await;
         }
     }
     progress.update(|report, elapsed| report.finish(elapsed >= shutdown.deadline));
-}
-
-/// How long the service still serves everything.
-fn drain_delay(shutdown: &Inner, progress: &ShutdownProgress) -> Duration {
-    // A service at a terminal has no load balancer. Process managers may send SIGINT too.
-    if progress.reason == Reason::Signal("SIGINT") && io::stdin().is_terminal() {
-        return Duration::ZERO;
-    }
-    // Readiness may have failed long ago, during a slow initialisation.
-    shutdown.drain_delay.saturating_sub(progress.elapsed())
 }
 
 /// Stops the servers if the phases end, or are cancelled, before they have done so.
@@ -149,6 +148,7 @@ async fn run_step(
     if limits.abort.is_zero() {
         return;
     }
+    let held_up_by = held_up_by(progress, limits.abort);
     progress.update_step(id, |report, elapsed| report.started = Some(elapsed));
     let (deadline, abort_at) = (now + limits.cancel, now + limits.abort);
     let token = CancellationToken::new();
@@ -183,9 +183,13 @@ async fn run_step(
         // The task is aborted when its handle is dropped.
         _ => (StepResult::Aborted, None),
     };
-    let error = error.map(|error| progress.redact(&error));
+    let mut error = error.map(|error| progress.redact(&error));
+    if result == StepResult::Aborted {
+        error = step.abort_hint.map(str::to_owned);
+    }
     if result == StepResult::Aborted && limits.is_overall {
-        progress.update(|report, _| report.overrun_by([name()]));
+        progress.update(|report, _| report.overrun_by(held_up_by.is_none().then(name)));
+        error = held_up_by.or(error);
     }
     progress.update_step(id, |report, elapsed| {
         report.elapsed = report
@@ -198,4 +202,12 @@ async fn run_step(
         let (step, result) = (name(), result.as_str());
         log.write(move || tracing::error!(step, result, error, "the step did not succeed"));
     }
+}
+
+/// Names an earlier step that took longer than the time that is `left`. If the deadline cuts off the next step,
+/// the earlier one is the cause.
+fn held_up_by(progress: &ShutdownProgress, left: Duration) -> Option<String> {
+    let (name, took) = progress.slowest_step().filter(|(_, took)| *took > left)?;
+    let (left, took) = (DisplayDuration(left), DisplayDuration(took));
+    Some(format!("had only {left}, because `{name}` took {took}"))
 }

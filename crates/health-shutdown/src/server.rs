@@ -5,11 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use health_core::integration::TaskOutput;
-use health_core::integration::catch_panic;
+use health_core::integration::{TaskOutput, catch_panic};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
-use tokio_util::sync::WaitForCancellationFutureOwned;
+use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::report::Reason;
@@ -27,8 +26,8 @@ const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taki
 #[must_use = "pass it to the server's graceful shutdown"]
 pub struct StopSignal {
     stopped: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// Shows whether the server has kept the signal.
-    _kept: Arc<()>,
+    /// Reports that the server has dropped the signal.
+    _dropped: DropGuard,
 }
 
 impl Future for StopSignal {
@@ -40,21 +39,21 @@ impl Future for StopSignal {
 }
 
 /// Starts the server, and adds the step that waits for it.
-pub(crate) fn spawn<S>(
+pub(crate) fn spawn<S, E>(
     shutdown: &Arc<Inner>,
     runtime: &Handle,
     name: String,
     server: impl FnOnce(StopSignal) -> S,
 ) where
-    S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+    S: IntoFuture<Output: TaskOutput<E>, IntoFuture: Send + 'static>,
 {
-    let kept = Arc::new(());
+    let dropped = CancellationToken::new();
     let signal = StopSignal {
         stopped: Box::pin(shutdown.intake_closed.clone().cancelled_owned()),
-        _kept: Arc::clone(&kept),
+        _dropped: dropped.clone().drop_guard(),
     };
     let server = server(signal).into_future();
-    if Arc::strong_count(&kept) == 1 {
+    if dropped.is_cancelled() {
         shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
     }
     let reason = Reason::Requested(format!("the server `{name}` ended"));
@@ -75,5 +74,6 @@ pub(crate) fn spawn<S>(
         task.await?.unwrap_or_else(panicked)
     });
     step.task = Some(running);
+    step.abort_hint = Some("requests or streams were still open");
     shutdown.insert_step(Phase::DrainInFlight, step);
 }

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::report::{Reason, ShutdownReport};
 use crate::run;
 use crate::server::{self, StopSignal};
+use crate::startup;
 use crate::state::Inner;
 use crate::step::Step;
 use crate::triggers::supervisor;
@@ -19,7 +20,18 @@ use crate::worker::Worker;
 /// The shutdown of a service. Cheap to clone; all clones are the same shutdown.
 ///
 /// End `main` with [`serve`](Self::serve) or [`run`](Self::run). When the last handle is dropped, the servers and
-/// workers are aborted, and a stop signal ends the process at once.
+/// workers are aborted. A stop signal reaches every shutdown of the process; without any, it ends the process at once.
+///
+/// # The watchdog
+///
+/// Once a shutdown has begun, a thread enforces its deadline. It ends the process with a report on stderr, and never
+/// with exit code 0.
+///
+/// - On the main thread the deadline also covers what follows [`run`](Self::run), such as destructors and the drop
+///   of the runtime. Dropping all handles and reports disarms the watchdog, unless the shutdown has failed.
+/// - On any other thread, as in a test, the watchdog waits 2 s longer. It is disarmed when `run` returns, or when the
+///   handles or the runtime are dropped. It still ends a process in which the report or a blocked worker outlives
+///   the runtime.
 ///
 /// # Examples
 ///
@@ -42,16 +54,17 @@ impl Shutdown {
     /// [`run`](Self::run). See the [example](crate).
     ///
     /// Cancelling it cancels `run`; the server keeps running.
-    pub async fn serve<S>(&self, server: impl FnOnce(StopSignal) -> S) -> ShutdownReport
+    pub async fn serve<S, E>(&self, server: impl FnOnce(StopSignal) -> S) -> ShutdownReport
     where
-        S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+        S: IntoFuture<Output: TaskOutput<E>, IntoFuture: Send + 'static>,
     {
+        run::start(&self.inner);
         server::spawn(&self.inner, &Handle::current(), "server".into(), server);
         self.run().await
     }
 
-    /// Waits until a shutdown begins, runs its steps, stops the node, and prints the report. Return the report from
-    /// `main`: it sets the exit code.
+    /// Starts the node if it has not started, waits until a shutdown begins, runs the steps, and stops the node.
+    /// Return the report from `main`: it sets the exit code, which is 70 if the node cannot start.
     ///
     /// It returns by the deadline, even if steps hang. Several callers share one run.
     ///
@@ -64,20 +77,20 @@ impl Shutdown {
     /// Starts a server, and waits for its end in [`Phase::DrainInFlight`]. Pass the [`StopSignal`] to the graceful
     /// shutdown of axum, hyper-util or tonic.
     ///
-    /// Requests may use the rest of the deadline. If later steps exist, a tenth of the deadline (at most 5 s) is
+    /// Requests may use the rest of the deadline. If later steps exist, a fifth of the deadline is
     /// reserved for them. A request that is cut off gives exit code 124. A server that ends before the signal begins
     /// a shutdown with exit code 71.
     ///
     /// # Errors
     ///
     /// The name is taken, the phase has begun, or there is no tokio runtime.
-    pub fn spawn_server<S>(
+    pub fn spawn_server<S, E>(
         &self,
         name: impl Into<String>,
         server: impl FnOnce(StopSignal) -> S,
     ) -> Result<(), Error>
     where
-        S: IntoFuture<Output: TaskOutput, IntoFuture: Send + 'static>,
+        S: IntoFuture<Output: TaskOutput<E>, IntoFuture: Send + 'static>,
     {
         let name = name.into();
         self.inner.plan().check(Phase::DrainInFlight, &name)?;
@@ -85,7 +98,40 @@ impl Shutdown {
         Ok(())
     }
 
+    /// Starts a task that must succeed before the service is ready, such as a migration or the warm-up of a cache.
+    ///
+    /// Until then the readiness and startup probes fail and name the task, and liveness passes. If the task returns
+    /// an error or panics, the service shuts down with exit code 70. If a shutdown begins first, the future is
+    /// dropped.
+    ///
+    /// Startup tasks run one after the other, in the order of the calls. A [worker](Self::spawn_worker) waits for
+    /// the startup tasks that were spawned before it. Servers do not wait, because they respond to the probes.
+    ///
+    /// # Errors
+    ///
+    /// The name is invalid or taken, or there is no tokio runtime.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # async fn migrate() -> std::io::Result<()> { Ok(()) }
+    /// # fn example(shutdown: health_shutdown::Shutdown) -> Result<(), health_shutdown::Error> {
+    /// shutdown.spawn_startup("migrations", async {
+    ///     migrate().await?;
+    ///     Ok(())
+    /// })?;
+    /// # Ok(()) }
+    /// ```
+    pub fn spawn_startup(
+        &self,
+        name: impl Into<String>,
+        work: impl Future<Output: TaskOutput> + Send + 'static,
+    ) -> Result<(), Error> {
+        startup::spawn(&self.inner, &runtime()?, name.into(), work)
+    }
+
     /// Starts a task that must run for as long as the service does. It shows as a critical liveness reporter.
+    /// It returns `()` or `Ok(())`; `?` works with any error.
     ///
     /// If it panics, returns before the shutdown, or hangs, the service shuts down with exit code 70. It hangs if it
     /// spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`]. Time in which the process is
@@ -93,7 +139,8 @@ impl Shutdown {
     /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
     /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout`, but at
-    /// least 5 s, to return, as far as the deadline of the shutdown allows.
+    /// least 5 s, to return, as far as the deadline of the shutdown allows. A consumer of a broker stops sooner with
+    /// [`Worker::stop_at_signal`].
     ///
     /// # Errors
     ///
@@ -158,7 +205,7 @@ impl Shutdown {
         self.inner.begun.initialized()
     }
 
-    /// Completes with the reason when a shutdown begins, for example to abandon a slow initialisation. Cancel safe.
+    /// Completes with the reason when a shutdown begins. Cancel safe.
     ///
     /// Load balancers still send requests at that time, so a server waits for its [`StopSignal`] instead.
     pub fn announced(&self) -> impl Future<Output = Reason> + Send + use<> {

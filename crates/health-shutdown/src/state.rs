@@ -7,13 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::Duration;
 
 use health_core::integration::{begin_shutdown_deferring_logs, redaction};
-use health_core::model::{Phase, ReadinessOverride};
+use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe};
 use tokio::sync::{OnceCell, SetOnce};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::log::BackgroundLog;
 use crate::output::Output;
+use crate::ownership::Ownership;
 use crate::plan::Plan;
 use crate::progress::ShutdownProgress;
 use crate::report::{Reason, StepReport};
@@ -34,6 +36,10 @@ pub(crate) struct Inner {
     /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
     pub(crate) triggered: AtomicBool,
     pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
+    /// Cancelled when a shutdown has begun, or the last handle is dropped.
+    pub(crate) announced: DropGuard,
+    /// Cancelled when the last startup task has succeeded, and with it all earlier ones.
+    pub(crate) startup: Mutex<Option<CancellationToken>>,
     /// Cancelled when servers are to stop taking requests.
     pub(crate) intake_closed: CancellationToken,
     /// Completed by the first call of `Shutdown::run`.
@@ -44,9 +50,12 @@ pub(crate) struct Inner {
     pub(crate) critical: CriticalCounters,
     pub(crate) log: BackgroundLog,
     pub(crate) output: Arc<Output>,
-    pub(crate) watchdog: Option<Watchdog>,
+    pub(crate) watchdog: Watchdog,
     #[cfg(all(feature = "systemd", unix))]
     pub(crate) systemd: Option<SystemdNotifier>,
+    pub(crate) ownership: Arc<Ownership>,
+    /// Dropped last, because the destructor of a step may hang.
+    pub(crate) _handle: TaskTrackerToken,
 }
 
 /// What is known about all workers together.
@@ -72,6 +81,10 @@ impl Inner {
         self.plan.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn startup(&self) -> MutexGuard<'_, Option<CancellationToken>> {
+        self.startup.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Adds a step to the plan and to the report.
     pub(crate) fn insert_step(&self, phase: Phase, step: Step) {
         let report = StepReport {
@@ -92,7 +105,7 @@ impl Inner {
         let reason = reason.redact(&self.health);
         if self.triggered.swap(true, Ordering::AcqRel) {
             self.log
-                .write(move || tracing::info!(%reason, "a shutdown has begun already"));
+                .write(move || tracing::debug!(%reason, "a shutdown has begun already"));
             return;
         }
         // A worker whose restart a guard still vetoes has failed first.
@@ -100,10 +113,15 @@ impl Inner {
         // Locked until `begun` is set, so that each step is in the report.
         let mut plan = self.plan();
         let steps = mem::take(&mut plan.reports);
-        let progress = ShutdownProgress::new(reason.clone(), steps, redaction(&self.health));
+        let (deadline, drain_delay) = (self.deadline, self.drain_delay_after(&reason));
+        let progress =
+            ShutdownProgress::new(reason.clone(), drain_delay, steps, redaction(&self.health));
         let progress = Arc::new(progress);
         // Armed first, because the deadline must hold even if the rest blocks.
-        self.exit_within(self.deadline, &progress);
+        self.ownership
+            .has_failed
+            .store(reason.is_failure(), Ordering::Relaxed);
+        self.watchdog.arm(deadline, &progress);
         // Read now, because a stopping node counts as alive.
         let liveness = liveness_failures(&self.health);
         let run_called = self.run_called.is_completed();
@@ -113,28 +131,32 @@ impl Inner {
         });
         // Nothing may stop while readiness still passes.
         let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
-        let (deadline, drain_delay) = (self.deadline, self.drain_delay);
         self.log.write(move || {
             transitions.write();
-            tracing::info!(%reason, ?deadline, ?drain_delay, "shutdown begins");
-            if !run_called {
-                tracing::warn!(
-                    "no step runs until the program calls `Shutdown::run` or `Shutdown::serve`"
-                );
-            }
+            // The only line of a clean shutdown. It comes first, because the process may be killed.
+            let note = (!run_called).then_some("steps wait for `Shutdown::run` or `serve`");
+            tracing::info!(%reason, ?deadline, ?drain_delay, note, "shutdown begins, readiness fails");
         });
         let _ = self.begun.set(Arc::clone(&progress));
         drop(plan);
+        self.announced.token().cancel();
         // Does not report liveness, because the runtime may be blocked.
         #[cfg(all(feature = "systemd", unix))]
         self.notify_systemd(false);
         self.output.write_termination_log(&progress);
     }
 
-    /// Has the watchdog, if it is on, end the process after `time` at the latest.
-    pub(crate) fn exit_within(&self, time: Duration, progress: &Arc<ShutdownProgress>) {
-        if let Some(watchdog) = &self.watchdog {
-            watchdog.arm(time, Arc::clone(progress));
+    /// How long the service keeps serving after readiness has failed.
+    fn drain_delay_after(&self, reason: &Reason) -> Duration {
+        let is_starting = matches!(reason, Reason::Startup(_))
+            || self.startup().as_ref().is_some_and(|it| !it.is_cancelled());
+        // No load balancer sends requests to a node that was never ready.
+        let was_never_ready = is_starting && self.health.lifecycle() == Lifecycle::Starting;
+        // SIGINT comes from a terminal, or from a platform that sends SIGKILL a few seconds later.
+        if was_never_ready || *reason == Reason::Signal("SIGINT") {
+            Duration::ZERO
+        } else {
+            self.drain_delay
         }
     }
 

@@ -7,8 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::TaskOutput;
-use health_core::integration::truncate;
+use health_core::BoxError;
+use health_core::integration::{TaskOutput, truncate};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -18,12 +18,9 @@ use crate::progress::{ShutdownProgress, StepId};
 /// The longest progress note that is kept, in bytes.
 const MAX_NOTE: usize = 256;
 
-/// The error of a step, for the log and the report.
-pub(crate) type StepError = Box<dyn std::error::Error + Send + Sync>;
+type StepFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 
-type StepFuture = Pin<Box<dyn Future<Output = Result<(), StepError>> + Send>>;
-
-/// Stops one part of the service: a queue, a pool, a task, a child process.
+/// Stops one part of the service: a queue, a pool, a task.
 ///
 /// By default a step has priority 0 and 5 s to end. In [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) it has
 /// as long as a [server](crate::Shutdown::spawn_server).
@@ -45,6 +42,8 @@ pub struct Step {
     pub(crate) drains: Option<Duration>,
     /// The server or worker that the step stops.
     pub(crate) task: Option<AbortHandle>,
+    /// What it means if the step is aborted.
+    pub(crate) abort_hint: Option<&'static str>,
     pub(crate) run: Box<dyn FnOnce(StepContext) -> StepFuture + Send>,
 }
 
@@ -65,7 +64,7 @@ impl Step {
     pub fn new<F, Fut>(name: impl Into<String>, run: F) -> Self
     where
         F: FnOnce(StepContext) -> Fut + Send + 'static,
-        Fut: Future<Output: StepOutput> + Send + 'static,
+        Fut: Future<Output: TaskOutput> + Send + 'static,
     {
         Self {
             name: name.into(),
@@ -73,6 +72,7 @@ impl Step {
             deadline: None,
             drains: None,
             task: None,
+            abort_hint: None,
             run: Box::new(|cx| {
                 let future = run(cx);
                 Box::pin(async { future.await.into_result() })
@@ -82,9 +82,13 @@ impl Step {
 
     /// Cancels `token` and waits for `task`, which watches it. The task is aborted if it does not end in
     /// time. If the task has panicked, even before the shutdown, the step counts as panicked.
-    pub fn task<T>(name: impl Into<String>, token: CancellationToken, task: JoinHandle<T>) -> Self
+    pub fn task<T, E>(
+        name: impl Into<String>,
+        token: CancellationToken,
+        task: JoinHandle<T>,
+    ) -> Self
     where
-        T: TaskOutput + Send + 'static,
+        T: TaskOutput<E> + Send + 'static,
     {
         Self::new(name, |_| async move {
             token.cancel();
@@ -112,7 +116,7 @@ impl Step {
     pub fn thread<F, T>(name: impl Into<String>, run: F) -> Self
     where
         F: FnOnce(StepContext) -> T + Send + 'static,
-        T: StepOutput,
+        T: TaskOutput,
     {
         Self::new(name, |cx| async {
             let (send, result) = tokio::sync::oneshot::channel();
@@ -133,6 +137,9 @@ impl Step {
     }
 
     /// How long the step may take. Then its [`StepContext::token`] is cancelled; 500 ms later it is aborted.
+    ///
+    /// Up to [`Phase::StopServices`](crate::Phase::StopServices), the time that is reserved for later steps takes
+    /// precedence.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = Some(deadline);
         self
@@ -184,35 +191,11 @@ impl StepContext {
         self.deadline
     }
 
-    /// Records the progress of the step, for the report and the page. Only the first 256 bytes of
+    /// Records the progress of the step, for the report. Only the first 256 bytes of
     /// the last note are kept.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
         let note = truncate(&self.progress.redact(&note.into()), MAX_NOTE).to_owned();
         self.progress
             .update_step(self.step, |step, _| step.note = Some(note));
-    }
-}
-
-/// What the closure of a step returns: `()`, or a `Result` whose error is reported.
-///
-/// The error has one type, so that `?` works in a closure without an annotation.
-#[diagnostic::on_unimplemented(
-    message = "the closure of a step returns `()` or a `Result` of a boxed error",
-    note = "end the closure with `the_last_call()?; Ok(())`"
-)]
-pub trait StepOutput {
-    #[doc(hidden)]
-    fn into_result(self) -> Result<(), StepError>;
-}
-
-impl StepOutput for () {
-    fn into_result(self) -> Result<(), StepError> {
-        Ok(())
-    }
-}
-
-impl StepOutput for Result<(), StepError> {
-    fn into_result(self) -> Result<(), StepError> {
-        self
     }
 }

@@ -2,74 +2,90 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
-use tokio::runtime::Handle;
-
 use crate::clock;
-use crate::output::{self, Output};
-use crate::progress::{ReportWriter, ShutdownProgress};
+use crate::output::Output;
+use crate::ownership::Ownership;
+use crate::progress::ShutdownProgress;
+use crate::state::Workers;
 
+const TICK: Duration = Duration::from_millis(20);
 /// A plan that ends at the deadline has this much time to return its report.
 const MARGIN: Duration = Duration::from_millis(30);
+/// The margin off the main thread. A test of a missed deadline must get its report on a busy machine too.
+const TEST_MARGIN: Duration = Duration::from_secs(2);
+/// After the report, the program has at least this much time to exit.
+const MIN_EXIT_TIME: Duration = Duration::from_millis(500);
 
-const WAKE_INTERVAL: Duration = Duration::from_secs(1);
+type Deadline = (Instant, Arc<ShutdownProgress>);
 
 /// A thread that waits for the deadline. It is started in advance, because a failing process may be
 /// unable to start threads.
 #[derive(Debug)]
-pub(crate) struct Watchdog {
-    armed: Sender<(Instant, Arc<ShutdownProgress>)>,
-}
+pub(crate) struct Watchdog(Sender<Deadline>);
 
 impl Watchdog {
-    /// Until a shutdown begins, the thread wakes `runtime` regularly. Otherwise one task that blocks its thread can
-    /// stop all timers of an idle runtime (tokio-rs/tokio#4730), and a missed heartbeat would go unnoticed.
-    pub(crate) fn start(output: Arc<Output>, runtime: Option<Handle>) -> io::Result<Self> {
-        let (armed, arming) = mpsc::channel::<(Instant, Arc<ShutdownProgress>)>();
+    pub(crate) fn start(
+        ownership: Arc<Ownership>,
+        workers: Arc<Workers>,
+        output: Arc<Output>,
+    ) -> io::Result<Self> {
+        let (sender, deadlines) = mpsc::channel();
         let watch = move || {
-            let pause = runtime.as_ref().map_or(Duration::MAX, |_| WAKE_INTERVAL);
-            let (mut deadline, progress) = loop {
-                match arming.recv_timeout(pause) {
-                    Ok(armed) => break armed,
-                    Err(RecvTimeoutError::Timeout) => {
-                        drop(runtime.as_ref().map(|it| it.spawn(async {})));
-                    }
-                    Err(RecvTimeoutError::Disconnected) => return,
-                }
-            };
-            let until = |at: Instant| (at + MARGIN).saturating_duration_since(clock::instant());
-            while let Ok((other, _)) = arming.recv_timeout(until(deadline)) {
-                deadline = deadline.min(other);
+            if let Some(progress) = wait(&deadlines, &ownership, &workers) {
+                progress.update(|report, _| report.abandon());
+                output.write_forced_report(&progress);
+                exit(progress.report().exit_code());
             }
-            // The deadline also holds after the sender was dropped.
-            thread::sleep(until(deadline));
-            end_process(&progress, &output);
         };
         Builder::new()
             .name("shutdown-watchdog".to_owned())
             .spawn(watch)?;
-        Ok(Self { armed })
+        Ok(Self(sender))
     }
 
-    /// Ends the process after `time` at the latest. It cannot be disarmed, so the deadline also applies to what
-    /// hangs after the last step, such as a destructor.
-    pub(crate) fn arm(&self, time: Duration, progress: Arc<ShutdownProgress>) {
-        let _ = self.armed.send((clock::instant() + time, progress));
+    /// Ends the process after `time` at the latest, if the shutdown then [owns](crate::ownership) it.
+    pub(crate) fn arm(&self, time: Duration, progress: &Arc<ShutdownProgress>) {
+        let deadline = clock::real_instant() + time;
+        let _ = self.0.send((deadline, Arc::clone(progress)));
     }
 }
 
-fn end_process(progress: &Arc<ShutdownProgress>, output: &Arc<Output>) -> ! {
-    if progress.claim_report(ReportWriter::Watchdog) {
-        progress.update(|report, _| report.abandon());
-        output.write_report(progress);
-    } else {
-        // The service may still be writing the report.
-        thread::sleep(output::TIMEOUT);
+/// Waits until the process must end. Returns `None` when the program has released the shutdown.
+fn wait(
+    deadlines: &Receiver<Deadline>,
+    ownership: &Ownership,
+    workers: &Workers,
+) -> Option<Arc<ShutdownProgress>> {
+    let (overall, progress) = deadlines.recv().ok()?;
+    let (mut deadline, mut exiting_since) = (overall, clock::real_instant());
+    loop {
+        deadline = deadlines.try_iter().fold(deadline, |at, it| at.min(it.0));
+        let (usage, now) = (ownership.usage(), clock::real_instant());
+        // A worker that still occupies a thread blocks the drop of its runtime.
+        let worker_blocks = workers.polled.load(Ordering::Relaxed) > 0;
+        if usage.is_released() && !worker_blocks {
+            return None;
+        }
+        let owns = usage.owns_process() || (worker_blocks && usage.runtime_closed && now > overall);
+        if !(owns && usage.has_ended) {
+            exiting_since = now;
+        }
+        let margin = if usage.on_main_thread {
+            MARGIN
+        } else {
+            TEST_MARGIN
+        };
+        let had_time = !usage.has_ended || now >= exiting_since + MIN_EXIT_TIME;
+        if owns && had_time && now >= deadline + margin {
+            return Some(progress);
+        }
+        thread::sleep(TICK);
     }
-    exit(progress.report().exit_code());
 }
 
 /// Ends the process without destructors and exit handlers, which may hang.

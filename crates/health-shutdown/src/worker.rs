@@ -15,24 +15,44 @@ const MAX_TICK: Duration = Duration::from_secs(1);
 ///
 /// It belongs to one loop: a second loop that waits would hide a hang of the first.
 #[derive(Debug)]
-pub struct Worker(Arc<Activity>);
+pub struct Worker {
+    activity: Arc<Activity>,
+    stop: CancellationToken,
+    announced: CancellationToken,
+}
 
 #[derive(Debug, Default)]
 struct Activity {
     beats: AtomicUsize,
     /// How many calls of `idle` are waiting.
     waiting: AtomicUsize,
-    stop: CancellationToken,
 }
 
 impl Worker {
-    pub(crate) fn new() -> Self {
-        Self(Arc::default())
+    pub(crate) fn new(announced: CancellationToken) -> Self {
+        Self {
+            activity: Arc::default(),
+            stop: CancellationToken::new(),
+            announced,
+        }
     }
 
     /// A second handle, for the task that the supervisor watches.
     pub(crate) fn share(&self) -> Self {
-        Self(Arc::clone(&self.0))
+        Self {
+            activity: Arc::clone(&self.activity),
+            stop: self.stop.clone(),
+            announced: self.announced.clone(),
+        }
+    }
+
+    /// Makes the worker stop as soon as a shutdown begins, for any reason, instead of after the servers. Call it
+    /// before the loop.
+    ///
+    /// This suits a consumer of a broker: it takes no new job during the drain delay, so its last job has the most
+    /// time. A worker whose jobs come from the service's requests must outlive the servers, and does not call this.
+    pub fn stop_at_signal(&mut self) {
+        self.stop = self.announced.clone();
     }
 
     /// Awaits `work`, such as the next job or the next tick of a timer. The worker is not hung while it waits here,
@@ -40,31 +60,31 @@ impl Worker {
     ///
     /// Returns `None`, and drops `work`, when the worker must stop. Cancel safe if `work` is.
     pub async fn idle<F: IntoFuture>(&mut self, work: F) -> Option<F::Output> {
-        self.0.waiting.fetch_add(1, Ordering::Relaxed);
+        self.activity.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = WaitGuard(self);
         // A loop whose work is always ready must not starve the runtime.
         consume_budget().await;
-        self.0.stop.run_until_cancelled(work.into_future()).await
+        self.stop.run_until_cancelled(work.into_future()).await
     }
 
     /// Shows progress during a long job: the timeout starts over. Costs one atomic addition.
     pub fn beat(&self) {
-        self.0.beats.fetch_add(1, Ordering::Relaxed);
+        self.activity.beats.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether the worker must stop. For a loop that does not call [`idle`](Self::idle).
     pub fn is_stopping(&self) -> bool {
-        self.0.stop.is_cancelled()
+        self.stop.is_cancelled()
     }
 
     pub(crate) fn stop(&self) {
-        self.0.stop.cancel();
+        self.stop.cancel();
     }
 
     /// The number of beats; `None` while the worker is idle.
     pub(crate) fn beats(&self) -> Option<usize> {
-        let is_busy = self.0.waiting.load(Ordering::Acquire) == 0;
-        is_busy.then(|| self.0.beats.load(Ordering::Relaxed))
+        let is_busy = self.activity.waiting.load(Ordering::Acquire) == 0;
+        is_busy.then(|| self.activity.beats.load(Ordering::Relaxed))
     }
 }
 
@@ -75,7 +95,7 @@ impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         let Self(worker) = self;
         worker.beat();
-        worker.0.waiting.fetch_sub(1, Ordering::Release);
+        worker.activity.waiting.fetch_sub(1, Ordering::Release);
     }
 }
 

@@ -12,7 +12,7 @@ use crate::statistics::median;
 const RUNS: usize = 7;
 
 /// Runs the program once. It prints one cost on each line.
-pub(crate) fn costs(program: &Path, arguments: &[&str]) -> Result<Vec<f64>> {
+fn costs(program: &Path, arguments: &[&str]) -> Result<Vec<f64>> {
     let output = build::run(Command::new(program).args(arguments))?;
     let costs = output.lines().map(str::parse).collect::<Result<_, _>>();
     costs.with_context(|| format!("{} printed {output:?}", program.display()))

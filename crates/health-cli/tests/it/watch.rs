@@ -42,7 +42,7 @@ async fn changes_are_printed_from_startup_to_shutdown() {
         .register(check.interval(Duration::from_millis(100)))
         .unwrap();
     health.start().unwrap();
-    let shutdown = Shutdown::builder(&health).signals(None).watchdog(false);
+    let shutdown = Shutdown::builder(&health);
     let shutdown = shutdown
         .drain_delay(Duration::from_mins(5))
         .deadline(Duration::from_mins(10));

@@ -52,7 +52,9 @@ async fn a_job_that_keeps_failing_degrades_the_check_even_without_a_handle() {
     let log = Log::default();
     let _captured = log.capture();
     let (health, cluster) = join("a", &MemoryStore::new()).await;
-    cluster.while_leader(|_| async { Err::<(), _>("postgres://app:hunter2@db is down") });
+    cluster.while_leader(|_| async {
+        Err(std::io::Error::other("postgres://app:hunter2@db is down"))?
+    });
     drop(cluster);
     sleep(LEASE * 4).await;
     let check = health.check("cluster").unwrap();

@@ -75,7 +75,10 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
     let (_first_node, first) = join("a", &store).await;
     let base = wait_for_leadership(&first).await;
     let (second_node, second) = join("b", &store).await;
-    first.while_leader(move |epoch| async move { assert_ne!(epoch, base, "a bug") });
+    first.while_leader(move |epoch| async move {
+        assert_ne!(epoch, base, "a bug");
+        Ok(())
+    });
     assert_eq!(wait_for_leadership(&second).await, base + 1);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;

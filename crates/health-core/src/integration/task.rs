@@ -1,9 +1,17 @@
 //! Converts what a task of the service returns into a result.
 
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+use crate::BoxError;
 
-/// What a task, a server, a worker or a leader's job returns: `()`, or a `Result` whose error, of any type, is reported.
-pub trait TaskOutput {
+/// What a step, a worker, a startup task or a server returns: `()`, or a `Result` whose error is reported.
+///
+/// The error is a [`BoxError`] by default, so `?` works in an async block without a type annotation. A server may
+/// return any error `E`.
+#[diagnostic::on_unimplemented(
+    message = "expected `()` or `Result<(), BoxError>`, found `{Self}`",
+    note = "end an async block with `the_last_call().await?; Ok(())`",
+    note = "an endless `loop` must return when it is asked to stop"
+)]
+pub trait TaskOutput<E = BoxError> {
     #[doc(hidden)]
     fn into_result(self) -> Result<(), BoxError>;
 }
@@ -14,26 +22,8 @@ impl TaskOutput for () {
     }
 }
 
-impl<T, E: Into<BoxError>> TaskOutput for Result<T, E> {
+impl<E: Into<BoxError>> TaskOutput<E> for Result<(), E> {
     fn into_result(self) -> Result<(), BoxError> {
-        self.map(drop).map_err(Into::into)
-    }
-}
-
-/// An endless `loop` has the type `!`.
-impl TaskOutput for <fn() -> ! as never::Function>::Output {
-    fn into_result(self) -> Result<(), BoxError> {
-        self
-    }
-}
-
-/// Stable Rust can name `!` only as the return type of a function.
-mod never {
-    pub trait Function {
-        type Output;
-    }
-
-    impl<T> Function for fn() -> T {
-        type Output = T;
+        self.map_err(Into::into)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 
 use crate::log;
@@ -10,7 +10,11 @@ use crate::report::Reason;
 use crate::state::Inner;
 
 /// Installs a panic hook that also calls the previous one.
-pub(crate) fn install_hook(shutdown: Weak<Inner>) {
+pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
+    // Of two concurrent calls, one would replace the hook of the other.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _installing = INSTALLING.lock();
+    let shutdown = Arc::downgrade(shutdown);
     let previous = take_hook();
     set_hook(Box::new(move |panic| {
         let is_contained = health_core::integration::is_isolated()
@@ -20,6 +24,7 @@ pub(crate) fn install_hook(shutdown: Weak<Inner>) {
         if !is_contained
             && let Some(shutdown) = shutdown.upgrade()
             && !shutdown.triggered.load(Ordering::Acquire)
+            && shutdown.ownership.includes_caller()
         {
             begin_on_thread(&shutdown, Reason::Panic(describe(panic)));
         }

@@ -8,24 +8,29 @@ mod unix;
 mod windows;
 
 use std::fmt;
-#[cfg(not(any(unix, windows)))]
 use std::io;
-use std::sync::{Arc, Weak};
-use std::thread::Builder;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
 #[cfg(unix)]
-pub(crate) use unix::listen;
+use unix::install_handlers;
 #[cfg(windows)]
-pub(crate) use windows::listen;
+use windows::install_handlers;
 
+use crate::ownership::Ownership;
 use crate::report::Reason;
 use crate::state::Inner;
 use crate::triggers::panics::begin_on_thread;
-use crate::watchdog;
+use crate::{clock, output, watchdog};
 
 /// Signals that arrive this soon after the first one belong to the same stop request.
 const DEBOUNCE: Duration = Duration::from_millis(500);
+/// After Ctrl-C, a shutdown that takes longer says what it waits for.
+const NOTICE_AFTER: Duration = Duration::from_secs(1);
+
+/// The shutdowns of the process. One thread receives the signals for all of them.
+static LISTENERS: Mutex<Vec<Listener>> = Mutex::new(Vec::new());
 
 /// Called on SIGHUP.
 pub(crate) type Reload = Arc<dyn Fn() + Send + Sync>;
@@ -38,8 +43,9 @@ pub(crate) type Reload = Arc<dyn Fn() + Send + Sync>;
 /// or SIGHUP changes nothing. A SIGINT or SIGQUIT comes from a person: more than 500 ms after the
 /// first signal it ends the process at once, with exit code 130 or 131.
 ///
-/// If Ctrl-C at a terminal begins the shutdown, there is no drain delay, because such a service has no load
-/// balancer.
+/// There is no drain delay after SIGINT: a service at a terminal has no load balancer, and platforms that send it
+/// follow with SIGKILL a few seconds later. If the shutdown then takes more than 1 s, a line on stderr says what it
+/// waits for.
 ///
 /// The signals are also received if the parent process blocked them, or ignored SIGTERM, SIGINT or SIGQUIT. A
 /// SIGHUP that the parent ignored, as `nohup` does, stays ignored on Linux, unless it reloads.
@@ -136,19 +142,24 @@ impl SignalState {
         }
     }
 
+    /// Whether a signal that arrives `now` belongs to the first stop request.
+    fn is_repetition(&self, now: Instant) -> bool {
+        self.first.is_some_and(|first| now <= first + DEBOUNCE)
+    }
+
     pub(crate) fn receive(&mut self, signal: Signal, now: Instant) -> SignalAction {
         match (signal, &self.signals.reload) {
             (Signal::Quit, _) if self.signals.quit_at_once => return SignalAction::Force,
             (Signal::Hangup, Some(reload)) => return SignalAction::Reload(Arc::clone(reload)),
             _ => {}
         }
-        let Some(first) = self.first else {
+        if self.first.is_none() {
             self.first = Some(now);
             return SignalAction::Begin;
-        };
+        }
         // A program that sends SIGTERM or SIGHUP can send SIGKILL to force the end.
         let from_a_person = matches!(signal, Signal::Interrupt | Signal::Quit);
-        if from_a_person && now.saturating_duration_since(first) > DEBOUNCE {
+        if from_a_person && !self.is_repetition(now) {
             SignalAction::Force
         } else {
             SignalAction::Ignore
@@ -156,38 +167,114 @@ impl SignalState {
     }
 }
 
+/// A shutdown that receives signals.
+struct Listener {
+    state: SignalState,
+    shutdown: Weak<Inner>,
+    ownership: Arc<Ownership>,
+}
+
+fn listeners() -> MutexGuard<'static, Vec<Listener>> {
+    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Passes the signals of the process to `shutdown`.
+pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> {
+    // Locked first, so that a pending signal finds this listener.
+    let mut listeners = listeners();
+    install_handlers(&signals)?;
+    let is_released = |it: &mut Listener| it.ownership.usage().is_released();
+    let released: Vec<_> = listeners.extract_if(.., is_released).collect();
+    listeners.push(Listener {
+        state: SignalState::new(signals),
+        shutdown: Arc::downgrade(shutdown),
+        ownership: Arc::clone(&shutdown.ownership),
+    });
+    // The destructor of a reload closure runs without the lock.
+    drop(listeners);
+    drop(released);
+    Ok(())
+}
+
+/// Handles a signal that has arrived.
 #[cfg_attr(
     not(any(unix, windows)),
     allow(dead_code, reason = "no signal is received")
 )]
-fn perform(action: SignalAction, signal: Signal, shutdown: &Weak<Inner>) {
-    match action {
-        SignalAction::Begin => match shutdown.upgrade() {
-            Some(shutdown) => begin_on_thread(&shutdown, Reason::Signal(signal.name())),
-            // Without a handle on the shutdown the service cannot stop gracefully.
-            None => watchdog::exit(signal.exit_code()),
-        },
-        SignalAction::Ignore => {}
-        SignalAction::Force => watchdog::exit(signal.exit_code()),
-        // The closure may block or panic, so it has a thread of its own.
-        SignalAction::Reload(reload) => {
-            let _ = Builder::new()
-                .name("reload".to_owned())
-                .spawn(move || reload());
+fn dispatch(signal: Signal) {
+    let now = clock::real_instant();
+    let mut is_handled = false;
+    for listener in listeners().iter_mut() {
+        // A quick shutdown may be over before the last signal of its stop request arrives.
+        if listener.ownership.usage().owns_process() || listener.state.is_repetition(now) {
+            is_handled = true;
+            listener.receive(signal, now);
         }
     }
+    if !is_handled {
+        force_exit(signal, "no `Shutdown` is left to stop the service");
+    }
+}
+
+impl Listener {
+    fn receive(&mut self, signal: Signal, now: Instant) {
+        match self.state.receive(signal, now) {
+            SignalAction::Begin => {
+                if let Some(shutdown) = self.shutdown.upgrade() {
+                    begin_on_thread(&shutdown, Reason::Signal(signal.name()));
+                }
+                if signal == Signal::Interrupt {
+                    self.explain_wait();
+                }
+            }
+            SignalAction::Ignore => {}
+            SignalAction::Force => force_exit(signal, "the remaining shutdown steps do not run"),
+            // The closure may block or panic, so it has a dedicated thread.
+            SignalAction::Reload(reload) => {
+                let _ = Builder::new()
+                    .name("reload".to_owned())
+                    .spawn(move || reload());
+            }
+        }
+    }
+
+    /// Tells the person who pressed Ctrl-C what a slow shutdown waits for.
+    fn explain_wait(&self) {
+        let shutdown = Weak::clone(&self.shutdown);
+        let explain = move || {
+            thread::sleep(NOTICE_AFTER);
+            let report = shutdown
+                .upgrade()
+                .and_then(|it| Some(it.begun.get()?.report()));
+            if let Some(what) = report.map(|it| it.waits_for()) {
+                output::print(&format!(
+                    "shutting down: waiting for {what}; a second Ctrl-C exits at once"
+                ));
+            }
+        };
+        let _ = Builder::new()
+            .name("shutdown-notice".to_owned())
+            .spawn(explain);
+    }
+}
+
+fn force_exit(signal: Signal, why: &str) -> ! {
+    let (name, code) = (signal.name(), signal.exit_code());
+    output::print(&format!(
+        "{name} ends the process at once, with exit code {code}: {why}"
+    ));
+    watchdog::exit(code)
 }
 
 /// Other systems have no signals.
 #[cfg(not(any(unix, windows)))]
-pub(crate) fn listen(_signals: Signals, _shutdown: Weak<Inner>) -> io::Result<()> {
+fn install_handlers(_signals: &Signals) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
 
     /// The actions for a series of signals, one letter each: B begin, `.` ignore, X force, R reload.
     /// A lower-case letter comes 100 ms after the one before it, an upper-case letter 1 s after it.

@@ -9,8 +9,9 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, Builder};
 use std::time::Duration;
 
-use health_core::integration::TaskOutput;
-use health_core::integration::{catch_panic, error_chain};
+use health_core::integration::{
+    TaskOutput, catch_panic, error_chain, runtime_stall, watch_runtime,
+};
 use health_core::model::Phase;
 use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;
@@ -27,12 +28,11 @@ use crate::worker::{HangDetector, Worker};
 
 /// Requests in flight may still need the workers, and later steps flush what the workers wrote.
 const PHASE: Phase = Phase::StopServices;
-/// A runtime is blocked if it runs no new task within so many ticks.
-const BLOCKED_TICKS: u32 = 20;
+/// A runtime that does not respond for this long cannot run the steps.
+const BLOCKED_AFTER: Duration = Duration::from_secs(2);
 const BLOCKED_TICK: Duration = Duration::from_millis(100);
 
-const IGNORED_STOP: &str =
-    "a worker must return when `idle` returns `None`, or when `is_stopping` is true";
+const IGNORED_STOP: &str = "its job did not end, or it did not return when `idle` returned `None` or `is_stopping` was true";
 
 struct Supervisor {
     name: String,
@@ -61,6 +61,7 @@ where
         return Err(Error::ZeroTimeout(name));
     }
     shutdown.plan().check(PHASE, &name)?;
+    watch_runtime(&shutdown.health, runtime.clone()).map_err(Error::Watchdog)?;
     let reporter = shutdown
         .health
         .reporter(ReporterSpec::new(&name).critical().live())?;
@@ -68,37 +69,40 @@ where
     let supervisor = Arc::new(Supervisor {
         name,
         timeout,
-        worker: Worker::new(),
+        worker: Worker::new(shutdown.announced.token().clone()),
         shutdown: Arc::downgrade(shutdown),
         all: Arc::clone(&shutdown.workers),
         is_polled: AtomicBool::new(false),
         result: SetOnce::new(),
     });
     let work = work(supervisor.worker.share());
+    let (startup, mut worker) = (shutdown.startup().clone(), supervisor.worker.share());
+    let work = async move {
+        if let Some(startup) = startup
+            && !startup.is_cancelled()
+            && worker.idle(startup.cancelled()).await.is_none()
+        {
+            return Ok(());
+        }
+        work.await.into_result()
+    };
     let task = AbortOnDropHandle::new(runtime.spawn(Arc::clone(&supervisor).run(work)));
     let running = task.abort_handle();
     let watch = {
-        let (supervisor, runtime, task) =
-            (Arc::clone(&supervisor), runtime.clone(), running.clone());
-        move || supervisor.watch(&runtime, &task)
+        let (supervisor, task) = (Arc::clone(&supervisor), running.clone());
+        move || supervisor.watch(&task)
     };
     let thread = Builder::new().name("worker-watchdog".to_owned());
     thread.spawn(watch).map_err(Error::Watchdog)?;
     let supervision = runtime.spawn(Arc::clone(&supervisor).supervise(task, reporter));
-    let mut supervision = AbortOnDropHandle::new(supervision);
+    let supervision = AbortOnDropHandle::new(supervision);
 
-    let mut step = Step::new(supervisor.name.clone(), |cx| async move {
+    let mut step = Step::new(supervisor.name.clone(), |_| async move {
         supervisor.worker.stop();
-        if cx
-            .token()
-            .run_until_cancelled(&mut supervision)
-            .await
-            .is_none()
-        {
-            cx.progress(IGNORED_STOP);
-        }
+        let _ = supervision.await;
         Ok(supervisor.result.wait().await.clone()?)
     });
+    step.abort_hint = Some(IGNORED_STOP);
     step.task = Some(running);
     step.drains = Some(timeout);
     shutdown.insert_step(PHASE, step);
@@ -162,7 +166,7 @@ impl Supervisor {
     }
 
     /// The thread: detects a hang without the runtime, and ends the process if no step can run.
-    fn watch(&self, runtime: &Handle, task: &AbortHandle) {
+    fn watch(&self, task: &AbortHandle) {
         let mut detector = HangDetector::new(self.timeout);
         while !self.result.initialized() && !task.is_finished() {
             thread::sleep(detector.tick());
@@ -177,16 +181,16 @@ impl Supervisor {
             return;
         };
         loop {
-            let is_blocked = is_blocked(runtime);
+            thread::sleep(BLOCKED_TICK);
             let Some(shutdown) = self.shutdown.upgrade().filter(|_| !task.is_finished()) else {
                 return;
             };
-            if is_blocked {
+            if runtime_stall(&shutdown.health) >= BLOCKED_AFTER {
                 shutdown.begin(Reason::Worker(failure.clone()));
                 if let Some(progress) = shutdown.begun.get()
                     && matches!(progress.reason, Reason::Worker(_))
                 {
-                    shutdown.exit_within(Duration::ZERO, progress);
+                    shutdown.watchdog.arm(Duration::ZERO, progress);
                 }
                 return;
             }
@@ -211,14 +215,4 @@ impl Supervisor {
             let _ = self.result.set(Err(failure));
         }
     }
-}
-
-/// Whether `runtime` fails to run a new task. The task also wakes a parked thread, which takes over the timers and
-/// sockets from a blocked one.
-fn is_blocked(runtime: &Handle) -> bool {
-    let probe = runtime.spawn(async {});
-    (0..BLOCKED_TICKS).all(|_| {
-        thread::sleep(BLOCKED_TICK);
-        !probe.is_finished()
-    })
 }

@@ -185,6 +185,7 @@ async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() 
 async fn a_server_that_panics_begins_a_shutdown() {
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
-    let report = shutdown.serve(|_| async { panic!("a test") }).await;
+    let panics = |_| std::future::poll_fn::<(), _>(|_| panic!("a test"));
+    let report = shutdown.serve(panics).await;
     assert_eq!(report.steps[0].result, Some(StepResult::Panicked));
 }

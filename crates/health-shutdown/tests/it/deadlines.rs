@@ -72,19 +72,41 @@ async fn the_shutdown_ends_at_its_deadline() {
     let shutdown = shutdown.install().unwrap();
     let journal = Journal::new();
     shutdown
-        .add_step(Phase::StopIntake, journal.hangs("http").deadline(secs(10)))
+        .add_step(Phase::Flush, journal.hangs("queue").deadline(secs(10)))
         .unwrap();
     shutdown
-        .add_step(Phase::Flush, journal.takes("queue", 1))
+        .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(report.elapsed.as_secs(), 10, "{report}");
     assert_eq!(results(&report), [Aborted, Skipped]);
-    assert_eq!(report.phase, Some(Phase::StopIntake));
+    assert_eq!(report.phase, Some(Phase::Flush));
     assert_eq!(report.exit_code(), 124);
     // The orchestrator may end the process now.
     assert!(!health.verdict(Probe::Live).passing);
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_steps_keep_a_fifth_whatever_holds_up_the_drain() {
+    for phase in Phase::ALL.into_iter().filter(|it| *it < Phase::Flush) {
+        let shutdown = running()
+            .1
+            .phase_deadline(phase, secs(25))
+            .install()
+            .unwrap();
+        let journal = Journal::new();
+        let hangs = journal.hangs("hangs").deadline(secs(25));
+        shutdown.add_step(phase, hangs).unwrap();
+        shutdown
+            .add_step(Phase::Flush, journal.takes("queue", 4))
+            .unwrap();
+        shutdown.request("a test");
+        let report = shutdown.serve(|stop| stop).await;
+        assert_eq!(report.still_running, ["hangs"], "{report}");
+        let done = results(&report).into_iter().filter(|it| *it == Done);
+        assert_eq!(done.count(), 2, "{report}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

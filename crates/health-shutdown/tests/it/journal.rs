@@ -55,12 +55,9 @@ impl Journal {
     }
 }
 
-/// A shutdown without signal handlers and watchdog.
+/// A shutdown whose failures leave the output of the tests readable.
 pub(crate) fn in_process(health: &Health) -> ShutdownBuilder {
-    Shutdown::builder(health)
-        .print_report(false)
-        .signals(None)
-        .watchdog(false)
+    Shutdown::builder(health).print_report(false)
 }
 
 /// A shutdown of a running node.

@@ -194,7 +194,7 @@ async fn settings_that_cannot_work_are_refused() {
             "phase `flush` is 26s",
         ),
         (
-            other().drain_delay(secs(25)).install().err(),
+            other().drain_delay(secs(20)).install().err(),
             "leaves nothing of the deadline",
         ),
         (other().install().err(), "registered already"),

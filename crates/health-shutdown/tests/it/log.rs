@@ -157,9 +157,9 @@ async fn credentials_reach_neither_the_log_nor_the_report() {
     shutdown.request(URL);
     shutdown.request(URL);
     shutdown
-        .spawn_worker("ingest", secs(1), |_| async { panic!("{URL}") })
+        .spawn_worker("ingest", secs(1), |_| async { Err(URL.into()) })
         .unwrap();
-    let text = shutdown.run().await.to_json() + &read_until(&lines, "phase=final");
+    let text = shutdown.run().await.to_string() + &read_until(&lines, "step=\"pool\"");
     assert!(
         text.contains("***@db") && !text.contains("hunter2"),
         "{text}"
@@ -172,7 +172,6 @@ async fn a_setting_without_effect_gives_one_warning() {
         (policy().only(["bd"]), "names `bd`"),
         (policy().except(["bd"]), "names `bd`"),
         (policy(), "covers no check"),
-        (policy(), "until `Health::start` is called"),
     ] {
         let (_subscriber, lines) = subscribe();
         let shutdown = in_process(&Health::new())
@@ -184,7 +183,7 @@ async fn a_setting_without_effect_gives_one_warning() {
             .unwrap_err();
         shutdown.request("a test");
         assert_eq!(shutdown.run().await.exit_code(), 0);
-        let log = read_until(&lines, "phase=final");
+        let log = read_until(&lines, "shutdown begins");
         assert_eq!(log.matches(warning).count(), 1, "{log}");
     }
 }
@@ -197,4 +196,25 @@ async fn a_server_that_ignores_the_stop_signal_gets_a_warning() {
     shutdown.spawn_server("api", server).unwrap();
     let mut lines = std::iter::from_fn(|| lines.recv_timeout(secs(60)).ok());
     assert!(lines.any(|line| line.contains("ignores `stop`")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clean_shutdown_is_one_line() {
+    let (_guard, lines) = subscribe();
+    let shutdown = running().1.install().unwrap();
+    let work = |mut worker: health_shutdown::Worker| async move {
+        worker.idle(std::future::pending::<()>()).await;
+    };
+    shutdown.spawn_worker("ingest", secs(1), work).unwrap();
+    let step = Journal::new().takes("queue", 1);
+    shutdown.add_step(Phase::Flush, step).unwrap();
+    lines.try_iter().for_each(drop);
+    shutdown.request("a test");
+    assert_eq!(shutdown.serve(|stop| stop).await.exit_code(), 0);
+    let log = read_until(&lines, "shutdown begins") + &lines.try_iter().collect::<String>();
+    assert_eq!(log.lines().count(), 1, "{log}");
+    assert!(
+        log.contains("readiness fails") && log.contains("a test"),
+        "{log}"
+    );
 }

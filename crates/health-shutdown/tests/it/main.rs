@@ -25,6 +25,7 @@ mod lifecycle;
 mod log;
 mod panics;
 mod servers;
+mod startup;
 mod steps;
 mod termination;
 mod workers;

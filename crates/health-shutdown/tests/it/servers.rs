@@ -9,7 +9,7 @@ use crate::secs;
 #[tokio::test(start_paused = true)]
 async fn a_request_may_use_the_deadline_with_or_without_later_steps() {
     for has_step in [false, true] {
-        for (request, code, running_then) in [(15, 0, &[][..]), (99, 124, &["server"])] {
+        for (request, code, running_then) in [(14, 0, &[][..]), (99, 124, &["server"])] {
             let shutdown = running().1.install().unwrap();
             if has_step {
                 shutdown

@@ -85,7 +85,7 @@ async fn the_result_of_a_task_is_that_of_its_step() {
     while !task.is_finished() {
         tokio::task::yield_now().await;
     }
-    let step = Step::task::<()>("worker", token.clone(), task);
+    let step = Step::task::<(), _>("worker", token.clone(), task);
     let expected = (StepResult::Panicked, "long before the shutdown".to_owned());
     assert_eq!(outcome(step).await, expected);
 

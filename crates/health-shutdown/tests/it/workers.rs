@@ -3,11 +3,11 @@
 use std::future::pending;
 
 use health_core::{Health, Probe};
-use health_shutdown::Worker;
+use health_shutdown::{Phase, StepResult, Worker};
 use tokio::time::{sleep, timeout};
 
 use crate::critical::{VetoingExtension, policy};
-use crate::journal::{counter, in_process, running};
+use crate::journal::{Journal, counter, in_process, running};
 use crate::secs;
 
 #[tokio::test(start_paused = true)]
@@ -23,7 +23,7 @@ async fn a_failed_worker_gives_exit_code_70() {
             match how {
                 "is hung" => pending().await,
                 "panicked" => panic!("a test"),
-                "failed" => Err("a test"),
+                "failed" => Err(std::io::Error::other("a test"))?,
                 _ => Ok(()),
             }
         };
@@ -35,7 +35,7 @@ async fn a_failed_worker_gives_exit_code_70() {
             "{report}"
         );
         let expected = format!("worker `ingest` {how}");
-        assert!(report.reason.detail().starts_with(&expected), "{report}");
+        assert!(report.reason.to_string().starts_with(&expected), "{report}");
         assert_eq!(report.steps[0].elapsed, Some(secs(0)), "no wait for it");
     }
 }
@@ -70,7 +70,7 @@ async fn workers_that_wait_or_beat_are_healthy_and_may_return_during_the_shutdow
 async fn a_worker_that_ignores_the_stop_is_aborted_with_advice() {
     let shutdown = running().1.install().unwrap();
     let work = |worker: Worker| async move {
-        loop {
+        for _ in 0..1_000 {
             worker.beat();
             sleep(secs(1)).await;
         }
@@ -102,5 +102,58 @@ async fn a_veto_only_delays_the_exit() {
         }
         timeout(secs(2), shutdown.announced()).await.unwrap();
         assert_eq!(shutdown.run().await.exit_code(), 70);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_question_mark_works_in_a_worker() {
+    let shutdown = running().1.install().unwrap();
+    let spawned = shutdown.spawn_worker("ingest", secs(20), |_| async {
+        "x".parse::<u8>()?;
+        Ok(())
+    });
+    spawned.unwrap();
+    let reason = shutdown.run().await.reason.to_string();
+    assert!(reason.contains("failed: invalid digit"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_consumer_that_stops_at_the_signal_takes_no_further_job() {
+    let shutdown = running().1.install().unwrap();
+    let journal = Journal::new();
+    let notes = journal.clone();
+    let consume = |mut worker: Worker| async move {
+        worker.stop_at_signal();
+        while worker.idle(sleep(secs(3))).await.is_some() {
+            notes.note("job");
+        }
+        notes.note("stop");
+    };
+    shutdown.spawn_worker("broker", secs(20), consume).unwrap();
+    sleep(secs(4)).await;
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    assert_eq!(journal.lines(), ["3.0 job", "4.0 stop"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_server_that_hangs_the_worker_and_the_flush_have_time_and_no_blame() {
+    for (jobs, expected) in [(3, StepResult::Done), (19, StepResult::Aborted)] {
+        let shutdown = running().1.install().unwrap();
+        let work = |mut worker: Worker| async move {
+            worker.idle(pending::<()>()).await;
+            sleep(secs(jobs)).await;
+        };
+        shutdown.spawn_worker("jobs", secs(20), work).unwrap();
+        let flush = Journal::new().takes("queue", 1);
+        shutdown.add_step(Phase::Flush, flush).unwrap();
+        shutdown.request("a test");
+        let report = shutdown.serve(|_| pending::<()>()).await;
+        assert_eq!(report.still_running, ["server"], "{report}");
+        let names_the_cause = report.to_string().contains("because `server` took 15.0 s");
+        assert_eq!(names_the_cause, expected == StepResult::Aborted, "{report}");
+        assert!(!report.to_string().contains("is_stopping"), "{report}");
+        assert_eq!(report.steps[1].result, Some(expected), "{report}");
+        assert_eq!(report.steps[2].result, Some(StepResult::Done), "{report}");
     }
 }

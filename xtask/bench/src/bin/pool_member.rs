@@ -6,7 +6,7 @@
 use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
 use health_cluster::Cluster;
-use health_core::Health;
+use health_core::{BoxError, Health};
 use health_http::HealthService;
 use health_postgres::PostgresStore;
 use sqlx::PgPool;
@@ -26,7 +26,7 @@ async fn main() -> Result<()> {
     Ok(axum::serve(listener, app).await?)
 }
 
-async fn saturate(pool: PgPool) -> Result<()> {
+async fn saturate(pool: PgPool) -> Result<(), BoxError> {
     loop {
         let query = |_| sqlx::query("SELECT pg_sleep(5)").execute(&pool);
         try_join_all((0..pool.options().get_max_connections()).map(query)).await?;

@@ -1,59 +1,56 @@
 //! Receives signals on a thread of its own, so that a stalled runtime does not delay them.
 
 use std::io;
-use std::sync::Weak;
+use std::sync::OnceLock;
 use std::thread::Builder;
 
-use nix::sys::signal::SigSet;
+use nix::sys::signal::{self, SigSet};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::iterator::{self, Handle};
 
-use super::{Signal, SignalState, Signals, perform};
-use crate::clock;
-use crate::state::Inner;
+use super::{Signal, Signals, dispatch};
 
-/// Installs the handlers.
+/// Installs the handlers, and starts the thread on the first call. Calls must not overlap.
 ///
 /// The handlers stay until the process ends: the previous disposition cannot be restored, and
 /// without a handler the process would ignore these signals.
-pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> {
-    let mut numbers = vec![SIGTERM, SIGINT, SIGQUIT];
+pub(super) fn install_handlers(signals: &Signals) -> io::Result<()> {
+    static RECEIVER: OnceLock<Handle> = OnceLock::new();
     // Without `/proc` it is not known whether SIGHUP is ignored.
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    if signals.reload.is_some() || !is_ignored(&status, SIGHUP) {
-        numbers.push(SIGHUP);
+    let hangup = (signals.reload.is_some() || !is_ignored(&status, SIGHUP)).then_some(SIGHUP);
+    if let Some(receiver) = RECEIVER.get() {
+        return hangup.map_or(Ok(()), |hangup| receiver.add_signal(hangup));
     }
-    let unblocked = signal_set(&numbers)?;
-    let mut incoming = signal_hook::iterator::Signals::new(numbers)?;
-    let mut state = SignalState::new(signals);
+    let mut incoming =
+        iterator::Signals::new([SIGTERM, SIGINT, SIGQUIT].into_iter().chain(hangup))?;
+    let receiver = incoming.handle();
     let receive = move || {
         // A signal mask is inherited from the parent process. A signal is delivered if one thread
         // does not block it. The handlers are installed by now, so a pending signal does no harm.
-        if let Err(error) = unblocked.thread_unblock() {
+        let all = [
+            signal::SIGTERM,
+            signal::SIGINT,
+            signal::SIGQUIT,
+            signal::SIGHUP,
+        ];
+        if let Err(error) = SigSet::from_iter(all).thread_unblock() {
             tracing::warn!(%error, "signals that the parent process blocked stay blocked");
         }
         for number in incoming.forever() {
-            let signal = match number {
+            dispatch(match number {
                 SIGINT => Signal::Interrupt,
                 SIGHUP => Signal::Hangup,
                 SIGQUIT => Signal::Quit,
                 _ => Signal::Terminate,
-            };
-            let action = state.receive(signal, clock::instant());
-            perform(action, signal, &shutdown);
+            });
         }
     };
     Builder::new()
         .name("shutdown-signals".to_owned())
         .spawn(receive)?;
+    let _ = RECEIVER.set(receiver);
     Ok(())
-}
-
-fn signal_set(numbers: &[i32]) -> io::Result<SigSet> {
-    let mut set = SigSet::empty();
-    for number in numbers {
-        set.add((*number).try_into()?);
-    }
-    Ok(set)
 }
 
 /// Whether a signal is ignored. `SigIgn` in `/proc/PID/status` is a hexadecimal mask whose lowest

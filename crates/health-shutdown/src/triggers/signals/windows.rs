@@ -2,22 +2,23 @@
 //! stalled runtime does not delay them.
 
 use std::io;
-use std::sync::Weak;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::Builder;
 
 use tokio::signal::windows;
 
-use super::{Signal, SignalState, Signals, perform};
-use crate::clock;
-use crate::state::Inner;
+use super::{Signal, Signals, dispatch};
 
-/// Installs the handlers, which stay until the process ends.
-pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> {
+/// Installs the handlers, which stay until the process ends. Calls must not overlap.
+pub(super) fn install_handlers(_signals: &Signals) -> io::Result<()> {
+    static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
+    if IS_INSTALLED.load(Ordering::Relaxed) {
+        return Ok(());
+    }
     let (mut ctrl_c, mut ctrl_break) = (windows::ctrl_c()?, windows::ctrl_break()?);
     let (mut close, mut logoff) = (windows::ctrl_close()?, windows::ctrl_logoff()?);
     let mut system_shutdown = windows::ctrl_shutdown()?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-    let mut state = SignalState::new(signals);
     let receive = async move {
         loop {
             // A closed source is skipped.
@@ -29,12 +30,12 @@ pub(crate) fn listen(signals: Signals, shutdown: Weak<Inner>) -> io::Result<()> 
                 Some(()) = system_shutdown.recv() => Signal::Terminate,
                 else => return,
             };
-            let action = state.receive(signal, clock::instant());
-            perform(action, signal, &shutdown);
+            dispatch(signal);
         }
     };
     Builder::new()
         .name("shutdown-signals".to_owned())
         .spawn(move || runtime.block_on(receive))?;
+    IS_INSTALLED.store(true, Ordering::Relaxed);
     Ok(())
 }
