@@ -26,7 +26,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         }
     });
     health.register(journal.interval(Duration::from_secs(1)).critical())?;
-    health.start()?;
 
     // In production, wait 30 s or more.
     let policy = CriticalPolicy::after(Duration::from_secs(3));

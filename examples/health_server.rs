@@ -16,6 +16,5 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let shutdown = Shutdown::new(&health)?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}", server.local_addr());
-    health.start()?;
     Ok(shutdown.run().await)
 }

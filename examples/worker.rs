@@ -16,7 +16,6 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(3);
 async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let health = Health::new();
-    health.start()?;
     // No load balancer needs time to notice the shutdown.
     let shutdown = Shutdown::builder(&health)
         .drain_delay(Duration::ZERO)

@@ -87,10 +87,9 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         Phase::Final,
         Step::new("health-endpoint", |_| server.close()),
     )?;
-    health.start()?;
     let report = shutdown.run().await;
-    if flags.log == Log::Json {
-        tracing::info!(report = report.to_json(), "shut down");
+    if flags.log == Log::Json && report.exit_code() != 0 {
+        tracing::error!(%report, "the shutdown was not clean");
     }
     Ok(report)
 }

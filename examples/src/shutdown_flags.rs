@@ -17,7 +17,7 @@ use crate::{duration, positive_duration};
     reason = "a comment here would replace that of the program"
 )]
 pub struct ShutdownFlags {
-    /// How long requests are still served after readiness has failed; none after Ctrl-C at a terminal [default: 5s,
+    /// How long requests are still served after readiness has failed; none after SIGINT [default: 5s,
     /// or a fifth of a shorter deadline]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub drain_delay: Option<Duration>,

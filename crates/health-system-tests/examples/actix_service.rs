@@ -11,7 +11,6 @@ use health_shutdown::{Shutdown, ShutdownReport};
 fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     System::new().block_on(async {
         let health = Health::new();
-        health.start()?;
         let shutdown = Shutdown::new(&health)?;
         let service = HealthService::new(&health);
         let server = HttpServer::new(move || {

@@ -7,7 +7,6 @@ use health_shutdown::{Shutdown, ShutdownReport};
 #[tokio::main]
 async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let health = Health::new();
-    health.start()?;
     let shutdown = Shutdown::builder(&health)
         .drain_delay(std::time::Duration::ZERO)
         .on_panic()

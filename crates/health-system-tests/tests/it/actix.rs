@@ -20,7 +20,7 @@ const TOKEN: &str = "authorization: Bearer secret\r\n";
 fn node() -> (Health, ShutdownBuilder) {
     let health = Health::new();
     health.start().unwrap();
-    let builder = Shutdown::builder(&health).signals(None).watchdog(false);
+    let builder = Shutdown::builder(&health);
     (
         health,
         builder.print_report(false).drain_delay(Duration::ZERO),

@@ -85,8 +85,8 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
     service.signal(Signal::TERM);
     wait_for_readiness(&service, 503);
     metric(r#"health_shutdown_phase{phase="drain_delay"} 1"#);
-    until("the report", || {
-        service.log().contains("shutdown after SIGTERM")
+    until("the log line of the shutdown", || {
+        service.log().contains("shutdown begins")
     });
     let log = service.log();
     assert!(!log.contains(PASSWORD) && !log.contains(TOKEN), "{log}");

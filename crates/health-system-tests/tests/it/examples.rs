@@ -7,7 +7,7 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 
 use crate::graceful::systemd::{listen, receive_until};
-use crate::process::{Directory, binary, ended, signal, until};
+use crate::process::{Directory, Node, binary, ended, signal, until};
 
 const SHORT_FORM: &str = env!("CARGO_BIN_EXE_short_form");
 
@@ -40,9 +40,15 @@ impl Example {
     pub(crate) fn assert_exit(mut self, code: i32, reason: &str) {
         let (status, output) = (ended(&mut self.child), self.output());
         assert_eq!(status.code(), Some(code), "{output}");
-        let report = output.lines().find(|line| line.starts_with('{'));
-        let report: serde_json::Value = serde_json::from_str(report.unwrap()).unwrap();
-        assert!(report["reason"].to_string().contains(reason), "{output}");
+        let report = output.lines().find(|it| it.starts_with("shutdown after"));
+        assert!(report.is_some_and(|it| it.contains(reason)), "{output}");
+    }
+
+    /// Waits for the exit, and checks that its code is 0 and that there is no report.
+    pub(crate) fn assert_clean_exit(mut self) {
+        let (status, output) = (ended(&mut self.child), self.output());
+        assert_eq!(status.code(), Some(0), "{output}");
+        assert!(!output.contains("shutdown after"), "{output}");
     }
 }
 
@@ -65,6 +71,27 @@ fn a_hanging_worker_exits_with_70() {
 }
 
 #[test]
+fn a_slow_start_is_named_by_the_probes_and_abandoned_by_a_signal() {
+    let service = Node::start_example("slow_start", &["1h"]);
+    service.wait_until("/readyz", |code, body| {
+        code == 503 && body.contains("migrations")
+    });
+    assert_eq!(
+        (service.get("/startupz").0, service.get("/livez").0),
+        (503, 200)
+    );
+    service.signal("TERM");
+    assert_eq!(service.end().0.code(), Some(0));
+}
+
+#[test]
+fn a_slow_start_ends_in_readiness_or_with_70() {
+    Node::start_example("slow_start", &["100ms"]).wait_for("/readyz", 200);
+    Example::start(Command::new(binary("slow_start")).args(["100ms", "fail"]))
+        .assert_exit(70, "`migrations` failed: the column");
+}
+
+#[test]
 fn a_suspended_worker_keeps_running() {
     let worker = Example::start(&mut Command::new(binary("worker")));
     worker.wait_for("processing job 1");
@@ -84,7 +111,7 @@ fn another_replica_takes_over_from_the_leader() {
     first.wait_for("sending reminders");
     let second = start();
     signal(&first.child, "TERM");
-    first.assert_exit(0, "SIGTERM");
+    first.assert_clean_exit();
     second.wait_for("sending reminders");
 }
 
@@ -101,5 +128,5 @@ fn the_short_form_notifies_systemd() {
     receive_until(&socket, "READY=1");
     signal(&service.child, "TERM");
     receive_until(&socket, "STOPPING=1");
-    service.assert_exit(0, "SIGTERM");
+    service.assert_clean_exit();
 }

@@ -28,8 +28,6 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
             .unwrap();
         let shutdown = Shutdown::builder(&health)
             .print_report(false)
-            .signals(None)
-            .watchdog(false)
             .install()
             .unwrap();
         let cluster = Cluster::join(&health, store.clone()).await.unwrap();

@@ -1,5 +1,6 @@
 //! The flags of `graceful`, most of which inject faults into its shutdown.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
@@ -9,8 +10,7 @@ use health_examples::shutdown_flags::ShutdownFlags;
 /// A service that shuts down in order: HTTP with requests of 50 ms, workers, a queue that must be
 /// flushed, and its health.
 ///
-/// Stop it with Ctrl-C; another Ctrl-C half a second later ends it at once. At its end it prints a
-/// report: a table on stderr, one line of JSON on stdout.
+/// Stop it with Ctrl-C; another Ctrl-C half a second later ends it at once.
 #[derive(Parser)]
 #[command(name = "graceful", after_help = EXAMPLES)]
 // The critical policy is faster than by default, so that it can be tried out.
@@ -51,12 +51,16 @@ pub(crate) struct Flags {
     /// SIGQUIT ends it at once
     #[arg(long)]
     pub(crate) quit_at_once: bool,
+    /// A directory for `report.json` and `termination-log`
+    #[arg(long, value_name = "DIR")]
+    pub(crate) reports: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) shutdown: ShutdownFlags,
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
+    Http,
     Queue,
     Workers,
     Pool,

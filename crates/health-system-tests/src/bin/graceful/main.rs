@@ -36,12 +36,11 @@ async fn main() -> ExitCode {
 async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     let health = Health::builder().node_id("graceful").build();
     // Comes first, so that a signal during a slow start begins an orderly shutdown.
-    let shutdown = flags
-        .shutdown
-        .shutdown(&health)
-        .signals(service::signals(flags))
-        .on_panic()
-        .install()?;
+    let mut shutdown = flags.shutdown.shutdown(&health).on_panic();
+    if let Some(directory) = &flags.reports {
+        shutdown = shutdown.termination_log(directory.join("termination-log"));
+    }
+    let shutdown = shutdown.signals(service::signals(flags)).install()?;
     let endpoint = HealthServer::builder(&health)
         .own_thread()
         .bind(flags.health.as_str())?
@@ -60,7 +59,6 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         () = tokio::time::sleep(flags.slow_start) => {
             health.register(service::ledger(flags.fail_critical_after).critical())?;
             health.register(service::event_loop(flags.fail_live_after).live())?;
-            health.start()?;
             service::start(&shutdown, listener, flags)?;
         }
         // The parts that have started are stopped, and no others are started.
@@ -72,5 +70,9 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     if flags.block_runtime {
         service::block_runtime(&shutdown);
     }
-    Ok(shutdown.run().await)
+    let report = shutdown.run().await;
+    if let Some(directory) = &flags.reports {
+        std::fs::write(directory.join("report.json"), serde_json::to_vec(&report)?)?;
+    }
+    Ok(report)
 }

@@ -43,7 +43,11 @@ pub(crate) fn start(
         panic: flags.panic,
     };
     shutdown.spawn_server("http", |stop| {
-        serve(listener, Arc::clone(&queue), shutdown.clone(), stop)
+        let server = serve(listener, Arc::clone(&queue), shutdown.clone(), stop);
+        async move {
+            server.await;
+            faults.at(Part::Http, async {}).await;
+        }
     })?;
     let step = |name, part| Step::new(name, move |_| faults.at(part, async {}));
     shutdown.add_step(Phase::Announce, step("deregister", Part::Hook))?;

@@ -111,6 +111,6 @@ fn the_leader_hands_over_while_it_drains() {
         epoch_after(&pods, epoch);
         assert!(!leader.is_ready());
         assert_eq!(leader.get("/").0, 200);
-        leader.process.assert_exit(0, "SIGTERM");
+        leader.process.assert_clean_exit();
     });
 }

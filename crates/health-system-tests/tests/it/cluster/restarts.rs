@@ -110,8 +110,6 @@ impl Service {
         health.register(check).unwrap();
         health.start().unwrap();
         let shutdown = Shutdown::builder(&health)
-            .signals(None)
-            .watchdog(false)
             .print_report(false)
             .on_critical_failure(CriticalPolicy::after(RESTART_AFTER))
             .install()

@@ -8,17 +8,17 @@ use crate::process::{ended, until};
 const NO_DELAY: [&str; 2] = ["--drain-delay", "0"];
 
 #[test]
-fn sigterm_ends_it_with_0_and_one_line_of_json() {
+fn sigterm_ends_it_with_0_and_one_log_line() {
     let service = Graceful::start(&NO_DELAY);
     service.wait_until_ready();
     service.signal("TERM");
     let end = service.end();
     assert_eq!(end.code, Some(0), "{end:?}");
-    assert_eq!(end.report.lines().count(), 1, "{end:?}");
     for part in ["deregister", "http", "workers", "queue", "pool"] {
         assert_eq!(end.step(part), "\"done\"", "{end:?}");
     }
-    assert!(end.log.contains("shutdown after SIGTERM: clean"), "{end:?}");
+    let lines = end.log.lines().skip_while(|it| !it.contains("SIGTERM"));
+    assert_eq!(lines.count(), 1, "{end:?}");
 }
 
 #[test]
@@ -40,7 +40,9 @@ fn a_later_sigint_or_sigquit_ends_it_at_once() {
         service.signal("TERM");
         until("readiness to fail", || service.probe("/ready") == 503);
         service.force(second);
-        assert_eq!(service.end().code, Some(code), "{second}");
+        let end = service.end();
+        assert_eq!(end.code, Some(code), "{second}");
+        assert!(end.log.contains("ends the process at once"), "{end:?}");
     }
 }
 
@@ -76,7 +78,7 @@ fn a_blocked_runtime_ends_at_the_deadline_even_with_blocked_output() {
         service.signal("TERM");
         let end = service.end();
         assert_eq!(end.code, Some(124), "{end:?}");
-        end.report.contains("\"overran\":true")
+        end.log.contains("the watchdog ends the process")
     };
     assert!((0..5).any(reports));
 
@@ -107,7 +109,6 @@ fn a_blocked_runtime_ends_at_the_deadline_even_with_blocked_output() {
 #[test]
 fn blocked_output_does_not_delay_the_shutdown() {
     for (arguments, code) in [
-        // Code that hangs after the plan, such as a log, ends at the deadline with the exit code of the plan.
         (&["--drain-delay", "0", "--deadline", "3s"][..], 0),
         (
             &["--drain-delay", "0", "--deadline", "3s", "--hang", "queue"],
@@ -152,28 +153,25 @@ fn the_report_is_written_even_with_a_blocked_log() {
         service.wait_until_ready();
         service.fill_its_pipes(&[2]);
         service.signal("TERM");
-        let end = service.end_without_log();
-        assert_eq!(end.code, Some(124), "{end:?}");
+        let (code, report) = service.end_without_log();
+        assert_eq!(code, Some(124), "{report}");
         let part = if flags[1] == "hook" {
             "deregister"
         } else {
             flags[1]
         };
-        // On a busy machine the watchdog may read the report before the step is aborted.
-        let result = end.step(part);
-        assert!(result == "\"aborted\"" || result == "null", "{end:?}");
-        assert!(end.report.contains("\"overran\":true"), "{end:?}");
+        assert!(
+            report.contains(&format!("still running: {part}")),
+            "{report}"
+        );
     }
     let arguments = [&times[..], &["--panic-after", "1s"]].concat();
     let service = Graceful::start(&arguments);
     service.wait_until_ready();
     service.fill_its_pipes(&[2]);
-    let end = service.end_without_log();
-    assert_eq!(end.code, Some(71), "{end:?}");
-    assert!(
-        end.reason().contains("injected by --panic-after"),
-        "{end:?}"
-    );
+    let (code, report) = service.end_without_log();
+    assert_eq!(code, Some(71), "{report}");
+    assert!(report.contains("injected by --panic-after"), "{report}");
 }
 
 #[test]

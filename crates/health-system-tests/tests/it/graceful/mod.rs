@@ -2,6 +2,7 @@
 
 mod ends;
 mod load;
+mod platforms;
 mod service;
 mod signals;
 pub(crate) mod systemd;

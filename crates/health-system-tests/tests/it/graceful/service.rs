@@ -6,6 +6,8 @@ use std::net::TcpStream;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
 
+use tempfile::TempDir;
+
 use crate::process::{ended, exchange, signal, until};
 
 pub(super) const PROGRAM: &str = env!("CARGO_BIN_EXE_graceful");
@@ -21,6 +23,7 @@ pub(crate) struct Graceful {
     /// The address of the service.
     pub(crate) address: String,
     health: String,
+    reports: TempDir,
 }
 
 impl Graceful {
@@ -44,27 +47,6 @@ impl Graceful {
         Self::start_as(command, arguments, |_| ())
     }
 
-    /// Runs it at a terminal of its own, and waits until it serves. The keyboard is the stdin of the returned process.
-    pub(crate) fn at_a_terminal(arguments: &str) -> Child {
-        let command =
-            format!("exec {PROGRAM} --listen 127.0.0.1:0 --health 127.0.0.1:0 {arguments}");
-        let mut terminal = Command::new("script")
-            .args(["--quiet", "--return", "--command", &command, "/dev/null"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut output = BufReader::new(terminal.stdout.take().unwrap());
-        let mut line = String::new();
-        while !line.contains("listening on http://") {
-            line.clear();
-            assert!(output.read_line(&mut line).unwrap() > 0);
-        }
-        // Stays open, so that the rest can be written.
-        terminal.stdout = Some(output.into_inner());
-        terminal
-    }
-
     /// The same by a parent that blocks the stop signals, and ignores all of them except SIGHUP.
     pub(crate) fn start_with_blocked_signals(arguments: &[&str]) -> Self {
         let mut command = Command::new("sh");
@@ -79,7 +61,11 @@ impl Graceful {
         arguments: &[&str],
         change: impl FnOnce(&mut Command),
     ) -> Self {
+        let reports = TempDir::new().unwrap();
+        File::create(reports.path().join("termination-log")).unwrap();
         command
+            .arg("--reports")
+            .arg(reports.path())
             .args(["--listen", "127.0.0.1:0", "--health", "127.0.0.1:0"])
             .args(arguments)
             .stdin(Stdio::null())
@@ -103,6 +89,7 @@ impl Graceful {
             stdout,
             address,
             health,
+            reports,
         }
     }
 
@@ -173,16 +160,13 @@ impl Graceful {
         ended(&mut self.child).code()
     }
 
-    /// Waits for its end without reading its log.
-    pub(crate) fn end_without_log(mut self) -> End {
-        let code = ended(&mut self.child).code();
-        let mut report = String::new();
-        self.stdout.read_to_string(&mut report).unwrap();
-        End {
-            code,
-            report,
-            log: String::new(),
-        }
+    /// Waits for its end without reading its output. Returns the exit code and the termination log.
+    pub(crate) fn end_without_log(mut self) -> (Option<i32>, String) {
+        (ended(&mut self.child).code(), self.read("termination-log"))
+    }
+
+    fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.reports.path().join(file)).unwrap_or_default()
     }
 
     /// Whether it has ended by now.
@@ -193,17 +177,18 @@ impl Graceful {
     /// Waits for its end.
     pub(crate) fn end(mut self) -> End {
         let mut log = std::mem::take(&mut self.log);
-        let mut report = String::new();
+        let mut stdout = String::new();
         // Reads the log meanwhile, so that its pipe does not fill.
         let status = std::thread::scope(|scope| {
             let status = scope.spawn(|| ended(&mut self.child));
             self.stderr.read_to_string(&mut log).unwrap();
-            self.stdout.read_to_string(&mut report).unwrap();
+            self.stdout.read_to_string(&mut stdout).unwrap();
             status.join().unwrap()
         });
+        assert_eq!(stdout, "", "the shutdown writes nothing to stdout");
         End {
             code: status.code(),
-            report,
+            report: self.read("report.json"),
             log,
         }
     }
@@ -221,7 +206,7 @@ impl Drop for Graceful {
 #[derive(Debug)]
 pub(crate) struct End {
     pub(crate) code: Option<i32>,
-    /// The report on stdout: one line of JSON.
+    /// The report that `run` has returned, as JSON; empty after a forced exit.
     pub(crate) report: String,
     pub(crate) log: String,
 }

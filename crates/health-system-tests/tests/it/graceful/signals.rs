@@ -4,14 +4,11 @@
     reason = "a suspension lasts for a fixed time"
 )]
 
-use std::io::Write;
 use std::time::Duration;
 
 use super::service::Graceful;
-use crate::process::{ended, until};
+use crate::process::until;
 
-/// What a terminal receives for Ctrl-C.
-const CTRL_C: u8 = 3;
 const NO_DELAY: [&str; 2] = ["--drain-delay", "0"];
 
 fn running(arguments: &[&str]) -> Graceful {
@@ -32,11 +29,21 @@ fn each_of_four_signals_begins_a_shutdown() {
 }
 
 #[test]
-fn after_ctrl_c_at_a_terminal_there_is_no_drain_delay() {
-    let mut terminal = Graceful::at_a_terminal("--drain-delay 1h --deadline 2h");
-    let mut keyboard = terminal.stdin.take().unwrap();
-    keyboard.write_all(&[CTRL_C]).unwrap();
-    assert_eq!(ended(&mut terminal).code(), Some(0));
+fn after_sigint_there_is_no_drain_delay() {
+    let service = running(&["--drain-delay", "1h", "--deadline", "2h"]);
+    service.signal("INT");
+    assert_eq!(service.end().code, Some(0));
+}
+
+#[test]
+fn a_slow_shutdown_after_ctrl_c_says_what_it_waits_for() {
+    let mut service = running(&["--hang", "http", "--deadline", "1h"]);
+    service.signal("INT");
+    service.until_logged("waiting for `http`; a second Ctrl-C exits");
+    service.force("INT");
+    let end = service.end();
+    assert_eq!(end.code, Some(130), "{end:?}");
+    assert_eq!(end.log.matches("Ctrl-C").count(), 1, "{end:?}");
 }
 
 #[test]
@@ -88,6 +95,7 @@ fn sigquit_ends_it_at_once_if_a_flag_says_so() {
         service.signal("QUIT");
         let end = service.end();
         assert_eq!((end.code, end.report.as_str()), (Some(131), ""), "{end:?}");
+        assert!(end.log.contains("SIGQUIT ends the process"), "{end:?}");
     }
 }
 
@@ -103,7 +111,8 @@ fn signals_in_quick_succession_count_as_one() {
         let end = service.end();
         assert_eq!(end.code, Some(0), "{end:?}");
         assert_eq!(end.step("queue"), "\"done\"", "{end:?}");
-        assert!(end.elapsed() >= 1_000, "no drain delay: {end:?}");
+        let has_delay = end.elapsed() >= 1_000 || end.reason() == "SIGINT";
+        assert!(has_delay, "no drain delay: {end:?}");
         assert_eq!(end.log.matches("shutdown begins").count(), 1, "{end:?}");
     }
 }

@@ -14,9 +14,7 @@ fn sigterm_and_ctrl_c_end_it_with_0() {
         let page = format!("page: {}/health/ui\n", node.address);
         let (status, rest) = node.end();
         assert_eq!(status.code(), Some(0), "{signal}");
-        let report: serde_json::Value =
-            serde_json::from_str(rest.strip_prefix(&page).unwrap()).unwrap();
-        assert_eq!(report["reason"]["detail"], format!("SIG{signal}"));
+        assert_eq!(rest, page, "the shutdown writes nothing to stdout");
     }
 }
 

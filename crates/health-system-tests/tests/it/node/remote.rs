@@ -23,15 +23,23 @@ fn tcp_and_http_checks_follow_their_server() {
 async fn a_critical_database_that_is_down_exits_with_70() {
     let database = postgres::start().await;
     let check = format!("--check=db={}:critical", admin_address(database.port));
-    let node = Node::start(&[
-        &check,
-        "--critical-mode=enforce",
-        "--critical-sustained=1s",
-        "--critical-grace=0",
-    ]);
+    let stderr = tempfile::NamedTempFile::new().unwrap();
+    let node = Node::start_by(
+        std::process::Command::new("sh")
+            .args(["-c", "exec \"$@\" 2>\"$0\""])
+            .arg(stderr.path())
+            .arg(crate::process::binary("node"))
+            .args([&check, "--listen=127.0.0.1:0", "--drain-delay=0"])
+            .args([
+                "--critical-mode=enforce",
+                "--critical-sustained=1s",
+                "--critical-grace=0",
+            ]),
+    );
     node.wait_for("/ready", 200);
     postgres::end(database);
-    let (status, report) = node.end();
+    let (status, _) = node.end();
+    let report = std::fs::read_to_string(stderr).unwrap();
     assert_eq!(status.code(), Some(70), "{report}");
     assert!(report.contains("critical check `db`"), "{report}");
 }

@@ -61,8 +61,6 @@ fn serve(runtime: &Runtime) -> (String, String) {
     health.start().unwrap();
     let (monitor, follower) = lag(&health);
     let shutdown = Shutdown::builder(&health)
-        .signals(None)
-        .watchdog(false)
         .deadline(Duration::from_hours(1))
         .drain_delay(Duration::ZERO)
         .install()

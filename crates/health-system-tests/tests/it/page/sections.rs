@@ -1,5 +1,4 @@
-//! Sections: replication lag, a shutdown, and those of the service.
-#![allow(clippy::disallowed_methods, reason = "the test awaits what it spawns")]
+//! Sections: replication lag, and those of the service.
 
 use std::time::Duration;
 
@@ -7,8 +6,6 @@ use health_core::{
     CheckExt, CheckStatus, check_fn,
     extension::{Extension, Field, Row, Section, Series},
 };
-use health_shutdown::{Phase, Shutdown, Step, StepContext};
-use tokio::sync::oneshot;
 
 use super::browser::browse;
 use super::served::Served;
