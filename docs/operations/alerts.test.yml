@@ -35,7 +35,10 @@ tests:
         values: 0x250
       - series: probe_success{job="health-ready", instance="http://a:80/ready"}
         values: 0x250
+      - series: health_node_status{job="health", instance="a:80", status="maintenance"}
+        values: 1x250
     alert_rule_test:
+      - { alertname: HealthNodeUnhealthy, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthNodeNotReady, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthProbeFailing, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthNodeLongMaintenance, eval_time: 239m, exp_alerts: [] }

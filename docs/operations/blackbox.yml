@@ -24,7 +24,7 @@ modules:
       fail_if_body_not_matches_regexp:
         - '"live":true'
 
-  # Is everything healthy? This fails for a degraded node too, which answers with code 200.
+  # Is everything healthy? This fails for a degraded node too, which answers with code 200, and in maintenance.
   health_healthy:
     prober: http
     timeout: 2s

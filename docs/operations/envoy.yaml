@@ -1,8 +1,6 @@
 # Envoy as a load balancer for two nodes. It checks /ready of each node every 2 s. 2 failures in a row take a node out
 # of service, 2 successes bring it back. A node that shuts down gets no more traffic after 2 s × 2 = 4 s at most. Until
 # then it still serves requests, because its drain delay is 5 s.
-# A degraded node answers with 200 and the header `x-envoy-degraded`. It gets traffic only if there are too few healthy
-# nodes.
 
 admin:
   address:
@@ -61,10 +59,6 @@ static_resources:
               - { start: 500, end: 600 }
       load_assignment:
         cluster_name: nodes
-        # 200 %: half of the nodes can carry all traffic. So if one of these two is degraded, the other one gets
-        # everything. If your nodes cannot carry that, lower this value (default: 140 %).
-        policy:
-          overprovisioning_factor: 200
         endpoints:
           - lb_endpoints:
               - endpoint:

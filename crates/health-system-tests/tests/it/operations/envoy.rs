@@ -71,7 +71,7 @@ const OUT: &str = "failed_active_health_check";
 const DEGRADED: &str = "failed_active_degraded_check";
 
 #[test]
-fn envoy_removes_unhealthy_hosts_and_prefers_those_that_are_not_degraded() {
+fn envoy_removes_unhealthy_hosts_and_keeps_degraded_ones() {
     let pair = Pair::start("envoy");
     let ports = [&pair.a, &pair.b].map(|node| format!("port_value: {} }}", port(node)));
     let mut envoy = Proxy::start(&pair.directory, [&ports[0], &ports[1]]);
@@ -88,18 +88,18 @@ fn envoy_removes_unhealthy_hosts_and_prefers_those_that_are_not_degraded() {
     envoy.wait(a, OUT, false);
     envoy.wait_for(&["a", "b"]);
 
-    // It responds with 200, but gets no requests while b is healthy.
+    // A failure that is not critical takes no traffic away.
     pair.directory.remove("cache-a");
-    envoy.wait(a, DEGRADED, true);
-    assert_eq!(has(&envoy.admin, a, OUT), Some(false));
-    envoy.wait_for(&["b"]);
-    // A degraded host is used if there is no other.
+    pair.a
+        .wait_until("/ready", |_, body| body.contains("degraded"));
     pair.directory.remove("db-b");
     envoy.wait(b, OUT, true);
     envoy.wait_for(&["a"]);
+    pair.directory.write("db-b");
+    envoy.wait_for(&["a", "b"]);
+    assert_eq!(has(&envoy.admin, a, DEGRADED), Some(false));
 
-    pair.directory.write("cache-a");
-    envoy.wait(a, DEGRADED, false);
+    pair.directory.remove("db-b");
     pair.directory.remove("db-a");
     envoy.wait(a, OUT, true);
     envoy.wait_for(&["503"]);
