@@ -1,17 +1,26 @@
-//! A web service on axum: its own routes, its health and the page for people on one port, and a
-//! shutdown that loses no request.
+//! A web service on axum with a check, a worker and a shutdown step. `POST /orders` queues an order, the worker
+//! writes it to a journal, and the step flushes the journal. A shutdown loses no request and no order.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::error::Error;
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use axum::{Router, routing::get};
+use axum::{
+    Router,
+    extract::State,
+    http::StatusCode,
+    routing::{get, post},
+};
 use clap::Parser;
 use health_core::{CheckExt, Health, Registration, check_fn_with_state};
-use health_http::{HealthService, axum::ConnectionCloseLayer};
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_http::{HealthService, axum::RouterExt};
+use health_shutdown::{Phase, Shutdown, ShutdownReport, Step, Worker};
+use tokio::fs::File;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc::{self, Receiver, Sender};
 
 /// A web service with its health at /health, and a page for people at /health/ui.
 #[derive(Parser)]
@@ -19,7 +28,10 @@ struct Flags {
     /// Where it listens
     #[arg(long, default_value = "127.0.0.1:8080")]
     listen: String,
-    /// A check that fails while PATH is missing; may be repeated
+    /// The file that orders are appended to [default: orders.journal in the temporary directory]
+    #[arg(long, value_name = "PATH")]
+    journal: Option<PathBuf>,
+    /// A further check that fails while PATH is missing; may be repeated
     #[arg(long, value_name = "NAME=PATH[:critical]")]
     file_check: Vec<String>,
     /// How long requests are still served after SIGTERM
@@ -33,7 +45,17 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .with_writer(std::io::stderr)
         .init();
     let flags = Flags::parse();
+    let path = flags
+        .journal
+        .unwrap_or_else(|| std::env::temp_dir().join("orders.journal"));
+    let journal = File::options()
+        .create(true)
+        .append(true)
+        .open(&path)
+        .await?;
+
     let health = Health::new();
+    health.register(file_exists("journal", path).critical())?;
     for text in &flags.file_check {
         health.register(file_check(text)?)?;
     }
@@ -42,10 +64,19 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .drain_delay(flags.drain_delay)
         .install()?;
 
+    let (orders, queue) = mpsc::channel(64);
+    let file = journal.try_clone().await?;
+    shutdown.spawn_worker("orders", Duration::from_secs(10), |worker| {
+        write_orders(worker, queue, file)
+    })?;
+    let flush = Step::new("journal", |_| async move { Ok(journal.sync_all().await?) });
+    shutdown.add_step(Phase::Flush, flush)?;
+
     let app = Router::new()
         .route("/", get(|| async { "hello\n" }))
-        .merge(HealthService::new(&health))
-        .layer(ConnectionCloseLayer::new(&health));
+        .route("/orders", post(accept_order))
+        .with_state(orders)
+        .with_health(HealthService::builder(&health).details());
     let listener = TcpListener::bind(flags.listen).await?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = axum::serve(listener, app);
@@ -54,19 +85,44 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .await)
 }
 
+async fn accept_order(State(orders): State<Sender<String>>, order: String) -> StatusCode {
+    match orders.send(order + "\n").await {
+        Ok(()) => StatusCode::ACCEPTED,
+        Err(_) => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+async fn write_orders(
+    mut worker: Worker,
+    mut queue: Receiver<String>,
+    mut journal: File,
+) -> io::Result<()> {
+    // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
+    while let Some(Some(order)) = worker.idle(queue.recv()).await {
+        journal.write_all(order.as_bytes()).await?;
+    }
+    // The server has stopped. The orders that it accepted are still written.
+    while let Ok(order) = queue.try_recv() {
+        journal.write_all(order.as_bytes()).await?;
+    }
+    journal.flush().await
+}
+
+fn file_exists(name: &str, path: PathBuf) -> Registration {
+    let check = check_fn_with_state(name, path, |path| async move {
+        tokio::fs::metadata(path).await?;
+        Ok(())
+    });
+    check.interval(Duration::from_secs(1))
+}
+
 /// Reads `NAME=PATH[:critical]`.
 fn file_check(text: &str) -> Result<Registration, Box<dyn Error>> {
     let (name, path) = text
         .split_once('=')
         .ok_or("--file-check: write NAME=PATH[:critical]")?;
-    let (path, critical) = match path.strip_suffix(":critical") {
-        Some(path) => (path, true),
-        None => (path, false),
-    };
-    let check = check_fn_with_state(name, PathBuf::from(path), |path| async move {
-        tokio::fs::metadata(path).await?;
-        Ok(())
-    });
-    let check = check.interval(Duration::from_secs(1));
-    Ok(if critical { check.critical() } else { check })
+    Ok(match path.strip_suffix(":critical") {
+        Some(path) => file_exists(name, path.into()).critical(),
+        None => file_exists(name, path.into()),
+    })
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use axum::{Router, routing::get};
 use health_core::{CheckExt, Health, Outcome, check_fn};
-use health_http::{HealthService, axum::ConnectionCloseLayer};
+use health_http::{HealthService, axum::RouterExt};
 use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
 use tokio::net::TcpListener;
 
@@ -35,8 +35,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 
     let app = Router::new()
         .route("/", get(|| async { "hello\n" }))
-        .merge(HealthService::new(&health))
-        .layer(ConnectionCloseLayer::new(&health));
+        .with_health(HealthService::builder(&health).details());
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}/health/ui", listener.local_addr()?);
     let server = axum::serve(listener, app);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::{Router, routing::get};
 use health_cluster::Cluster;
 use health_core::{CheckExt, Health};
-use health_http::{HealthService, Token, axum::ConnectionCloseLayer};
+use health_http::{HealthService, Token, axum::RouterExt};
 use health_lag::LagMonitor;
 use health_postgres::{PostgresCheck, PostgresStore, lag::PostgresPrimary};
 use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport, Worker};
@@ -49,13 +49,17 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     lag.poll("primary", PostgresPrimary::connect(&url)?)
         .start()?;
 
-    let service = HealthService::builder(&health).token(token).build();
+    let endpoints = HealthService::builder(&health)
+        .prefix("/internal")
+        .token(token);
     let app = Router::new()
         .route("/", get(|| async { "hello\n" }))
-        .nest_service("/internal", service)
-        .layer(ConnectionCloseLayer::new(&health));
+        .with_health(endpoints);
     let listener = TcpListener::bind(address).await?;
-    tracing::info!("listening on http://{}/internal/ui", listener.local_addr()?);
+    tracing::info!(
+        "listening on http://{}/internal/health/ui",
+        listener.local_addr()?
+    );
     let server = axum::serve(listener, app);
     Ok(shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))

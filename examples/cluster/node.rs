@@ -9,7 +9,7 @@ use axum::Router;
 use clap::Args;
 use health_cluster::{Cluster, ClusterBuilder, JoinError};
 use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state, model::Budget};
-use health_http::{HealthService, admin::AdminServer, axum::ConnectionCloseLayer};
+use health_http::{HealthService, admin::AdminServer, axum::RouterExt};
 use health_postgres::{PostgresCheck, PostgresStore};
 use health_shutdown::{CriticalPolicy, Shutdown};
 use health_sqlite::SqliteStore;
@@ -168,9 +168,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         }
     });
 
-    let app = Router::new()
-        .merge(HealthService::new(&health))
-        .layer(ConnectionCloseLayer::new(&health));
+    let app = Router::new().with_health(HealthService::builder(&health).details());
     println!("listening on http://{address}");
     let server = axum::serve(listener, app);
     Ok(shutdown

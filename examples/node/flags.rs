@@ -32,7 +32,7 @@ pub(crate) struct Flags {
     /// a PostgreSQL, MySQL or Redis server reports its own lag.
     #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
     pub(crate) check: Vec<CheckFlag>,
-    /// Fail readiness while this file exists; its content is the reason
+    /// Fail readiness and /health while this file exists; its content is the reason
     #[arg(long, value_name = "PATH")]
     pub(crate) maintenance_file: Option<PathBuf>,
     /// The number of further checks, which do nothing
@@ -53,9 +53,6 @@ pub(crate) struct Flags {
     /// How often the checks of --check, --file-check and --checks run: 200ms, 2s, 1m or plain seconds
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = positive_duration)]
     pub(crate) interval: Duration,
-    /// A second address that serves everything; the first one then serves only the probes
-    #[arg(long, value_name = "ADDR")]
-    pub(crate) internal: Option<String>,
     /// Where to serve the gRPC health service
     #[cfg(feature = "grpc")]
     #[arg(long, value_name = "IP:PORT")]
@@ -106,7 +103,6 @@ Examples:
   node --checks 1000 --interval 200ms --log json
   node --listen unix:/tmp/node.sock
       curl -i --unix-socket /tmp/node.sock http://localhost/health
-  node --internal 127.0.0.1:9090 --status-only  # /health is on 9090 alone
   node --token-file /tmp/token
       curl -i -H \"Authorization: Bearer $(cat /tmp/token)\" localhost:8080/health
   node --file-check db=/tmp/db:critical --critical-mode enforce \\

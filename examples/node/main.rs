@@ -16,7 +16,7 @@ use std::process::{ExitCode, Termination};
 use clap::Parser;
 use health_core::Health;
 use health_examples::{USAGE, fail, print};
-use health_http::server::{BindError, LocalAddr, ServerHandle};
+use health_http::server::{Address, BindError, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
 use health_shutdown::{Phase, ShutdownReport, Step};
@@ -113,13 +113,11 @@ fn monitor_lag(flags: &Flags, health: &Health) -> Result<(), Box<dyn Error>> {
 
 /// The lines with the address of the probes and the URL of the page.
 fn addresses(server: &ServerHandle) -> String {
-    let page = match server.internal().unwrap_or(server).local_addr() {
-        LocalAddr::Tcp(address) => format!("http://{address}/health/ui"),
-        other => format!("/health/ui on {other}"),
-    };
     match server.local_addr() {
-        LocalAddr::Tcp(address) => format!("listening on http://{address}\npage: {page}\n"),
-        other => format!("listening on {other}\npage: {page}\n"),
+        Address::Tcp(address) => {
+            format!("listening on http://{address}\npage: http://{address}/health/ui\n")
+        }
+        other => format!("listening on {other}\npage: /health/ui on {other}\n"),
     }
 }
 
@@ -135,9 +133,5 @@ fn bind(flags: &Flags, health: &Health) -> Result<HealthServer, BindError> {
     if flags.own_thread {
         server = server.own_thread();
     }
-    let listen = flags.listen.as_str();
-    match flags.internal.as_deref() {
-        None => server.bind(listen),
-        Some(internal) => server.bind_with_internal(listen, internal),
-    }
+    server.bind(&flags.listen)
 }

@@ -11,7 +11,7 @@ pub(crate) fn run(sh: &Shell) -> Result<()> {
     for line in [
         "HEALTH_SOAK=1 cargo test --workspace --tests --all-features leak",
         "HEALTH_SOAK=1 cargo test -p health-cluster --features config --release --lib simulation",
-        "HEALTH_MUTATION_REQUESTS=1000000 cargo test -p health-http --release --test it mutated_requests_do_no_harm",
+        "HEALTH_MUTATION_REQUESTS=1000000 cargo test -p health-http --release --lib mutated_requests_do_no_harm",
     ] {
         cmd!(sh, "env").args(line.split(' ')).run()?;
     }

@@ -5,20 +5,12 @@ mod drain;
 
 use std::future::{Ready, ready};
 use std::pin::Pin;
-use std::sync::Once;
 
 use actix_web::body::MessageBody;
 use actix_web::dev::{Service, ServiceRequest, ServiceResponse, Transform, forward_ready};
 use actix_web::{Error, HttpResponse};
-use health_core::Health;
 
 use crate::service::HealthService;
-
-/// The first segments of the paths that the middleware serves. Short forms such as `/events` belong to the application.
-const ROOTS: [&str; 10] = [
-    "actuator", "health", "healthz", "live", "livez", "metrics", "ready", "readyz", "startup",
-    "startupz",
-];
 
 /// Serves the [health endpoints](crate), and prepares the application's requests for a graceful shutdown.
 ///
@@ -26,7 +18,7 @@ const ROOTS: [&str; 10] = [
 /// keeps that route, and a warning is logged. As the last call of `wrap`, the endpoints also come before other
 /// middleware, such as authentication.
 ///
-/// While the node is stopping, each HTTP/1 response closes its connection, so that clients move to another node.
+/// In a shutdown it closes connections and ends silent event streams, as [`DrainLayer`](crate::DrainLayer) does.
 /// `Shutdown::serve_actix` of `health-shutdown` waits for the requests that pass through this middleware.
 ///
 /// # Examples
@@ -42,51 +34,28 @@ const ROOTS: [&str; 10] = [
 #[must_use = "pass it to `App::wrap`"]
 pub struct HealthMiddleware {
     service: HealthService,
-    prefix: String,
 }
 
 impl HealthMiddleware {
-    /// Serves `/health` and the probes, with the status only.
-    pub fn new(health: &Health) -> Self {
-        Self::with_service(&HealthService::builder(health).status_only().build())
-    }
-
-    /// Serves everything that `service` shows: details, events, page and metrics.
+    /// Creates the middleware. Pass `&health` for `/health` and the probes, with the status only. Pass a
+    /// [`HealthService::builder`] to set a prefix, a token, or to show the details.
     ///
-    /// Build `service` outside of the closure of `HttpServer::new`, so that all workers share its request counters.
-    /// Otherwise a warning is logged.
-    pub fn with_service(service: &HealthService) -> Self {
+    /// With details, call this before `HttpServer::new` and clone the result, so that all workers share the request
+    /// counters. Otherwise a warning is logged.
+    pub fn new(endpoints: impl Into<HealthService>) -> Self {
         Self {
-            service: service.clone(),
-            prefix: String::new(),
+            service: endpoints.into(),
         }
-    }
-
-    /// Moves all paths below `prefix`: with `/internal` they are `/internal/health`, `/internal/readyz`, and so on.
-    pub fn prefix(mut self, prefix: &str) -> Self {
-        let segments = prefix.split('/').filter(|segment| !segment.is_empty());
-        self.prefix = segments.flat_map(|segment| ["/", segment]).collect();
-        self
     }
 
     /// The response of a health endpoint; `None` if the request is for the application.
     fn respond(&self, request: &ServiceRequest) -> Option<HttpResponse> {
-        static WARNED: Once = Once::new();
-
-        let path = request
-            .match_info()
-            .unprocessed()
-            .strip_prefix(&self.prefix)?;
-        if !ROOTS.contains(&path.split('/').nth(1)?) || !self.service.serves(path) {
+        let path = request.match_info().unprocessed();
+        if !self.service.is_mounted_at(path) {
             return None;
         }
         if request.match_pattern().as_deref() == Some(request.match_info().as_str()) {
-            WARNED.call_once(|| {
-                tracing::warn!(
-                    path,
-                    "a route of the application hides a health endpoint; remove it, or set a prefix"
-                );
-            });
+            self.service.warn_hidden(path);
             return None;
         }
         Some(convert::response(
@@ -107,9 +76,11 @@ where
     type Future = Ready<Result<Self::Transform, ()>>;
 
     fn new_transform(&self, inner: S) -> Self::Future {
-        if self.service.serves("/metrics") && !self.service.is_shared() {
+        // This runs on a worker thread.
+        #[cfg(feature = "prometheus")]
+        if self.service.has_metrics_of_this_thread() {
             tracing::warn!(
-                "each worker counts its requests separately; build the `HealthService` before `HttpServer::new`"
+                "each worker counts its requests separately; call `HealthMiddleware::new` before `HttpServer::new`"
             );
         }
         let endpoints = self.clone();

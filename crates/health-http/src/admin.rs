@@ -24,6 +24,8 @@ mod refusals;
 mod service;
 
 use std::convert::Infallible;
+use std::fmt::Display;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -33,9 +35,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-use crate::server::{
-    Address, BindError, Limits, Listener, LocalAddr, ServeError, Server, ServerHandle,
-};
+use crate::server::{Address, BindError, Limits, Listener, Server, ServerHandle};
 use operators::OperatorsFile;
 use service::AdminService;
 
@@ -53,13 +53,13 @@ pub enum AdminError {
     #[error(
         "the admin service needs TLS on {0}; add a certificate, or use loopback or a Unix socket"
     )]
-    NeedsTls(LocalAddr),
+    NeedsTls(Address),
     /// The address cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
     /// The server cannot start.
-    #[error(transparent)]
-    Serve(#[from] ServeError),
+    #[error("cannot start the admin service: {0}")]
+    Serve(io::Error),
 }
 
 /// The options of the [admin service](self).
@@ -94,21 +94,16 @@ impl AdminServer {
         Ok(self)
     }
 
-    /// Listens on `address`, and serves on the caller's runtime with the default [`Limits`].
+    /// Listens on `address`, and serves on the caller's runtime with the limits of a [`HealthServer`](crate::HealthServer).
     ///
     /// # Errors
     ///
     /// The operators file is invalid, or the address cannot be bound. Without [TLS](Self::tls), the address must be
     /// loopback or a Unix socket.
-    pub fn serve<A>(self, address: A) -> Result<ServerHandle, AdminError>
-    where
-        A: TryInto<Address>,
-        BindError: From<A::Error>,
-    {
+    pub fn serve(self, address: impl Display) -> Result<ServerHandle, AdminError> {
         let operators = OperatorsFile::open(&self.operators)
             .map_err(|problem| AdminError::Operators(self.operators, problem))?;
-        let limits = Limits::default();
-        let listener = Listener::bind(address, &limits)?;
+        let listener = Listener::bind(&address.to_string())?;
         if self.tls.is_none() && !listener.is_local() {
             return Err(AdminError::NeedsTls(listener.local_addr().clone()));
         }
@@ -117,9 +112,9 @@ impl AdminServer {
             let service = Arc::clone(&service);
             async move { Ok::<_, Infallible>(service.respond(request).await) }
         });
-        let mut server = Server::new(listener, service, limits);
+        let mut server = Server::new(listener, service, Limits::default());
         server.transport.tls = self.tls;
-        Ok(server.serve()?)
+        server.serve().map_err(AdminError::Serve)
     }
 }
 

@@ -1,38 +1,13 @@
-//! Mounts health in an [axum](https://docs.rs/axum) application, on the application's own port.
-//!
-//! ```
-//! use axum::{Router, routing::get};
-//! use health_core::Health;
-//!
-//! let health = Health::new();
-//! let app: Router = Router::new()
-//!     .route("/", get(|| async { "hello" }))
-//!     .merge(health_http::axum::router(&health));
-//! ```
-//!
-//! | call | the report is at | the rest is at | shows |
-//! |---|---|---|---|
-//! | `.merge(router(&health))` | `/health` | `/health/ready`, `/ready`, `/readyz`, … | the status only |
-//! | `.nest_service("/status", router(&health))` | `/status` | `/status/ready`, `/status/readyz`, … | the status only |
-//! | `.nest("/status", nested(&health))` | `/status` | `/status/ready`, `/status/readyz`, … | the status only |
-//! | `.merge(HealthService::new(&health))` | `/health` | the same, `/health/checks`, `/health/ui`, `/metrics`, … | everything |
-//! | `.nest_service("/status", HealthService::new(&health))` | `/status` | `/status/ready`, `/status/checks`, `/status/ui`, `/status/metrics`, … | everything |
-//!
-//! [`HealthServiceBuilder`](crate::HealthServiceBuilder) sets what "everything" is. `nest_service` takes all
-//! paths below its prefix. With the others, the application serves all paths that are not listed.
+//! Mounts health in an [axum](https://docs.rs/axum) application: see [`RouterExt::with_health`].
 
-use std::future::Future;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::future::ready;
 
 use ::axum::Router;
-use ::axum::routing::get_service;
-use health_core::{Health, model::Lifecycle};
-use http::header::{CONNECTION, HeaderValue};
-use http::{Method, Request, Response, StatusCode, Version};
-use tower_layer::Layer;
-use tower_service::Service;
+use ::axum::extract::{MatchedPath, Request};
+use ::axum::middleware::map_request;
+use ::axum::routing::any_service;
 
+use crate::drain::DrainLayer;
 use crate::service::HealthService;
 
 /// All paths of a [`HealthService`].
@@ -67,147 +42,70 @@ const PATHS: [&str; 28] = [
     "/actuator/health/{group}/{name}",
 ];
 
-/// `/health` and the probes, with the status only: for [`Router::merge`] and [`Router::nest_service`].
-///
-/// [`Router::nest`] needs [`nested`]: with `router(&health).into()`, which the compiler suggests, the report
-/// would be at `/PREFIX/health` instead of `/PREFIX`.
-///
-/// # Examples
-///
-/// ```
-/// # use axum::Router;
-/// # use health_core::Health;
-/// # let health = Health::new();
-/// let app: Router = Router::new().merge(health_http::axum::router(&health));
-/// ```
-pub fn router(health: &Health) -> HealthService {
-    HealthService::builder(health).status_only().build()
+/// Adds [`with_health`](Self::with_health) to axum's [`Router`].
+pub trait RouterExt {
+    /// Adds the [health endpoints](crate), and prepares the application's routes for a graceful shutdown, as
+    /// [`DrainLayer`] does.
+    ///
+    /// Pass `&health` for `/health` and the probes, with the status only. Pass a [`HealthService::builder`] to set a
+    /// prefix, a token, or to show the details.
+    ///
+    /// Call it last. Like [`Router::layer`], it applies to what the router has so far: those routes are drained, and
+    /// those layers, such as authentication or a concurrency limit, do not apply to the endpoints. `with_state` and
+    /// `fallback` may come before or after it.
+    ///
+    /// If the application has a `GET` route at the path of an endpoint, it keeps that route, and the first request to
+    /// it logs a warning.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the application has a route for all methods at the path of an endpoint. Set a prefix then.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use axum::{Router, routing::get};
+    /// use health_http::{HealthService, axum::RouterExt};
+    ///
+    /// let health = health_core::Health::new();
+    /// let app: Router = Router::new().route("/", get(|| async { "hello" })).with_health(&health);
+    ///
+    /// // For a separate port: `/internal/health`, `/internal/health/ui`, `/internal/readyz`, …
+    /// let endpoints = HealthService::builder(&health).prefix("/internal").details();
+    /// let internal: Router = Router::new().with_health(endpoints);
+    /// ```
+    #[must_use]
+    fn with_health(self, endpoints: impl Into<HealthService>) -> Self;
 }
 
-/// Like [`router`], but for [`Router::nest`]: the report is at the prefix, the probes are below it.
-///
-/// # Examples
-///
-/// ```
-/// # use axum::Router;
-/// # use health_core::Health;
-/// # let health = Health::new();
-/// // Serves `/internal/health`, `/internal/health/ready`, `/internal/health/live`, …
-/// let app: Router = Router::new().nest("/internal/health", health_http::axum::nested(&health));
-/// ```
-pub fn nested<S>(health: &Health) -> Router<S>
-where
-    S: Clone + Send + Sync + 'static,
-{
-    let service = router(health);
-    Router::from(service.clone()).route("/", get_service(service))
-}
-
-/// The paths that the service shows, for [`Router::merge`].
-impl<S> From<HealthService> for Router<S>
-where
-    S: Clone + Send + Sync + 'static,
-{
-    fn from(service: HealthService) -> Self {
-        PATHS
-            .into_iter()
-            .filter(|path| service.serves(path))
-            .fold(Router::new(), |router, path| {
-                router.route(path, get_service(service.clone()))
-            })
-    }
-}
-
-/// Adds `Connection: close` to each HTTP/1 response while the node is stopping.
-///
-/// Clients that keep connections alive then open new ones, which the load balancer sends elsewhere.
-/// Without it a client may send a request on a connection that the server is closing, and lose it.
-/// Responses on HTTP/2 stay as they are: that protocol uses `GOAWAY` instead. So do upgrades, such as
-/// that of a WebSocket, and `CONNECT` tunnels.
-///
-/// # Examples
-///
-/// ```
-/// # use axum::{Router, routing::get};
-/// # use health_core::Health;
-/// use health_http::axum::ConnectionCloseLayer;
-///
-/// # let health = Health::new();
-/// let app: Router = Router::new()
-///     .route("/", get(|| async { "hello" }))
-///     .layer(ConnectionCloseLayer::new(&health));
-/// ```
-#[derive(Clone, Debug)]
-pub struct ConnectionCloseLayer {
-    health: Health,
-}
-
-impl ConnectionCloseLayer {
-    /// Follows the lifecycle of `health`.
-    pub fn new(health: &Health) -> Self {
-        Self {
-            health: health.clone(),
-        }
-    }
-}
-
-impl<S> Layer<S> for ConnectionCloseLayer {
-    type Service = ConnectionClose<S>;
-
-    fn layer(&self, inner: S) -> ConnectionClose<S> {
-        ConnectionClose {
-            health: self.health.clone(),
-            inner,
-        }
-    }
-}
-
-/// The service of [`ConnectionCloseLayer`].
-#[derive(Clone, Debug)]
-pub struct ConnectionClose<S> {
-    health: Health,
-    inner: S,
-}
-
-impl<S, B, R> Service<Request<B>> for ConnectionClose<S>
-where
-    S: Service<Request<B>, Response = Response<R>>,
-    S::Future: Send + 'static,
-{
-    type Response = Response<R>;
-    type Error = S::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<R>, S::Error>> + Send>>;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let is_http1 = request.version() < Version::HTTP_2;
-        let is_connect = request.method() == Method::CONNECT;
-        let health = self.health.clone();
-        let response = self.inner.call(request);
-        Box::pin(async move {
-            let mut response = response.await?;
-            // Checked after the response, because the node may have begun to stop meanwhile.
-            if is_http1
-                && health.lifecycle() >= Lifecycle::Stopping
-                && !is_upgrade(is_connect, &response)
-            {
-                let close = HeaderValue::from_static("close");
-                response.headers_mut().insert(CONNECTION, close);
+impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
+    fn with_health(self, endpoints: impl Into<HealthService>) -> Self {
+        let service = endpoints.into();
+        let hidden = service.clone();
+        let mut router = self.layer(map_request(move |request: Request| {
+            warn_if_hiding(&hidden, &request);
+            ready(request)
+        }));
+        for path in PATHS {
+            let path = format!("{}{path}", service.prefix());
+            if service.is_mounted_at(&path) {
+                // Unlike `get_service`, this yields to a `GET` route of the application instead of panicking.
+                router = router.route(&path, any_service(service.clone()));
             }
-            Ok(response)
-        })
+        }
+        router.layer(DrainLayer::new(service.health()))
     }
 }
 
-/// Whether the response hands the connection to another protocol, or offers to.
-fn is_upgrade<R>(is_connect: bool, response: &Response<R>) -> bool {
-    let status = response.status();
-    let values = response.headers().get_all(CONNECTION).iter();
-    let mut options = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
-    status == StatusCode::SWITCHING_PROTOCOLS
-        || (is_connect && status.is_success())
-        || options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"upgrade"))
+/// Warns if a request for an endpoint has reached a route of the application.
+fn warn_if_hiding(service: &HealthService, request: &Request) {
+    let path = request.uri().path();
+    // In a nested router, only the matched path includes the prefix.
+    let matched = request.extensions().get::<MatchedPath>();
+    if request.method().is_safe()
+        && service.is_mounted_at(path)
+        && matched.is_some_and(|matched| matched.as_str().ends_with(path))
+    {
+        service.warn_hidden(path);
+    }
 }

@@ -12,7 +12,7 @@ use crate::events::EventStream;
 /// The body of a response.
 ///
 /// It is made from [`Bytes`] without a copy, so that responses can share them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Body {
     kind: Kind,
 }
@@ -24,27 +24,13 @@ enum Kind {
     Events(Box<EventStream>),
 }
 
-impl Default for Kind {
+impl Default for Body {
     fn default() -> Self {
-        Self::Full(Bytes::new())
+        Self::from(Bytes::new())
     }
 }
 
 impl Body {
-    /// A body without bytes.
-    pub const fn empty() -> Self {
-        Self {
-            kind: Kind::Full(Bytes::new()),
-        }
-    }
-
-    /// A body of the given bytes.
-    pub const fn full(bytes: Bytes) -> Self {
-        Self {
-            kind: Kind::Full(bytes),
-        }
-    }
-
     pub(crate) fn events(stream: EventStream) -> Self {
         Self {
             kind: Kind::Events(Box::new(stream)),
@@ -65,25 +51,27 @@ impl Body {
 
 impl From<Bytes> for Body {
     fn from(bytes: Bytes) -> Self {
-        Self::full(bytes)
+        Self {
+            kind: Kind::Full(bytes),
+        }
     }
 }
 
 impl From<&'static str> for Body {
     fn from(text: &'static str) -> Self {
-        Self::full(Bytes::from_static(text.as_bytes()))
+        Self::from(Bytes::from_static(text.as_bytes()))
     }
 }
 
 impl From<Vec<u8>> for Body {
     fn from(bytes: Vec<u8>) -> Self {
-        Self::full(Bytes::from(bytes))
+        Self::from(Bytes::from(bytes))
     }
 }
 
 impl From<String> for Body {
     fn from(text: String) -> Self {
-        Self::full(Bytes::from(text))
+        Self::from(Bytes::from(text))
     }
 }
 
@@ -151,7 +139,7 @@ mod tests {
 
     #[test]
     fn an_empty_body_has_ended_from_the_start() {
-        assert!(Body::empty().is_end_stream());
+        assert!(Body::default().is_end_stream());
         assert_eq!(Body::default().size_hint().exact(), Some(0));
     }
 }

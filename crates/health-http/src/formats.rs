@@ -11,12 +11,12 @@ mod microprofile;
 pub(crate) mod native;
 pub(crate) mod time;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::{CheckState, NodeStatus, Probe, Report};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 macro_rules! table {
     ($($(#[$meta:meta])* $format:ident = $module:ident,)+) => {
@@ -64,7 +64,7 @@ struct Definition {
     /// The body for the node, a group or a probe.
     render: fn(&Subject<'_>) -> Vec<u8>,
     /// The body for a single check.
-    render_check: fn(&Arc<CheckState>) -> Vec<u8>,
+    render_check: fn(&CheckState) -> Vec<u8>,
     /// The body of a 404; `None` for an error in JSON.
     not_found: Option<&'static str>,
 }
@@ -93,7 +93,7 @@ impl Format {
         (self.definition().render)(subject)
     }
 
-    pub(crate) fn render_check(self, check: &Arc<CheckState>) -> Vec<u8> {
+    pub(crate) fn render_check(self, check: &CheckState) -> Vec<u8> {
         (self.definition().render_check)(check)
     }
 }
@@ -109,7 +109,7 @@ pub(crate) struct Subject<'a> {
     /// The checks and the identity of the node; `None` if the client may not see them. Only the
     /// Kubernetes format has them for a probe: kubelet reads 10 KiB of a response, Consul keeps 4 KiB.
     pub(crate) report: Option<&'a Report>,
-    /// The uptime of the node; 0 for probes other than liveness, which do not show it.
+    /// The uptime of the node at the time of the request.
     pub(crate) uptime: Duration,
     /// Whether the Kubernetes format lists the checks even if the subject passes.
     pub(crate) verbose: bool,
@@ -132,7 +132,7 @@ impl Subject<'_> {
         self.report.map_or(&[], |report| &report.checks)
     }
 
-    /// The message of a readiness probe that fails for maintenance.
+    /// The message of a node that is in maintenance.
     fn maintenance_message(&self) -> Option<&str> {
         self.message
             .filter(|_| self.status == NodeStatus::Maintenance)
@@ -151,25 +151,12 @@ pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
     json.unwrap_or_default()
 }
 
-/// Checks as a JSON object; `entry` gives the key and the value of each.
-fn check_map<'a, K: Serialize, V: Serialize>(
+/// Checks as a JSON object with their names as keys.
+fn check_map<'a, V>(
     checks: &'a [Arc<CheckState>],
-    entry: impl Fn(&'a CheckState) -> (K, V),
-) -> impl Serialize {
-    CheckMap(checks, entry)
-}
-
-struct CheckMap<'a, F>(&'a [Arc<CheckState>], F);
-
-impl<'a, K, V, F> Serialize for CheckMap<'a, F>
-where
-    K: Serialize,
-    V: Serialize,
-    F: Fn(&'a CheckState) -> (K, V),
-{
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|check| self.1(check)))
-    }
+    value: impl Fn(&'a CheckState) -> V,
+) -> BTreeMap<&'a str, V> {
+    checks.iter().map(|it| (it.name(), value(it))).collect()
 }
 
 #[cfg(test)]

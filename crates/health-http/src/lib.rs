@@ -1,7 +1,7 @@
 //! Serves health over HTTP to orchestrators, load balancers, Prometheus and people.
 //!
-//! In an axum application, `.merge(health_http::axum::router(&health))` adds it to the application's
-//! own port: see [`axum`](mod@axum). For actix-web, see the module `actix`.
+//! In an axum application, `app.with_health(&health)` adds it to the application's own port: see the module `axum`.
+//! For actix-web, see the module `actix`. For tonic and plain hyper, see [`DrainLayer`].
 //! On a dedicated port, with the feature `server`:
 //!
 //! ```
@@ -20,7 +20,7 @@
 //!
 //! | path (aliases) | answers | codes |
 //! |---|---|---|
-//! | `/health` | the full report | 200 healthy, degraded; 503 unhealthy, starting, stopping |
+//! | `/health` | the full report | 200 healthy, degraded; 503 unhealthy, starting, stopping, maintenance |
 //! | `/health/ready` (`/ready`, `/readyz`, `/health/readiness`) | `{"ready","status","message"}` | 200 / 503 |
 //! | `/health/live` (`/live`, `/livez`, `/healthz`, `/health/liveness`) | `{"live","status","uptime"}`, and `message` on failure | 200 / 503 |
 //! | `/health/startup` (`/health/started`, `/startup`, `/startupz`) | `{"started","status","message"}` | 200 / 503 |
@@ -36,21 +36,20 @@
 //! | `/health/ui` | the page for people (feature `ui`) | 200 |
 //! | `/metrics` | metrics for Prometheus (feature `prometheus`) | 200 |
 //!
-//! Each path below `/health` also exists without `/health`, and `/` is the report, so that a
-//! [`HealthService`] can be mounted at any prefix.
+//! A [prefix](HealthServiceBuilder::prefix) comes before each of these paths. On a [`HealthServer`], each path below
+//! `/health` also exists without `/health`, and `/` is the report.
 //!
 //! GET and HEAD have the same headers. Other methods get 405, other paths 404, and a query of more than
 //! 4096 bytes 414. A [`HealthServer`] answers 400 to an HTTP/1.1 request without exactly one `Host`.
-//! In [maintenance](health_core::Health::begin_maintenance) only readiness is 503.
-//! Liveness stays 200 while the node drains, and is 503 when a shutdown has exceeded its deadline. A 200
-//! of a degraded node has the header `x-envoy-degraded`, by which Envoy prefers other hosts.
+//! In [maintenance](health_core::Health::begin_maintenance) `/health` and readiness are 503.
+//! Liveness stays 200 while the node drains, and is 503 when a shutdown has exceeded its deadline.
 //! `/health/events` ends at [`Health::close_streams`](health_core::Health::close_streams); on a
 //! [`HealthServer`] it ends when the server closes.
 //!
 //! # The native JSON
 //!
 //! Durations (`uptime`, `latency`, `interval`, `timeout`) are whole nanoseconds, times are RFC 3339 in
-//! UTC, and `checks` is an object with sorted names. The `timestamp` of the report is when it was made,
+//! UTC, and `checks` is an object with sorted names. The `timestamp` of the report is the time of the request,
 //! that of a check is when its latest result came (`null` before the first). The JSON schema is
 //! `docs/native.schema.json`.
 //!
@@ -67,11 +66,10 @@
 //!
 //! # Access
 //!
-//! By default every client sees everything, except the errors behind failures, which are never served.
-//! [`status_only`](HealthServiceBuilder::status_only) shows the status only,
-//! [`token`](HealthServiceBuilder::token) requires a bearer token for the rest, and
-//! [`bind_with_internal`](HealthServerBuilder::bind_with_internal) serves the probes on one address and
-//! everything on another. [`Limits`](server::Limits) protect a [`HealthServer`] from hostile clients;
+//! On the application's port, clients see the status only. [`details`](HealthServiceBuilder::details) shows everything,
+//! and a [`token`](HealthServiceBuilder::token) shows it to the clients that have the token. A [`HealthServer`] shows
+//! everything, unless it has a token or [`status_only`](HealthServiceBuilder::status_only). The errors behind failures are
+//! never served. Limits protect a [`HealthServer`] from hostile clients;
 //! `docs/limits.md` names the test of each.
 //!
 //! # The page
@@ -81,7 +79,6 @@
 //! extensions, and the latest changes. It is one document of about 40 kB that connects to this node only. It
 //! updates itself. If the node does not respond for 12 s, the page says that it shows old data. Where a
 //! token is required, the page asks for it and keeps it for the tab.
-//! [`without_page`](HealthServiceBuilder::without_page) removes the page.
 //!
 //! # Metrics
 //!
@@ -92,10 +89,10 @@
 //!
 //! | feature | adds | dependencies |
 //! |---|---|---|
-//! | (none) | everything else | `health-core`, `http`, `http-body`, `percent-encoding`, `subtle`, `tower-service` |
+//! | (none) | everything else | `health-core`, `http`, `http-body`, `http-body-util`, `percent-encoding`, `subtle`, `tower-layer`, `tower-service` |
 //! | `actix` | the module `actix`: a middleware for actix-web applications | `actix-web` without its default features |
-//! | `admin` | the module `admin`: commands for operators; enables `server` | `http-body-util`, `tokio-rustls` |
-//! | `axum` | [`axum`](mod@axum): a router for axum applications | `axum` without its default features |
+//! | `admin` | the module `admin`: commands for operators; enables `server` | `tokio-rustls` |
+//! | `axum` | [`axum`](mod@axum): `with_health` for axum applications | `axum` without its default features |
 //! | `server` | [`HealthServer`]: a dedicated port or Unix socket, without a web framework | `hyper` (http1, server), `hyper-util`, `socket2` |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
@@ -109,6 +106,7 @@ pub mod admin;
 pub mod axum;
 mod body;
 mod clock;
+mod drain;
 mod events;
 mod formats;
 #[cfg(feature = "prometheus")]
@@ -122,6 +120,7 @@ pub mod server;
 mod service;
 
 pub use body::Body;
+pub use drain::{Drain, DrainLayer};
 pub use formats::Format;
 #[cfg(feature = "prometheus")]
 pub use metrics::HealthCollector;

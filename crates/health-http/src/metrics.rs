@@ -5,22 +5,22 @@ mod validation;
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
 #[cfg(feature = "server")]
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use health_core::extension::{Metric, MetricKind, MetricSample};
 use health_core::integration::extension_metrics;
 use health_core::model::ReadinessOverride;
 use health_core::{Health, NodeStatus, Probe, Report, Status};
-use http::Response;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use http::{Response, StatusCode};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{self, Counter, Gauge, LabelPair, MetricFamily, MetricType};
 use prometheus::{Error, IntCounterVec, Opts, Registry, TEXT_FORMAT, TextEncoder};
 
 use crate::body::Body;
+use crate::response;
 #[cfg(feature = "server")]
-use crate::server::CountsReader;
+use crate::server::Shared;
 use validation::validate;
 
 /// Collects the metrics of one [`Health`] and of all its [extensions](health_core::extension), for an
@@ -119,9 +119,8 @@ fn built_in_metrics(health: &Health) -> impl Iterator<Item = Metric> {
 
 fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
     let start_time = report.start_time.duration_since(SystemTime::UNIX_EPOCH);
-    let statuses = NodeStatus::ALL.iter()
-        // Only readiness has this status.
-        .filter(|it| **it != NodeStatus::Maintenance)
+    let statuses = NodeStatus::ALL
+        .iter()
         .map(|it| ([it.as_str()], f64::from(*it == report.status)));
     let ratings = Status::ALL
         .iter()
@@ -254,31 +253,26 @@ fn as_float(count: u64) -> f64 {
     count as f64
 }
 
-/// Counts requests by route and status code.
-pub(crate) fn request_counter() -> Result<IntCounterVec, Error> {
-    let options = Opts::new(
-        "health_http_requests_total",
-        "Requests answered, by route and status code.",
-    );
-    IntCounterVec::new(options, &["route", "code"])
-}
-
 /// What `/metrics` serves.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     /// Set once a server of this crate serves the requests.
     #[cfg(feature = "server")]
-    server: OnceLock<CountsReader>,
+    server: OnceLock<Arc<Shared>>,
     /// The registry of this crate, then those that the application added.
     registries: Vec<Registry>,
+    requests: IntCounterVec,
+    #[cfg(feature = "actix")]
+    pub(crate) created_on: std::thread::ThreadId,
 }
 
 impl Metrics {
-    pub(crate) fn new(
-        health: &Health,
-        requests: &IntCounterVec,
-        added: Vec<Registry>,
-    ) -> Result<Self, Error> {
+    pub(crate) fn new(health: &Health, added: Vec<Registry>) -> Result<Self, Error> {
+        let options = Opts::new(
+            "health_http_requests_total",
+            "Requests answered, by route and status code.",
+        );
+        let requests = IntCounterVec::new(options, &["route", "code"])?;
         let own = Registry::new();
         own.register(Box::new(HealthCollector::new(health)?))?;
         own.register(Box::new(requests.clone()))?;
@@ -286,23 +280,27 @@ impl Metrics {
             #[cfg(feature = "server")]
             server: OnceLock::new(),
             registries: [own].into_iter().chain(added).collect(),
+            requests,
+            #[cfg(feature = "actix")]
+            created_on: std::thread::current().id(),
         })
+    }
+
+    pub(crate) fn count_request(&self, route: &str, code: StatusCode) {
+        self.requests
+            .with_label_values(&[route, code.as_str()])
+            .inc();
     }
 
     /// Adds the metrics of the server through which the requests come.
     #[cfg(feature = "server")]
-    pub(crate) fn add_server(&self, counts: CountsReader) {
-        self.server.get_or_init(|| counts);
+    pub(crate) fn add_server(&self, server: Arc<Shared>) {
+        self.server.get_or_init(|| server);
     }
 
     /// Always 200: a scrape that fails because the node is unhealthy would hide the reason.
     pub(crate) fn response(&self) -> Response<Body> {
-        let mut response = Response::new(Body::from(self.text()));
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(TEXT_FORMAT));
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        response
+        response::ok(TEXT_FORMAT, self.text())
     }
 
     fn text(&self) -> String {
@@ -333,9 +331,9 @@ impl Metrics {
 
 /// The metrics of the connections of a server.
 #[cfg(feature = "server")]
-fn server_metrics(server: &CountsReader) -> Vec<Metric> {
+fn server_metrics(server: &Shared) -> Vec<Metric> {
     let counts = server.counts();
-    let open = u32::try_from(server.connections()).unwrap_or(u32::MAX);
+    let open = u32::try_from(server.open_connections()).unwrap_or(u32::MAX);
     vec![
         Metric::gauge("health_http_connections", "Open connections.").value(open),
         Metric::counter(

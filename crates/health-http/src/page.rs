@@ -8,10 +8,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use health_core::Health;
 use health_core::integration::extension_sections;
-use http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
-};
+use http::header::{CONTENT_SECURITY_POLICY, REFERRER_POLICY};
 use http::{Response, StatusCode};
 
 use crate::body::Body;
@@ -40,18 +37,9 @@ static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
 
 /// `/health/ui`: the same document for every client, without data of the node.
 pub(crate) fn document() -> Response<Body> {
-    let mut response = Response::new(Body::full(DOCUMENT.clone()));
-    let headers = response.headers_mut();
-    for (name, value) in [
-        (CONTENT_TYPE, "text/html; charset=utf-8"),
-        (CONTENT_SECURITY_POLICY, POLICY),
-        (CACHE_CONTROL, "no-store"),
-        (REFERRER_POLICY, "no-referrer"),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ] {
-        headers.insert(name, HeaderValue::from_static(value));
-    }
-    response
+    let page = response::ok("text/html; charset=utf-8", DOCUMENT.clone());
+    let page = response::with_header(page, CONTENT_SECURITY_POLICY, POLICY);
+    response::with_header(page, REFERRER_POLICY, "no-referrer")
 }
 
 /// `/health/ui/state`: all data of the page, or what has changed `?after=` a time.

@@ -11,9 +11,9 @@ use http::Request;
 
 use crate::formats::Format;
 
-pub(crate) use host::{HostError, check_host};
+pub(crate) use host::check_host;
 pub(crate) use path::{ActuatorPath, Route, route};
-pub(crate) use query::QueryError;
+use query::QueryError;
 
 /// How the response is rendered.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,10 @@
 //! Responses: status code, headers and body. They are the same for GET and HEAD.
 
-use std::sync::LazyLock;
 use std::task::{Context, Waker};
 
-use bytes::Bytes;
-use health_core::{Health, NodeStatus};
+use health_core::Health;
 use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, VARY, WWW_AUTHENTICATE,
+    ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, VARY, WWW_AUTHENTICATE,
     X_CONTENT_TYPE_OPTIONS,
 };
 use http::{Method, Response, StatusCode};
@@ -15,61 +13,48 @@ use crate::body::Body;
 use crate::events::EventStream;
 use crate::formats::Format;
 
-/// Envoy prefers other hosts to one whose health check has this header.
-const ENVOY_DEGRADED: HeaderName = HeaderName::from_static("x-envoy-degraded");
-
 /// Tells nginx not to buffer the stream.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// The headers of most responses. Copying them takes a third of the time of inserting them.
-static JSON_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
-    let mut headers = HeaderMap::with_capacity(4);
-    for (name, value) in [
-        (CONTENT_TYPE, HeaderValue::from_static(JSON)),
-        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
-        (VARY, HeaderValue::from_static("Accept")),
-        (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-    ] {
-        headers.insert(name, value);
-    }
-    headers
-});
-
-const JSON: &str = "application/json";
+/// A response with code 200 that is never cached.
+pub(crate) fn ok(content_type: &'static str, body: impl Into<Body>) -> Response<Body> {
+    let mut response = Response::new(body.into());
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
 
 /// Creates a response with the content type of `format`. An empty body has no content type.
-pub(crate) fn new(code: StatusCode, format: Format, body: impl Into<Body>) -> Response<Body> {
-    let mut response = Response::new(body.into());
+fn new(code: StatusCode, format: Format, body: impl Into<Body>) -> Response<Body> {
+    let mut response = ok(format.content_type(), body);
     *response.status_mut() = code;
-    let mut headers = JSON_HEADERS.clone();
     if http_body::Body::is_end_stream(response.body()) {
-        headers.remove(CONTENT_TYPE);
-    } else if format.content_type() != JSON {
-        let content_type = HeaderValue::from_static(format.content_type());
-        headers.insert(CONTENT_TYPE, content_type);
+        response.headers_mut().remove(CONTENT_TYPE);
     }
-    *response.headers_mut() = headers;
+    with_header(response, VARY, "Accept")
+}
+
+pub(crate) fn with_header(
+    mut response: Response<Body>,
+    name: HeaderName,
+    value: &'static str,
+) -> Response<Body> {
+    response
+        .headers_mut()
+        .insert(name, HeaderValue::from_static(value));
     response
 }
 
 /// Responds with 200 if `passing`, otherwise with 503.
-pub(crate) fn from_status(
-    passing: bool,
-    status: NodeStatus,
-    format: Format,
-    body: Bytes,
-) -> Response<Body> {
+pub(crate) fn verdict(passing: bool, format: Format, body: Vec<u8>) -> Response<Body> {
     let code = if passing {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let mut response = new(code, format, body);
-    if passing && status == NodeStatus::Degraded {
-        let value = HeaderValue::from_static("true");
-        response.headers_mut().insert(ENVOY_DEGRADED, value);
-    }
-    response
+    new(code, format, body)
 }
 
 pub(crate) fn json(body: impl Into<Body>) -> Response<Body> {
@@ -85,26 +70,16 @@ pub(crate) fn events(health: &Health, method: &Method, has_own_server: bool) -> 
         let mut context = Context::from_waker(Waker::noop());
         if closed.as_mut().poll(&mut context).is_ready() {
             // This code tells an `EventSource` not to connect again.
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = StatusCode::NO_CONTENT;
-            let no_store = HeaderValue::from_static("no-store");
-            response.headers_mut().insert(CACHE_CONTROL, no_store);
-            return response;
+            return new(StatusCode::NO_CONTENT, Format::Native, "");
         }
         stream.end_when(closed);
     }
     let body = if method == Method::HEAD {
-        Body::empty()
+        Body::default()
     } else {
         Body::events(stream)
     };
-    let mut response = Response::new(body);
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    response
+    with_header(ok("text/event-stream", body), X_ACCEL_BUFFERING, "no")
 }
 
 pub(crate) fn not_found(format: Format, message: &str) -> Response<Body> {
@@ -120,21 +95,13 @@ pub(crate) fn error(code: StatusCode, message: &str) -> Response<Body> {
 }
 
 pub(crate) fn method_not_allowed() -> Response<Body> {
-    let mut response = error(
-        StatusCode::METHOD_NOT_ALLOWED,
-        "only GET and HEAD are answered here",
-    );
-    let allow = HeaderValue::from_static("GET, HEAD");
-    response.headers_mut().insert(ALLOW, allow);
-    response
+    let message = "only GET and HEAD are answered here";
+    let response = error(StatusCode::METHOD_NOT_ALLOWED, message);
+    with_header(response, ALLOW, "GET, HEAD")
 }
 
 pub(crate) fn unauthorized() -> Response<Body> {
-    let mut response = error(
-        StatusCode::UNAUTHORIZED,
-        "a bearer token is required; send a valid one",
-    );
-    let scheme = HeaderValue::from_static("Bearer");
-    response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
-    response
+    let message = "a bearer token is required; send a valid one";
+    let response = error(StatusCode::UNAUTHORIZED, message);
+    with_header(response, WWW_AUTHENTICATE, "Bearer")
 }

@@ -2,14 +2,12 @@
 
 mod access;
 mod builder;
-mod render_cache;
 pub(crate) mod token;
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use health_core::integration::{
     extension_json, group_passes_without, passes_without, warn_if_unstarted,
@@ -23,21 +21,19 @@ use crate::formats::{Format, Scope, Subject, native};
 use crate::metrics::Metrics;
 #[cfg(feature = "ui")]
 use crate::page::{self, Timeline};
-use crate::request::{
-    ActuatorPath, HostError, QueryError, Representation, Route, check_host, route,
-};
+use crate::request::{ActuatorPath, Representation, Route, check_host, route};
 use crate::response;
 #[cfg(all(feature = "prometheus", feature = "server"))]
-use crate::server::CountsReader;
+use crate::server::Shared;
 use access::{Access, AccessPolicy};
-use render_cache::{CacheKey, RenderCache};
 
 pub use builder::HealthServiceBuilder;
 pub use token::{MAX_TOKEN, Token, TokenError};
 
-/// Answers health requests: a [`tower_service::Service`] for routers such as axum's, and with the
-/// feature `server` also a `hyper::service::Service`.
+/// The health endpoints: a [`tower_service::Service`], and with the feature `server` also a
+/// `hyper::service::Service`.
 ///
+/// Converted from a `&Health`, it shows the status only. The [`builder`](Self::builder) has the options.
 /// Cheap to clone; clones share their state.
 ///
 /// # Examples
@@ -47,7 +43,7 @@ pub use token::{MAX_TOKEN, Token, TokenError};
 /// use health_http::HealthService;
 /// use http::{Request, StatusCode};
 ///
-/// let service = HealthService::new(&Health::new());
+/// let service = HealthService::from(&Health::new());
 /// let request = Request::get("/ready").body(()).unwrap();
 /// let response = service.answer(&request);
 /// assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE); // still starting
@@ -65,76 +61,55 @@ struct Inner {
     live_fails_while_stopping: bool,
     /// Whether a [`HealthServer`](crate::HealthServer) serves the requests.
     has_own_server: bool,
-    cache: RenderCache,
+    /// Empty, or a path without a slash at the end.
+    prefix: String,
+    #[cfg(any(feature = "actix", feature = "axum"))]
+    warned_hidden: std::sync::Once,
     #[cfg(feature = "ui")]
     timeline: Option<Timeline>,
     #[cfg(feature = "prometheus")]
     metrics: Option<Metrics>,
-    #[cfg(feature = "prometheus")]
-    requests: Option<prometheus::IntCounterVec>,
 }
 
 const NO_PATH: &str = "there is nothing at this path";
 const NO_CHECK: &str = "no check of this name is registered";
 const NO_GROUP: &str = "there is no group of this name";
 
-/// Why a request is refused.
-enum Rejection {
-    Host(HostError),
-    Query(QueryError),
-    Method,
-    Unauthorized,
-    NotFound(Format, &'static str),
+impl From<&Health> for HealthService {
+    fn from(health: &Health) -> Self {
+        Self::builder(health).build()
+    }
 }
 
-impl From<Rejection> for Response<Body> {
-    fn from(rejection: Rejection) -> Self {
-        match rejection {
-            Rejection::Host(error) => response::error(StatusCode::BAD_REQUEST, &error.to_string()),
-            Rejection::Query(error) => {
-                let code = match error {
-                    QueryError::TooLong => StatusCode::URI_TOO_LONG,
-                    QueryError::TooManyExcluded => StatusCode::BAD_REQUEST,
-                };
-                response::error(code, &error.to_string())
-            }
-            Rejection::Method => response::method_not_allowed(),
-            Rejection::Unauthorized => response::unauthorized(),
-            Rejection::NotFound(format, message) => response::not_found(format, message),
-        }
+impl From<HealthServiceBuilder> for HealthService {
+    fn from(builder: HealthServiceBuilder) -> Self {
+        builder.build()
     }
 }
 
 impl HealthService {
-    /// Serves `health`, with the defaults of the [`builder`](Self::builder).
-    pub fn new(health: &Health) -> Self {
-        Self::builder(health).build()
-    }
-
-    /// Returns a builder for a service with other options.
+    /// Returns a builder for a service of `health`, which shows the status only by default.
     pub fn builder(health: &Health) -> HealthServiceBuilder {
         HealthServiceBuilder::new(health)
     }
 
     /// The response to `request`, whose body is not read.
     pub fn answer<B>(&self, request: &Request<B>) -> Response<Body> {
-        let route = route(path(request));
+        let path = request.uri().path().strip_prefix(&self.inner.prefix);
+        let route = path.and_then(route);
         let response = self.inner.answer(request, route);
-        let response = response.unwrap_or_else(Response::from);
         #[cfg(feature = "prometheus")]
-        if let Some(requests) = &self.inner.requests {
-            let route = route.map_or("other", Route::label);
-            let status = response.status();
-            requests.with_label_values(&[route, status.as_str()]).inc();
+        if let Some(metrics) = &self.inner.metrics {
+            metrics.count_request(route.map_or("other", Route::label), response.status());
         }
         response
     }
 
     /// Adds the metrics of the server through which the requests come.
     #[cfg(all(feature = "prometheus", feature = "server"))]
-    pub(crate) fn add_server(&self, counts: CountsReader) {
+    pub(crate) fn add_server(&self, server: Arc<Shared>) {
         if let Some(metrics) = &self.inner.metrics {
-            metrics.add_server(counts);
+            metrics.add_server(server);
         }
     }
 
@@ -145,7 +120,7 @@ impl HealthService {
         #[cfg(feature = "ui")]
         let timeline = self.inner.timeline.clone();
         #[cfg(feature = "ui")]
-        let recording = timeline.map(|it| it.record(self.inner.health.subscribe()));
+        let recording = timeline.map(|it| it.record(&self.inner.health));
         async move {
             #[cfg(feature = "ui")]
             if let Some(recording) = recording {
@@ -153,89 +128,87 @@ impl HealthService {
             }
         }
     }
+}
 
-    #[cfg(feature = "actix")]
+/// What the integrations with web frameworks need.
+#[cfg(any(feature = "actix", feature = "axum"))]
+impl HealthService {
     pub(crate) fn health(&self) -> &Health {
         &self.inner.health
     }
 
-    /// Whether the service has a clone.
-    #[cfg(feature = "actix")]
-    pub(crate) fn is_shared(&self) -> bool {
-        Arc::strong_count(&self.inner) > 1
-    }
-
-    /// Whether any client gets more than a 404 at `path`.
-    #[cfg(any(feature = "actix", feature = "axum"))]
-    pub(crate) fn serves(&self, path: &str) -> bool {
-        let access = &self.inner.access;
-        let is_enabled = |route| match route {
-            #[cfg(feature = "ui")]
-            Route::Page | Route::PageState => self.inner.timeline.is_some(),
-            #[cfg(not(feature = "ui"))]
-            Route::Page | Route::PageState => false,
-            #[cfg(feature = "prometheus")]
-            Route::Metrics => self.inner.metrics.is_some(),
-            #[cfg(not(feature = "prometheus"))]
-            Route::Metrics => false,
-            _ => true,
-        };
-        route(path).is_some_and(|route| {
-            is_enabled(route) && access.access(route, access.has_tokens(), false) != Access::Hidden
-        })
-    }
-}
-
-/// The path of the request within the service.
-///
-/// `route_service("/api/live", service)` of axum keeps the whole path. The longest suffix that is a
-/// route is used: `/live`. Without such a suffix, as in `/api/status`, the path stands for the
-/// report.
-fn path<B>(request: &Request<B>) -> &str {
-    let path = request.uri().path();
     #[cfg(feature = "axum")]
-    if route(path).is_none() && is_routed_exactly(request) {
-        let mut suffixes = path.match_indices('/').filter_map(|(at, _)| path.get(at..));
-        return suffixes
-            .find(|suffix| route(suffix).is_some())
-            .unwrap_or("/");
+    pub(crate) fn prefix(&self) -> &str {
+        &self.inner.prefix
     }
-    path
-}
 
-/// Whether a router has the service at exactly the path of this request.
-#[cfg(feature = "axum")]
-fn is_routed_exactly<B>(request: &Request<B>) -> bool {
-    // In a nested router the matched path includes the prefix.
-    let matched = request.extensions().get::<axum::extract::MatchedPath>();
-    matched.is_some_and(|matched| matched.as_str().ends_with(request.uri().path()))
+    /// Whether the service counts requests, and was built on the current thread.
+    #[cfg(all(feature = "actix", feature = "prometheus"))]
+    pub(crate) fn has_metrics_of_this_thread(&self) -> bool {
+        let metrics = self.inner.metrics.as_ref();
+        metrics.is_some_and(|metrics| metrics.created_on == std::thread::current().id())
+    }
+
+    /// Whether `path` belongs to this service instead of the application.
+    pub(crate) fn is_mounted_at(&self, path: &str) -> bool {
+        /// The first segments of the paths. Short forms such as `/events` belong to the application.
+        const ROOTS: [&str; 10] = [
+            "actuator", "health", "healthz", "live", "livez", "metrics", "ready", "readyz",
+            "startup", "startupz",
+        ];
+        let Inner { access, prefix, .. } = &*self.inner;
+        let has_root = |path: &&str| path.split('/').nth(1).is_some_and(|it| ROOTS.contains(&it));
+        match path.strip_prefix(prefix).filter(has_root).and_then(route) {
+            None => false,
+            Some(Route::Page | Route::PageState) if !cfg!(feature = "ui") => false,
+            #[cfg(feature = "prometheus")]
+            Some(Route::Metrics) => self.inner.metrics.is_some(),
+            #[cfg(not(feature = "prometheus"))]
+            Some(Route::Metrics) => false,
+            Some(route) => access.access(route, access.has_tokens(), false) != Access::Hidden,
+        }
+    }
+
+    /// Logs once that the application has a route at the path of an endpoint.
+    pub(crate) fn warn_hidden(&self, path: &str) {
+        self.inner.warned_hidden.call_once(|| {
+            tracing::warn!(
+                path,
+                "a route of the application hides a health endpoint; remove it, or set a prefix"
+            );
+        });
+    }
 }
 
 impl Inner {
-    fn answer<B>(
-        &self,
-        request: &Request<B>,
-        route: Option<Route<'_>>,
-    ) -> Result<Response<Body>, Rejection> {
+    fn answer<B>(&self, request: &Request<B>, route: Option<Route<'_>>) -> Response<Body> {
         // Other servers have rules of their own for `Host`, and HTTP/2 does not have it.
-        if self.has_own_server {
-            check_host(request.version(), request.headers()).map_err(Rejection::Host)?;
+        if self.has_own_server
+            && let Err(error) = check_host(request.version(), request.headers())
+        {
+            return response::error(StatusCode::BAD_REQUEST, &error.to_string());
         }
-        let route = route.ok_or(Rejection::NotFound(Format::Native, NO_PATH))?;
+        let Some(route) = route else {
+            return response::not_found(Format::Native, NO_PATH);
+        };
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            return Err(Rejection::Method);
+            return response::method_not_allowed();
         }
-        let mut representation = Representation::negotiate(request, route, self.default_format)
-            .map_err(Rejection::Query)?;
+        let mut representation =
+            match Representation::negotiate(request, route, self.default_format) {
+                Ok(representation) => representation,
+                Err(error) => return response::error(error.status(), &error.to_string()),
+            };
         let format = representation.format;
         let is_component = matches!(
             route,
             Route::Actuator(ActuatorPath::Component(_) | ActuatorPath::Member { .. })
         );
         let route = match route {
-            Route::Actuator(path) => self
-                .resolve(path)
-                .ok_or(Rejection::NotFound(format, NO_PATH))?,
+            Route::Actuator(path) => match self.resolve(path) {
+                Some(route) => route,
+                None => return response::not_found(format, NO_PATH),
+            },
             other => other,
         };
         let authorized =
@@ -248,11 +221,9 @@ impl Inner {
                 true
             }
             // 404 instead of 401, so that the names of checks stay private.
-            Access::Unauthorized if is_component => {
-                return Err(Rejection::NotFound(format, NO_PATH));
-            }
-            Access::Unauthorized => return Err(Rejection::Unauthorized),
-            Access::Hidden => return Err(Rejection::NotFound(format, NO_PATH)),
+            Access::Unauthorized if is_component => return response::not_found(format, NO_PATH),
+            Access::Unauthorized => return response::unauthorized(),
+            Access::Hidden => return response::not_found(format, NO_PATH),
         };
         let response = match route {
             Route::Report | Route::Probe(Probe::Health) => {
@@ -261,19 +232,8 @@ impl Inner {
             Route::Group(name) => self.report(Some(name), &representation, status_only),
             Route::Probe(probe) => Some(self.probe(probe, &representation, status_only)),
             Route::Check(name) => self.check(name, format),
-            Route::Checks => {
-                let report = self.health.report();
-                let body = self.cache.get(report.revision, CacheKey::Checks, || {
-                    native::checks(&report)
-                });
-                Some(response::json(body))
-            }
-            Route::Summary => {
-                let report = self.health.report();
-                let render = || native::summary(&report);
-                let body = self.cache.get(report.revision, CacheKey::Summary, render);
-                Some(response::json(body))
-            }
+            Route::Checks => Some(response::json(native::checks(&self.health.report()))),
+            Route::Summary => Some(response::json(native::summary(&self.health.report()))),
             Route::History(name) => self.history(name),
             Route::Extension(name) => self.extension(name),
             Route::Events => Some(response::events(
@@ -292,10 +252,10 @@ impl Inner {
             Route::Metrics => self.metrics.as_ref().map(Metrics::response),
             _ => None,
         };
-        response.ok_or(match route {
-            Route::Check(_) | Route::History(_) => Rejection::NotFound(format, NO_CHECK),
-            Route::Group(_) => Rejection::NotFound(format, NO_GROUP),
-            _ => Rejection::NotFound(format, NO_PATH),
+        response.unwrap_or_else(|| match route {
+            Route::Check(_) | Route::History(_) => response::not_found(format, NO_CHECK),
+            Route::Group(_) => response::not_found(format, NO_GROUP),
+            _ => response::not_found(format, NO_PATH),
         })
     }
 
@@ -342,11 +302,7 @@ impl Inner {
         representation: &Representation,
         status_only: bool,
     ) -> Option<Response<Body>> {
-        let Representation {
-            format,
-            verbose,
-            ref excluded,
-        } = *representation;
+        let (format, excluded) = (representation.format, &representation.excluded);
         let report = match group {
             None => self.health.report(),
             Some(name) => self.health.group_report(name)?,
@@ -365,31 +321,18 @@ impl Inner {
                 Some(name) => group_passes_without(health, name, &report, is_excluded)?,
             }
         };
-        let render = || {
-            let groups = self.health.group_names();
-            format.render(&Subject {
-                scope: group.map_or(Scope::Node { groups: &groups }, Scope::Group),
-                status,
-                passing,
-                message: (!status_only).then_some(&report.message),
-                report: (!status_only).then_some(&report),
-                uptime: report.uptime,
-                verbose,
-                excluded,
-            })
-        };
-        let body = if excluded.is_empty() {
-            let key = CacheKey::Report {
-                group: group.map(str::to_owned),
-                format,
-                verbose,
-                status_only,
-            };
-            self.cache.get(report.revision, key, render)
-        } else {
-            render().into()
-        };
-        Some(response::from_status(passing, status, format, body))
+        let groups = self.health.group_names();
+        let body = format.render(&Subject {
+            scope: group.map_or(Scope::Node { groups: &groups }, Scope::Group),
+            status,
+            passing,
+            message: (!status_only).then_some(&report.message),
+            report: (!status_only).then_some(&report),
+            uptime: self.health.uptime(),
+            verbose: representation.verbose,
+            excluded,
+        });
+        Some(response::verdict(passing, format, body))
     }
 
     /// Responds to a readiness, liveness or startup probe. The cost does not depend on the number
@@ -400,11 +343,7 @@ impl Inner {
         representation: &Representation,
         status_only: bool,
     ) -> Response<Body> {
-        let Representation {
-            format,
-            verbose,
-            ref excluded,
-        } = *representation;
+        let (format, excluded) = (representation.format, &representation.excluded);
         let health = &self.health;
         let verdict = health.verdict(probe);
         let status = verdict.status;
@@ -420,7 +359,8 @@ impl Inner {
         };
         let fails_while_stopping = probe == Probe::Live && self.live_fails_while_stopping;
         let passing = passes && !(fails_while_stopping && status == NodeStatus::Stopping);
-        let lists_checks = format == Format::Kubernetes && !status_only && (verbose || !passing);
+        let is_long = representation.verbose || !passing;
+        let lists_checks = format == Format::Kubernetes && !status_only && is_long;
         let report = lists_checks.then(|| health.report());
         let body = format.render(&Subject {
             scope: Scope::Probe(probe),
@@ -428,15 +368,11 @@ impl Inner {
             passing,
             message: (!status_only).then_some(&verdict.message),
             report: report.as_deref(),
-            uptime: if probe == Probe::Live {
-                health.uptime()
-            } else {
-                Duration::ZERO
-            },
-            verbose,
+            uptime: health.uptime(),
+            verbose: representation.verbose,
             excluded,
         });
-        response::from_status(passing, status, format, body.into())
+        response::verdict(passing, format, body)
     }
 
     fn extension(&self, name: &str) -> Option<Response<Body>> {
@@ -446,14 +382,9 @@ impl Inner {
 
     fn check(&self, name: &str, format: Format) -> Option<Response<Body>> {
         let check = self.health.check(name)?;
-        let status = match check.status {
-            CheckStatus::Healthy => NodeStatus::Healthy,
-            CheckStatus::Degraded => NodeStatus::Degraded,
-            _ => NodeStatus::Unhealthy,
-        };
-        let passing = status != NodeStatus::Unhealthy;
+        let passing = matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded);
         let body = format.render_check(&check);
-        Some(response::from_status(passing, status, format, body.into()))
+        Some(response::verdict(passing, format, body))
     }
 
     fn history(&self, name: &str) -> Option<Response<Body>> {

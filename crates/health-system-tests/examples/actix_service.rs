@@ -12,11 +12,11 @@ fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     System::new().block_on(async {
         let health = Health::new();
         let shutdown = Shutdown::new(&health)?;
-        let service = HealthService::new(&health);
+        let endpoints = HealthMiddleware::new(HealthService::builder(&health).details());
         let server = HttpServer::new(move || {
             App::new()
                 .route("/", web::to(|| async { "hello\n" }))
-                .wrap(HealthMiddleware::with_service(&service))
+                .wrap(endpoints.clone())
         });
         let listener = TcpListener::bind("127.0.0.1:0")?;
         println!("listening on http://{}", listener.local_addr()?);

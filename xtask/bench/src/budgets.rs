@@ -45,11 +45,6 @@ pub(crate) const READY_FRESH: Figure = figure(
     1.5,
     "×",
 );
-pub(crate) const HEALTH: Figure = figure(
-    "/health of 100 checks without a change ÷ guarded hyper, instructions",
-    1.5,
-    "×",
-);
 pub(crate) const RENDER: Figure = without_budget("rendering after a change, per check", "ns");
 pub(crate) const CHECK_RUN: Figure = without_budget("running a trivial check", "ns");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");

@@ -8,7 +8,6 @@ mod deadline;
 mod events;
 mod faults;
 mod flood;
-mod health;
 mod idle;
 mod lag;
 mod members;
@@ -52,7 +51,6 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("budgets", "binary", binary::run, "build time, size and memory of the README's first program"),
     measurement("budgets", "idle", idle::run, "CPU time of an idle server with 100 checks (75 s)"),
     measurement("budgets", "ready", ready::run, "instructions of /ready"),
-    measurement("budgets", "health", health::run, "instructions of /health with 100 checks"),
     measurement("budgets", "render", render::run, "CPU time to render a report after a change"),
     measurement("budgets", "check_run", check_run::run, "CPU time to run a trivial check"),
     measurement("budgets", "metrics", metrics::run, "CPU time of /metrics with 1,000 checks"),

@@ -36,7 +36,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| {
         .expect("the name is free");
     // Longer than any input that the fuzzer makes up.
     let token = Token::new(&"k3".repeat(100)).expect("it is a token");
-    let service = || HealthService::builder(&health).without_page();
+    let service = || HealthService::builder(&health).details();
     Node {
         open: service().build(),
         closed: [
@@ -48,7 +48,8 @@ static NODE: LazyLock<Node> = LazyLock::new(|| {
 });
 
 fuzz_target!(|bytes: &[u8]| {
-    let Some(request) = request(bytes) else {
+    // The document of the page is a constant.
+    let Some(request) = request(bytes).filter(|it| !it.uri().path().ends_with("/ui")) else {
         return;
     };
     answered(&NODE.open, &request);

@@ -1,4 +1,4 @@
-//! Counts the requests in flight, and ends keep-alive while the node is stopping.
+//! Counts the requests in flight, and ends keep-alive and silent event streams in a shutdown.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -6,11 +6,14 @@ use std::task::{Context, Poll};
 use actix_web::Error;
 use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
+use actix_web::http::header::CONTENT_TYPE;
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use bytes::Bytes;
 use health_core::Health;
 use health_core::integration::RequestGuard;
 use health_core::model::Lifecycle;
+
+use crate::drain::SilenceTimer;
 
 /// Counts a request until the body of its response ends, or another protocol takes the connection.
 pub(super) async fn track<B: MessageBody + 'static>(
@@ -26,8 +29,10 @@ pub(super) async fn track<B: MessageBody + 'static>(
             if is_stopping {
                 head.set_connection_type(ConnectionType::Close);
             }
+            let content_type = head.headers().get(CONTENT_TYPE);
             BoxBody::new(TrackedBody {
                 body: body.boxed(),
+                timer: content_type.and_then(|it| SilenceTimer::new(health, it.as_bytes())),
                 _guard: guard,
             })
         })),
@@ -52,6 +57,8 @@ fn is_upgrade<B>(response: &ServiceResponse<B>) -> bool {
 
 struct TrackedBody {
     body: BoxBody,
+    /// Set for an event stream.
+    timer: Option<SilenceTimer>,
     _guard: RequestGuard,
 }
 
@@ -66,7 +73,11 @@ impl MessageBody for TrackedBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Bytes, Self::Error>>> {
-        Pin::new(&mut self.body).poll_next(cx)
+        let next = Pin::new(&mut self.body).poll_next(cx);
+        match &mut self.timer {
+            Some(timer) => timer.limit(cx, next, |bytes| Some(bytes)),
+            None => next,
+        }
     }
 
     fn try_into_bytes(self) -> Result<Bytes, Self> {

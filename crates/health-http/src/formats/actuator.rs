@@ -4,6 +4,7 @@
 //! wrong. Spring has no degraded status: that is `UP` with a description.
 
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use health_core::{CheckState, CheckStatus, NodeStatus};
@@ -21,14 +22,15 @@ pub(super) const FORMAT: Definition = Definition {
 };
 
 #[derive(Serialize)]
-struct Composite<'a, C> {
+struct Composite<'a> {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     description: Option<&'a str>,
+    /// Spring omits the key if there are no components.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    components: BTreeMap<&'a str, Indicator<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    components: Option<C>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    groups: Option<Vec<&'a str>>,
+    groups: Option<BTreeSet<&'a str>>,
 }
 
 #[derive(Serialize)]
@@ -55,19 +57,13 @@ impl<'a> Indicator<'a> {
     }
 }
 
-/// The groups of the node and those that Spring Boot has for the probes, sorted.
-fn with_probes(named: &[Arc<str>]) -> Vec<&str> {
-    let mut groups: Vec<&str> = named.iter().map(AsRef::as_ref).collect();
-    for probe in ["liveness", "readiness"] {
-        if let Err(position) = groups.binary_search(&probe) {
-            groups.insert(position, probe);
-        }
-    }
-    groups
+/// The groups of the node and those that Spring Boot has for the probes.
+fn with_probes(named: &[Arc<str>]) -> BTreeSet<&str> {
+    let named = named.iter().map(AsRef::as_ref);
+    named.chain(["liveness", "readiness"]).collect()
 }
 
 fn render(subject: &Subject<'_>) -> Vec<u8> {
-    let checks = subject.checks();
     json(&Composite {
         status: match (subject.passing, subject.status) {
             (true, _) => "UP",
@@ -77,9 +73,7 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
             (false, _) => "DOWN",
         },
         description: subject.message_unless_healthy(),
-        // Spring omits the key if there are no components.
-        components: (!checks.is_empty())
-            .then(|| check_map(checks, |check| (check.name(), Indicator::new(check)))),
+        components: check_map(subject.checks(), Indicator::new),
         groups: match subject.scope {
             Scope::Node { groups } if subject.report.is_some() => Some(with_probes(groups)),
             _ => None,

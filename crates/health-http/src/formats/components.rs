@@ -5,6 +5,7 @@
 //! not ready has a `message`, and so has a node in maintenance.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use health_core::{
     CheckState, CheckStatus, NodeStatus,
@@ -24,11 +25,11 @@ pub(super) const FORMAT: Definition = Definition {
 };
 
 #[derive(Serialize)]
-struct App<'a, C> {
+struct App<'a> {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<&'a str>,
-    components: C,
+    components: BTreeMap<&'a str, Component<'a>>,
 }
 
 #[derive(Serialize)]
@@ -76,8 +77,6 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
             NodeStatus::Stopping => "shutting_down",
         },
         message: subject.maintenance_message(),
-        components: check_map(subject.checks(), |check| {
-            (check.name(), Component::new(check))
-        }),
+        components: check_map(subject.checks(), Component::new),
     })
 }

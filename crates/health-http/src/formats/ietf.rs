@@ -6,7 +6,7 @@
 //! as the separator; `componentId` is the unchanged name.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use health_core::{CheckState, CheckStatus, NodeStatus};
@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::time::{Timestamp, nanos};
-use super::{Definition, Subject, check_map, json};
+use super::{Definition, Subject, json};
 
 pub(super) const FORMAT: Definition = Definition {
     name: "ietf",
@@ -25,7 +25,7 @@ pub(super) const FORMAT: Definition = Definition {
 };
 
 #[derive(Serialize)]
-struct Document<'a, C> {
+struct Document<'a> {
     status: &'static str,
     #[serde(skip_serializing_if = "str::is_empty")]
     version: &'a str,
@@ -37,7 +37,7 @@ struct Document<'a, C> {
     #[serde(skip_serializing_if = "Option::is_none")]
     output: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    checks: Option<C>,
+    checks: Option<BTreeMap<String, [Reading<'a>; 1]>>,
 }
 
 #[derive(Serialize)]
@@ -100,10 +100,7 @@ fn status(status: CheckStatus) -> &'static str {
 }
 
 fn key(check: &CheckState) -> String {
-    let name = match check.name() {
-        name if name.contains(':') => Cow::Owned(name.replace(':', "%3A")),
-        name => Cow::Borrowed(name),
-    };
+    let name = check.name().replace(':', "%3A");
     let measurement = if check.reporter {
         "state"
     } else {
@@ -132,11 +129,11 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
         output: subject.message_unless_healthy(),
         checks: subject
             .report
-            .map(|report| check_map(&report.checks, entry)),
+            .map(|report| report.checks.iter().map(|check| entry(check)).collect()),
     })
 }
 
-fn render_check(check: &Arc<CheckState>) -> Vec<u8> {
+fn render_check(check: &CheckState) -> Vec<u8> {
     let reading = Reading::new(check);
     json(&Document {
         status: reading.status,
@@ -144,6 +141,6 @@ fn render_check(check: &Arc<CheckState>) -> Vec<u8> {
         release_id: "",
         service_id: "",
         output: reading.output.as_deref(),
-        checks: Some(check_map(std::slice::from_ref(check), entry)),
+        checks: Some([entry(check)].into()),
     })
 }

@@ -17,7 +17,7 @@ pub(super) const FORMAT: Definition = Definition {
     name: "microprofile",
     content_type: "application/json",
     render,
-    render_check: |check| render_check(check),
+    render_check,
     not_found: None,
 };
 

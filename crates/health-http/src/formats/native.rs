@@ -3,6 +3,7 @@
 //! Durations are whole nanoseconds, times are RFC 3339 in UTC, names are sorted.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use health_core::integration::raw_status;
 use health_core::{
@@ -14,12 +15,13 @@ use serde_json::{Map, Value};
 
 use super::time::{Timestamp, Uptime, nanos};
 use super::{Definition, Scope, Subject, check_map, json};
+use crate::clock;
 
 pub(super) const FORMAT: Definition = Definition {
     name: "native",
     content_type: "application/json",
     render,
-    render_check: |check| render_check(check),
+    render_check,
     not_found: None,
 };
 
@@ -29,7 +31,7 @@ struct StatusJson {
 }
 
 #[derive(Serialize)]
-struct ReportJson<'a, C> {
+struct ReportJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<&'a str>,
     status: NodeStatus,
@@ -42,7 +44,7 @@ struct ReportJson<'a, C> {
     last_update: Timestamp,
     version: &'a str,
     node_id: &'a str,
-    checks: C,
+    checks: BTreeMap<&'a str, CheckJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -75,15 +77,13 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
         status,
         message: subject.message.unwrap_or_default(),
         readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
-        timestamp: Timestamp(report.at),
-        uptime: nanos(report.uptime),
+        timestamp: Timestamp(clock::wall()),
+        uptime: nanos(subject.uptime),
         start_time: Timestamp(report.start_time),
         last_update: Timestamp(report.last_update),
         version: &report.version,
         node_id: &report.node_id,
-        checks: check_map(&report.checks, |check| {
-            (check.name(), CheckJson::new(check))
-        }),
+        checks: check_map(&report.checks, CheckJson::new),
     })
 }
 
@@ -252,25 +252,23 @@ fn render_check(check: &CheckState) -> Vec<u8> {
 }
 
 #[derive(Serialize)]
-struct ChecksJson<C> {
+struct ChecksJson<'a> {
     timestamp: Timestamp,
     total: usize,
-    checks: C,
+    checks: BTreeMap<&'a str, CheckJson<'a>>,
 }
 
 /// `/health/checks`: all checks with their specs.
 pub(crate) fn checks(report: &Report) -> Vec<u8> {
     json(&ChecksJson {
-        timestamp: Timestamp(report.at),
+        timestamp: Timestamp(clock::wall()),
         total: report.checks.len(),
-        checks: check_map(&report.checks, |check| {
-            (check.name(), CheckJson::with_spec(check))
-        }),
+        checks: check_map(&report.checks, CheckJson::with_spec),
     })
 }
 
 #[derive(Serialize)]
-struct SummaryJson<C> {
+struct SummaryJson<'a> {
     status: NodeStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     readiness_override: Option<OverrideJson>,
@@ -280,7 +278,7 @@ struct SummaryJson<C> {
     last_check: Option<Timestamp>,
     total_checks: usize,
     failed_checks: usize,
-    check_scores: C,
+    check_scores: BTreeMap<&'a str, f64>,
     key_metrics: KeyMetricsJson,
 }
 
@@ -321,7 +319,7 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
             .map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
-        check_scores: check_map(&report.checks, |check| (check.name(), check.score)),
+        check_scores: check_map(&report.checks, |check| check.score),
         key_metrics: KeyMetricsJson {
             degraded_checks: degraded,
             disabled_checks: report.checks.len() - enabled().count(),

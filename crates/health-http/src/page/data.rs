@@ -44,7 +44,7 @@ struct StateJson<'a> {
     readiness_override: Option<OverrideJson>,
     since: Option<u64>,
     start_time: u64,
-    score: Option<f64>,
+    score: f64,
     /// Changes when a check is added or removed. Then the page requests all checks.
     registry: String,
     checks: Vec<PageCheckJson<'a>>,
@@ -112,7 +112,7 @@ pub(super) fn render(
         readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
         since: view.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
-        score: score(&report.checks),
+        score: report.score,
         registry: registry(&report.checks),
         checks,
         transitions: view.transitions,
@@ -144,17 +144,6 @@ fn registry(checks: &[Arc<CheckState>]) -> String {
         (check.name(), check.enabled).hash(&mut hasher);
     }
     format!("{:016x}", hasher.finish())
-}
-
-/// The mean score of the checks that count for the node.
-fn score(checks: &[Arc<CheckState>]) -> Option<f64> {
-    let scores: Vec<f64> = checks
-        .iter()
-        .filter(|check| check.enabled && check.spec.impact != Impact::Informational)
-        .map(|check| check.score)
-        .collect();
-    #[allow(clippy::cast_precision_loss, reason = "a count of checks")]
-    (!scores.is_empty()).then(|| scores.iter().sum::<f64>() / scores.len() as f64)
 }
 
 impl<'a> PageCheckJson<'a> {

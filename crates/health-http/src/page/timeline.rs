@@ -1,13 +1,15 @@
 //! The timeline of the page: the latest changes of checks, probes and the node.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{HashSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use health_core::{Event, EventKind, NodeStatus, Probe, Subscription};
+use health_core::model::Cause;
+use health_core::{
+    CheckState, CheckStatus, Event, EventKind, Health, Impact, NodeStatus, Probe, Report,
+};
 use serde::Serialize;
 
-use crate::clock;
 use crate::formats::time::unix_millis;
 
 /// How many transitions are kept.
@@ -34,26 +36,58 @@ struct Entries {
     since: Option<SystemTime>,
     is_live_failing: bool,
     last_seq: u64,
+    /// The checks that have reported a problem.
+    failing: HashSet<String>,
+    /// Changes to degraded that were only caused by checks without a first result. They are shown if a check fails.
+    withheld: Vec<Transition>,
 }
 
 impl Entries {
     fn insert(&mut self, mut transition: Transition) {
-        self.clamp_to_now(transition.at);
         self.last_seq += 1;
         transition.seq = self.last_seq;
         self.transitions.push_front(Arc::new(transition));
         self.transitions.truncate(MAX_TRANSITIONS);
     }
 
-    /// Corrects times that are in the future, because the clock was set back: they become `at` or now.
-    fn clamp_to_now(&mut self, at: u64) {
-        let now = clock::wall();
-        self.since = self.since.map(|since| since.min(now));
-        let now = unix_millis(now);
-        for transition in self.transitions.iter_mut().take_while(|it| it.at > now) {
-            Arc::make_mut(transition).at = at.min(now);
+    /// Adds a change of the node's status or readiness, unless it is a false alarm.
+    fn insert_status(&mut self, mut transition: Transition) {
+        let is_same = |it: &mut Transition| it.subject == transition.subject;
+        if let Some(withheld) = self.withheld.extract_if(.., is_same).next() {
+            transition.from = withheld.from;
+        }
+        let was_well = [NodeStatus::Starting, NodeStatus::Healthy].map(NodeStatus::as_str);
+        if transition.to == NodeStatus::Degraded.as_str()
+            && was_well.contains(&transition.from)
+            && self.failing.is_empty()
+        {
+            self.withheld.push(transition);
+        } else if transition.from != transition.to {
+            self.insert(transition);
         }
     }
+
+    /// Adds the failure of a check, and the changes that were withheld until then.
+    fn insert_failure(&mut self, failure: &Transition) {
+        self.failing.insert(failure.subject.clone());
+        self.insert(failure.clone());
+        for mut transition in std::mem::take(&mut self.withheld) {
+            transition.at = failure.at;
+            transition.message = format!("{}: {}", failure.subject, failure.message);
+            self.insert(transition);
+        }
+    }
+
+    fn reset_failing(&mut self, report: &Report) {
+        let failing = report.checks.iter().filter(|check| is_failing(check));
+        self.failing = failing.map(|check| check.name().to_owned()).collect();
+    }
+}
+
+/// Whether the check counts for the node, and has reported a problem.
+fn is_failing(check: &CheckState) -> bool {
+    let counts = check.enabled && check.spec.impact != Impact::Informational;
+    counts && check.status != CheckStatus::Healthy && check.cause != Cause::Pending
 }
 
 /// The latest transitions.
@@ -63,39 +97,53 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    /// Records the transitions among `events`, until the node is dropped.
-    pub(crate) async fn record(self, mut events: Subscription) {
-        while let Some(event) = events.next().await {
-            self.add(&event);
+    /// Records the transitions from this call on, until the node is dropped.
+    pub(crate) fn record(self, health: &Health) -> impl Future<Output = ()> + use<> {
+        let mut events = health.subscribe();
+        self.entries().reset_failing(&health.report());
+        async move {
+            while let Some(event) = events.next().await {
+                self.add(&event);
+            }
         }
     }
 
     /// The transitions, the newest first, and when the status of the node changed last.
     pub(crate) fn read(&self) -> (Vec<Arc<Transition>>, Option<SystemTime>) {
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        entries.clamp_to_now(u64::MAX);
+        let entries = self.entries();
         (entries.transitions.iter().cloned().collect(), entries.since)
     }
 
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn add(&self, event: &Event) {
-        let Some(transition) = transition(event) else {
-            return;
-        };
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        match event.kind {
-            EventKind::Probe {
-                probe: Probe::Health,
-                ..
-            } => entries.since = Some(event.at),
-            // The status that liveness shows may change while it passes.
-            EventKind::Probe {
-                probe: Probe::Live,
-                passing,
-                ..
-            } if std::mem::replace(&mut entries.is_live_failing, !passing) != passing => return,
+        let mut entries = self.entries();
+        match (&event.kind, transition(event)) {
+            (EventKind::Transition { check, .. }, Some(failure)) if is_failing(check) => {
+                entries.insert_failure(&failure);
+            }
+            (EventKind::Transition { check, .. }, Some(transition)) => {
+                entries.failing.remove(check.name());
+                entries.insert(transition);
+            }
+            (EventKind::Probe { probe, passing, .. }, Some(transition)) => {
+                if *probe == Probe::Health {
+                    entries.since = Some(event.at);
+                }
+                if *probe != Probe::Live {
+                    entries.insert_status(transition);
+                } else if entries.is_live_failing == *passing {
+                    // The status that liveness shows may also change while it passes.
+                    entries.is_live_failing = !passing;
+                    entries.insert(transition);
+                }
+            }
+            (EventKind::Unregistered { name }, _) => _ = entries.failing.remove(&**name),
+            (EventKind::Missed { report, .. }, _) => entries.reset_failing(report),
             _ => {}
         }
-        entries.insert(transition);
     }
 }
 
@@ -148,10 +196,8 @@ fn subject(probe: Probe) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
-    use health_core::{Health, Outcome, ReporterSpec};
+    use health_core::ReporterSpec;
 
     #[tokio::test]
     async fn the_newest_transitions_are_kept() {
@@ -180,31 +226,6 @@ mod tests {
         assert_eq!(lines.len(), MAX_TRANSITIONS);
         assert_eq!(lines[0], "queue degraded>healthy");
         assert_eq!(lines[1], "queue healthy>degraded");
-    }
-
-    #[tokio::test]
-    async fn after_the_clock_was_set_back_new_transitions_are_first() {
-        let health = Health::new();
-        let mut events = health.subscribe();
-        let timeline = Timeline::default();
-        let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
-        for (ahead, outcome) in [
-            (Duration::from_secs(3_600), Outcome::degraded("before")),
-            (Duration::ZERO, Outcome::unhealthy("after")),
-        ] {
-            queue.report(outcome);
-            loop {
-                let mut event = Event::clone(&*events.next().await.unwrap());
-                if let EventKind::Transition { .. } = event.kind {
-                    event.at += ahead;
-                    timeline.add(&event);
-                    break;
-                }
-            }
-        }
-        let (transitions, _) = timeline.read();
-        assert_eq!(transitions[0].to, "unhealthy", "{transitions:?}");
-        assert!(transitions[1].at <= unix_millis(clock::wall()));
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! The route of a path.
 //!
-//! Each path exists with and without `/health` before it, because a router that mounts the service
-//! at a prefix strips the prefix. Paths are compared as they are sent: `//health`, `/health/` and
+//! Each path exists with and without `/health` before it.
+//! Paths are compared as they are sent: `//health`, `/health/` and
 //! `%2e` are other paths, which do not exist.
 
 use health_core::Probe;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use http::StatusCode;
 use percent_encoding::percent_decode;
 
 use crate::formats::Format;
@@ -26,6 +27,15 @@ pub(crate) enum QueryError {
     TooLong,
     #[error("more than {MAX_EXCLUDED} checks are excluded; exclude fewer")]
     TooManyExcluded,
+}
+
+impl QueryError {
+    pub(crate) fn status(self) -> StatusCode {
+        match self {
+            Self::TooLong => StatusCode::URI_TOO_LONG,
+            Self::TooManyExcluded => StatusCode::BAD_REQUEST,
+        }
+    }
 }
 
 impl QueryParameters {

@@ -16,6 +16,7 @@ use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::connection::{Connection, Shared, Socket, Timeout};
+use super::limits::{BACKLOG, MAX_HEAD};
 use super::listener::Acceptor;
 use super::transport::Transport;
 use crate::body::Body;
@@ -61,8 +62,8 @@ where
         // hyper has one timeout for a slow head and for an idle connection; the sweep has two.
         http.header_read_timeout(None)
             .half_close(true)
-            .max_buf_size(shared.limits.header_size)
-            .max_header_size(shared.limits.header_size);
+            .max_buf_size(MAX_HEAD)
+            .max_header_size(MAX_HEAD);
         Self {
             http: Arc::new(http),
             service,
@@ -207,9 +208,6 @@ where
             }
             self.sweep();
         }
-        self.reap();
-        let remaining = self.open.len() as u64;
-        self.shared.count(|counts| counts.cut_at_close += remaining);
         for connection in &self.open {
             connection.task.abort();
         }
@@ -230,7 +228,7 @@ where
     async fn serve_backlog(&mut self, acceptor: Acceptor) -> io::Result<()> {
         let queue = acceptor.into_backlog()?;
         // Bounded by the size of the backlog, because new clients could keep the loop running.
-        for _ in 0..2 * (usize::from(self.shared.limits.backlog) + 1) {
+        for _ in 0..2 * (usize::from(BACKLOG) + 1) {
             match queue.accept() {
                 Ok(Some(socket)) => {
                     self.make_room(CLOSING_TURNS).await;

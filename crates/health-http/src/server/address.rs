@@ -1,13 +1,13 @@
-//! The address to bind, and the address that was bound.
+//! The address of a server.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use super::bind_error::BindError;
 
-/// An address to bind: `HOST:PORT`, `[IPV6]:PORT`, or `unix:PATH`.
+/// The address of a server: `HOST:PORT`, `[IPV6]:PORT`, or `unix:PATH`.
 ///
 /// # Examples
 ///
@@ -21,30 +21,23 @@ use super::bind_error::BindError;
 /// # Ok::<(), health_http::server::BindError>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address(AddressKind);
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum AddressKind {
+#[non_exhaustive]
+pub enum Address {
+    /// An IP address and a port.
     Tcp(SocketAddr),
-    /// A host name and port, looked up when it is bound.
+    /// A host name and a port, looked up when it is bound. A bound server never has this address.
     Named(String),
+    /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Address {
-    /// A Unix socket at a path.
-    pub fn unix(path: impl Into<PathBuf>) -> Self {
-        Self(AddressKind::Unix(path.into()))
-    }
-
-    pub(crate) fn kind(&self) -> &AddressKind {
-        &self.0
-    }
-}
-
-impl From<SocketAddr> for Address {
-    fn from(address: SocketAddr) -> Self {
-        Self(AddressKind::Tcp(address))
+    /// The IP address and port, if it is one.
+    pub fn tcp(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Tcp(address) => Some(*address),
+            _ => None,
+        }
     }
 }
 
@@ -59,53 +52,29 @@ impl FromStr for Address {
             return if path.is_empty() {
                 Err(invalid())
             } else {
-                Ok(Self::unix(path))
+                Ok(Self::Unix(path.into()))
             };
         }
         if let Ok(address) = text.parse() {
-            return Ok(Self(AddressKind::Tcp(address)));
+            return Ok(Self::Tcp(address));
         }
         match text.rsplit_once(':') {
             Some((host, port))
                 if !host.is_empty() && !host.contains(':') && port.parse::<u16>().is_ok() =>
             {
-                Ok(Self(AddressKind::Named(text.to_owned())))
+                Ok(Self::Named(text.to_owned()))
             }
             _ => Err(invalid()),
         }
     }
 }
 
-impl TryFrom<&str> for Address {
-    type Error = BindError;
-
-    fn try_from(text: &str) -> Result<Self, BindError> {
-        text.parse()
-    }
-}
-
-impl TryFrom<String> for Address {
-    type Error = BindError;
-
-    fn try_from(text: String) -> Result<Self, BindError> {
-        text.parse()
-    }
-}
-
-impl TryFrom<&String> for Address {
-    type Error = BindError;
-
-    fn try_from(text: &String) -> Result<Self, BindError> {
-        text.parse()
-    }
-}
-
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            AddressKind::Tcp(address) => address.fmt(f),
-            AddressKind::Named(name) => name.fmt(f),
-            AddressKind::Unix(path) => write!(f, "unix:{}", path.display()),
+        match self {
+            Self::Tcp(address) => address.fmt(f),
+            Self::Named(name) => name.fmt(f),
+            Self::Unix(path) => write!(f, "unix:{}", path.display()),
         }
     }
 }
@@ -145,44 +114,6 @@ pub(crate) fn resolve(name: &str) -> Result<Vec<SocketAddr>, BindError> {
     }
 }
 
-/// The address that a server is bound to, with the real port if port 0 was given.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum LocalAddr {
-    /// A TCP address.
-    Tcp(SocketAddr),
-    /// The path of a Unix socket; `None` for an adopted socket without a path.
-    Unix(Option<PathBuf>),
-}
-
-impl LocalAddr {
-    /// The TCP address, if it is one.
-    pub fn tcp(&self) -> Option<SocketAddr> {
-        match self {
-            Self::Tcp(address) => Some(*address),
-            Self::Unix(_) => None,
-        }
-    }
-
-    /// The path of the Unix socket, if it is one.
-    pub fn path(&self) -> Option<&Path> {
-        match self {
-            Self::Tcp(_) => None,
-            Self::Unix(path) => path.as_deref(),
-        }
-    }
-}
-
-impl fmt::Display for LocalAddr {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tcp(address) => address.fmt(f),
-            Self::Unix(Some(path)) => write!(f, "unix:{}", path.display()),
-            Self::Unix(None) => f.write_str("unix:(unnamed)"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -192,20 +123,17 @@ mod tests {
         let good = [
             (
                 "127.0.0.1:8080",
-                AddressKind::Tcp(([127, 0, 0, 1], 8080).into()),
+                Address::Tcp(([127, 0, 0, 1], 8080).into()),
             ),
-            ("0.0.0.0:0", AddressKind::Tcp(([0, 0, 0, 0], 0).into())),
-            ("[::1]:80", AddressKind::Tcp("[::1]:80".parse().unwrap())),
-            (
-                "localhost:80",
-                AddressKind::Named("localhost:80".to_owned()),
-            ),
-            ("unix:/run/x", AddressKind::Unix("/run/x".into())),
-            ("unix:x", AddressKind::Unix("x".into())),
+            ("0.0.0.0:0", Address::Tcp(([0, 0, 0, 0], 0).into())),
+            ("[::1]:80", Address::Tcp("[::1]:80".parse().unwrap())),
+            ("localhost:80", Address::Named("localhost:80".to_owned())),
+            ("unix:/run/x", Address::Unix("/run/x".into())),
+            ("unix:x", Address::Unix("x".into())),
         ];
         for (text, kind) in good {
             let address: Address = text.parse().unwrap();
-            assert_eq!(address.kind(), &kind, "{text}");
+            assert_eq!(address, kind, "{text}");
             assert_eq!(address.to_string(), text);
         }
         for text in [

@@ -1,6 +1,5 @@
 //! The errors of parsing and binding an address.
 
-use std::convert::Infallible;
 use std::io;
 
 /// Why a server could not be bound.
@@ -63,12 +62,6 @@ pub enum BindError {
         /// The error of the system.
         source: io::Error,
     },
-}
-
-impl From<Infallible> for BindError {
-    fn from(never: Infallible) -> Self {
-        match never {}
-    }
 }
 
 impl BindError {

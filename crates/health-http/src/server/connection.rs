@@ -17,7 +17,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::counts::ServerCounts;
 use super::limits::Limits;
 use crate::body::Body;
 use crate::clock;
@@ -26,6 +25,25 @@ use crate::clock;
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
+
+/// What a server has counted since it started.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ServerCounts {
+    /// Connections accepted.
+    pub(crate) accepted: u64,
+    /// Connections closed to make room for newer ones.
+    pub(crate) evicted: u64,
+    /// Connections closed because the head of a request did not arrive in time.
+    pub(crate) timed_out_header: u64,
+    /// Connections closed because no further request came.
+    pub(crate) timed_out_idle: u64,
+    /// Connections closed because the client did not read the response.
+    pub(crate) timed_out_write: u64,
+    /// Connections closed at their maximum age.
+    pub(crate) timed_out_age: u64,
+    /// Failures to accept a connection, such as a lack of file descriptors.
+    pub(crate) accept_failures: u64,
+}
 
 /// What the connections of a server share.
 #[derive(Debug)]
@@ -50,10 +68,12 @@ impl Shared {
         count(&mut self.counts.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
+    #[cfg(any(feature = "prometheus", test))]
     pub(crate) fn counts(&self) -> ServerCounts {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    #[cfg(any(feature = "prometheus", test))]
     pub(crate) fn open_connections(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
@@ -152,7 +172,6 @@ impl Connection {
         let connection = &*self;
         let respond = |request| {
             connection.enter(ConnectionPhase::Service);
-            connection.shared.count(|counts| counts.requests += 1);
             let response = service.call(request);
             async move {
                 let Ok(mut response) = response.await;
@@ -174,20 +193,13 @@ impl Connection {
     /// Completes when a streaming response must end: at closing, or at the maximum age.
     fn end(&self) -> impl Future<Output = ()> + Send + Sync + use<> {
         let mut is_closing = self.shared.is_closing.subscribe();
-        let expiry = self.opened.checked_add(self.shared.limits.max_age);
+        let expiry = self.opened + self.shared.limits.max_age;
         async move {
             tokio::select! {
                 _ = is_closing.wait_for(|is_closing| *is_closing) => {}
-                () = sleep_until_or_forever(expiry) => {}
+                () = sleep_until(expiry) => {}
             }
         }
-    }
-}
-
-async fn sleep_until_or_forever(time: Option<Instant>) {
-    match time {
-        Some(time) => sleep_until(time).await,
-        None => std::future::pending().await,
     }
 }
 
@@ -327,12 +339,14 @@ mod tests {
     fn each_phase_has_its_limit() {
         use ConnectionPhase::{Blocked, Head, Idle, New, Response, Service};
         let ms = Duration::from_millis;
-        let limits = Limits::default()
-            .header_timeout(ms(100))
-            .idle_timeout(ms(200))
-            .write_timeout(ms(300))
-            .max_age(ms(1000))
-            .close_timeout(ms(50));
+        let limits = Limits {
+            header_timeout: ms(100),
+            idle_timeout: ms(200),
+            write_timeout: ms(300),
+            max_age: ms(1000),
+            close_timeout: ms(50),
+            ..Limits::default()
+        };
         let opened = clock::now();
         for (phase, since, now, expected) in [
             (New, 0, 99, None),

@@ -5,23 +5,18 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::Poll;
 
-use socket2::SockRef;
-
-use super::address::{Address, AddressKind, LocalAddr, resolve};
+use super::address::{Address, resolve};
 use super::bind_error::BindError;
 use super::connection::Socket;
-use super::limits::Limits;
 use super::tcp_socket;
 #[cfg(unix)]
 use super::unix_socket::SocketFile;
 
 /// A bound socket that does not accept connections yet.
-///
-/// Bind it before a slow initialization: the system queues clients that connect meanwhile.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     socket: BoundSocket,
-    local: LocalAddr,
+    local: Address,
 }
 
 #[derive(Debug)]
@@ -29,101 +24,45 @@ enum BoundSocket {
     /// One for each address of a host name.
     Tcp(Vec<std::net::TcpListener>),
     #[cfg(unix)]
-    Unix(std::os::unix::net::UnixListener, Option<SocketFile>),
+    Unix(std::os::unix::net::UnixListener, SocketFile),
 }
 
 impl Listener {
-    /// Binds and listens.
-    ///
-    /// - `localhost` listens on `127.0.0.1` and `[::1]` at the same port, if the machine has both.
-    ///   [`local_addr`](Self::local_addr) is the first.
-    /// - Any other host name listens on each of its addresses that the machine has.
-    /// - `[::]:PORT` listens on all addresses of IPv6 and IPv4, and works without IPv6 too.
-    ///   `0.0.0.0:PORT` listens on all addresses of IPv4.
-    ///
-    /// # Errors
-    ///
-    /// Fails if an address is malformed, in use or not permitted.
-    pub fn bind<A>(address: A, limits: &Limits) -> Result<Self, BindError>
-    where
-        A: TryInto<Address>,
-        BindError: From<A::Error>,
-    {
-        let address = address.try_into()?;
-        match address.kind() {
-            AddressKind::Tcp(socket) => Self::bind_tcp(&[*socket], limits),
-            AddressKind::Named(name) => Self::bind_tcp(&resolve(name)?, limits),
+    /// Binds `address`, and listens.
+    pub(crate) fn bind(address: &str) -> Result<Self, BindError> {
+        match address.parse()? {
+            Address::Tcp(address) => Self::bind_tcp(&[address]),
+            Address::Named(name) => Self::bind_tcp(&resolve(&name)?),
             #[cfg(unix)]
-            AddressKind::Unix(path) => {
-                let (socket, file) = super::unix_socket::bind(path, limits)?;
+            Address::Unix(path) => {
+                let (socket, file) = super::unix_socket::bind(&path)?;
                 Ok(Self {
-                    socket: BoundSocket::Unix(socket, Some(file)),
-                    local: LocalAddr::Unix(Some(path.clone())),
+                    socket: BoundSocket::Unix(socket, file),
+                    local: Address::Unix(path),
                 })
             }
             #[cfg(not(unix))]
-            AddressKind::Unix(_) => Err(BindError::Unsupported {
-                address: address.to_string(),
+            Address::Unix(_) => Err(BindError::Unsupported {
+                address: address.to_owned(),
             }),
         }
     }
 
-    fn bind_tcp(addresses: &[SocketAddr], limits: &Limits) -> Result<Self, BindError> {
-        Self::from_tcp(tcp_socket::bind(addresses, limits)?)
-            .map_err(|error| BindError::from_io(&"the new socket", error))
-    }
-
-    fn from_tcp(sockets: Vec<std::net::TcpListener>) -> io::Result<Self> {
-        let first = sockets.first().ok_or(io::ErrorKind::AddrNotAvailable)?;
-        let local = LocalAddr::Tcp(first.local_addr()?);
-        for socket in &sockets {
-            socket.set_nonblocking(true)?;
-        }
+    fn bind_tcp(addresses: &[SocketAddr]) -> Result<Self, BindError> {
+        let sockets = tcp_socket::bind(addresses)?;
+        let first = sockets
+            .first()
+            .ok_or(io::ErrorKind::AddrNotAvailable.into());
+        let local = first.and_then(std::net::TcpListener::local_addr);
+        let local = local.map_err(|error| BindError::from_io(&"the new socket", error))?;
         Ok(Self {
             socket: BoundSocket::Tcp(sockets),
-            local,
+            local: Address::Tcp(local),
         })
     }
 
-    /// Adopts a listening TCP socket, such as one that a supervisor has passed.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the socket cannot accept connections.
-    pub fn adopt_tcp(socket: std::net::TcpListener, limits: &Limits) -> Result<Self, BindError> {
-        let adopt = |socket: std::net::TcpListener| {
-            let reference = SockRef::from(&socket);
-            limits.apply_to(&reference)?;
-            reference.set_tcp_nodelay(true)?;
-            Self::from_tcp(vec![socket])
-        };
-        adopt(socket).map_err(|error| BindError::from_io(&"the adopted socket", error))
-    }
-
-    /// Adopts a listening Unix socket. Its file is not removed at the end.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the socket cannot accept connections.
-    #[cfg(unix)]
-    pub fn adopt_unix(
-        socket: std::os::unix::net::UnixListener,
-        limits: &Limits,
-    ) -> Result<Self, BindError> {
-        let adopt = |socket: std::os::unix::net::UnixListener| {
-            limits.apply_to(&SockRef::from(&socket))?;
-            socket.set_nonblocking(true)?;
-            let path = socket.local_addr()?.as_pathname().map(Into::into);
-            Ok(Self {
-                socket: BoundSocket::Unix(socket, None),
-                local: LocalAddr::Unix(path),
-            })
-        };
-        adopt(socket).map_err(|error| BindError::from_io(&"the adopted socket", error))
-    }
-
     /// The address that clients connect to.
-    pub fn local_addr(&self) -> &LocalAddr {
+    pub(crate) fn local_addr(&self) -> &Address {
         &self.local
     }
 
@@ -161,7 +100,7 @@ impl Listener {
 pub(crate) enum Acceptor {
     Tcp(Vec<tokio::net::TcpListener>),
     #[cfg(unix)]
-    Unix(tokio::net::UnixListener, Option<SocketFile>),
+    Unix(tokio::net::UnixListener, SocketFile),
 }
 
 impl Acceptor {

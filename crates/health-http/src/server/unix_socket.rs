@@ -5,11 +5,11 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use socket2::{Domain, SockAddr, SockRef, Type};
+use socket2::{Domain, SockAddr, Type};
 
 use super::address::Address;
 use super::bind_error::BindError;
-use super::limits::Limits;
+use super::limits::{BACKLOG, SEND_BUFFER};
 
 /// A socket file. Dropping it removes the file, unless another socket has replaced it.
 #[derive(Debug)]
@@ -32,18 +32,18 @@ fn file_id(path: &Path) -> io::Result<(u64, u64)> {
 }
 
 /// Binds and listens at a path.
-pub(crate) fn bind(path: &Path, limits: &Limits) -> Result<(UnixListener, SocketFile), BindError> {
-    let address = Address::unix(path);
+pub(crate) fn bind(path: &Path) -> Result<(UnixListener, SocketFile), BindError> {
+    let address = Address::Unix(path.into());
     remove_stale(path, &address)?;
     let listen = || {
         let socket = socket2::Socket::new(Domain::UNIX, Type::STREAM, None)?;
-        limits.apply_to(&SockRef::from(&socket))?;
+        socket.set_send_buffer_size(SEND_BUFFER)?;
         socket.bind(&SockAddr::unix(path)?)?;
         let file = SocketFile {
             path: std::path::absolute(path)?,
             file_id: file_id(path)?,
         };
-        socket.listen(i32::from(limits.backlog))?;
+        socket.listen(i32::from(BACKLOG))?;
         socket.set_nonblocking(true)?;
         Ok((socket.into(), file))
     };
@@ -87,11 +87,8 @@ mod tests {
         drop(UnixListener::bind(&path).unwrap());
         assert!(path.exists(), "a dead socket leaves its file");
 
-        let (_listener, file) = bind(&path, &Limits::default()).unwrap();
-        assert!(matches!(
-            bind(&path, &Limits::default()),
-            Err(BindError::InUse { .. })
-        ));
+        let (_listener, file) = bind(&path).unwrap();
+        assert!(matches!(bind(&path), Err(BindError::InUse { .. })));
         drop(file);
         assert!(!path.exists(), "the file goes with its socket");
     }
@@ -101,10 +98,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("precious");
         std::fs::write(&path, "data").unwrap();
-        assert!(matches!(
-            bind(&path, &Limits::default()),
-            Err(BindError::NotASocket { .. })
-        ));
+        assert!(matches!(bind(&path), Err(BindError::NotASocket { .. })));
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "data");
     }
 
@@ -112,7 +106,7 @@ mod tests {
     fn a_socket_that_replaced_another_keeps_its_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("s");
-        let (_listener, file) = bind(&path, &Limits::default()).unwrap();
+        let (_listener, file) = bind(&path).unwrap();
         // Bound at another path and then renamed, so that the two cannot share an inode.
         let temporary = directory.path().join("t");
         let _successor = UnixListener::bind(&temporary).unwrap();

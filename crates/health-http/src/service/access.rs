@@ -3,13 +3,11 @@
 use super::token::Token;
 use crate::request::{ActuatorPath, Route};
 
-/// The rules of one service. By default every client may see everything.
-#[derive(Clone, Debug, Default)]
+/// The rules of one service.
+#[derive(Clone, Debug)]
 pub(crate) struct AccessPolicy {
     /// Clients without a token see the status only.
     pub(crate) status_only: bool,
-    /// Only the probes exist.
-    pub(crate) probes_only: bool,
     /// A client that presents one of these sees everything.
     pub(crate) tokens: Vec<Token>,
 }
@@ -34,16 +32,13 @@ impl AccessPolicy {
     /// Whether any client may see more than the status.
     #[cfg(any(feature = "prometheus", feature = "ui"))]
     pub(crate) fn has_details(&self) -> bool {
-        !self.probes_only && (!self.status_only || self.has_tokens())
+        !self.status_only || self.has_tokens()
     }
 
     /// `authorized`: the request has a valid token. `excludes`: the request excludes checks from
     /// the verdict, which can reveal the status of each check.
     pub(crate) fn access(&self, route: Route<'_>, authorized: bool, excludes: bool) -> Access {
         let is_probe = matches!(route, Route::Probe(_));
-        if self.probes_only && !is_probe {
-            return Access::Hidden;
-        }
         if authorized || (!self.status_only && !self.has_tokens()) {
             return Access::Full;
         }
@@ -76,11 +71,10 @@ mod tests {
     const STATUS: Access = Access::StatusOnly;
     const FULL: Access = Access::Full;
 
-    fn policy(status_only: bool, probes_only: bool, with_token: bool) -> AccessPolicy {
+    fn policy(status_only: bool, with_token: bool) -> AccessPolicy {
         let tokens = with_token.then(|| Token::new("secret").unwrap());
         AccessPolicy {
             status_only,
-            probes_only,
             tokens: tokens.into_iter().collect(),
         }
     }
@@ -101,27 +95,18 @@ mod tests {
             Route::PageState,
         ];
         for (rule, authorized, probe_access, report_access, details_access) in [
-            (policy(false, false, false), false, FULL, FULL, FULL),
-            (policy(true, false, false), false, STATUS, STATUS, Hidden),
+            (policy(false, false), false, FULL, FULL, FULL),
+            (policy(true, false), false, STATUS, STATUS, Hidden),
             (
-                policy(false, false, true),
+                policy(false, true),
                 false,
                 STATUS,
                 Unauthorized,
                 Unauthorized,
             ),
-            (policy(false, false, true), true, FULL, FULL, FULL),
-            (
-                policy(true, false, true),
-                false,
-                STATUS,
-                STATUS,
-                Unauthorized,
-            ),
-            (policy(true, false, true), true, FULL, FULL, FULL),
-            (policy(false, true, false), false, FULL, Hidden, Hidden),
-            (policy(true, true, false), false, STATUS, Hidden, Hidden),
-            (policy(false, true, true), true, FULL, Hidden, Hidden),
+            (policy(false, true), true, FULL, FULL, FULL),
+            (policy(true, true), false, STATUS, STATUS, Unauthorized),
+            (policy(true, true), true, FULL, FULL, FULL),
         ] {
             let case = format!("{rule:?} {authorized}");
             assert_eq!(
@@ -153,11 +138,10 @@ mod tests {
     fn the_document_of_the_page_needs_no_token() {
         let page = Route::Page;
         for (rule, access) in [
-            (policy(false, false, false), FULL),
-            (policy(false, false, true), FULL),
-            (policy(true, false, true), FULL),
-            (policy(true, false, false), Access::Hidden),
-            (policy(false, true, true), Access::Hidden),
+            (policy(false, false), FULL),
+            (policy(false, true), FULL),
+            (policy(true, true), FULL),
+            (policy(true, false), Access::Hidden),
         ] {
             assert_eq!(rule.access(page, false, false), access, "{rule:?}");
         }
@@ -167,11 +151,11 @@ mod tests {
     fn an_exclusion_needs_access_to_details() {
         let probe = Route::Probe(Probe::Ready);
         for (rule, authorized, access) in [
-            (policy(false, false, false), false, FULL),
-            (policy(true, false, false), false, STATUS),
-            (policy(true, false, true), false, Access::Unauthorized),
-            (policy(false, false, true), false, Access::Unauthorized),
-            (policy(false, false, true), true, FULL),
+            (policy(false, false), false, FULL),
+            (policy(true, false), false, STATUS),
+            (policy(true, true), false, Access::Unauthorized),
+            (policy(false, true), false, Access::Unauthorized),
+            (policy(false, true), true, FULL),
         ] {
             assert_eq!(rule.access(probe, authorized, true), access, "{rule:?}");
             assert_eq!(

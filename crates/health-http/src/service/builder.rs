@@ -4,38 +4,32 @@ use std::sync::Arc;
 
 use health_core::Health;
 #[cfg(feature = "prometheus")]
-use prometheus::{IntCounterVec, Registry};
+use prometheus::Registry;
 
 use super::access::AccessPolicy;
-use super::render_cache::RenderCache;
 use super::token::Token;
 use super::{HealthService, Inner};
 use crate::formats::Format;
 #[cfg(feature = "prometheus")]
-use crate::metrics::{Metrics, request_counter};
+use crate::metrics::Metrics;
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
 
 /// The options of a health service; made by [`HealthService::builder`].
 #[derive(Clone, Debug)]
-#[must_use = "call `build`"]
-#[allow(clippy::struct_excessive_bools, reason = "independent options")]
+#[must_use = "mount it, or call `build`"]
 pub struct HealthServiceBuilder {
     health: Health,
     live_fails_while_stopping: bool,
     default_format: Format,
-    pub(crate) access: AccessPolicy,
+    prefix: String,
+    access: AccessPolicy,
     pub(crate) has_own_server: bool,
-    #[cfg(feature = "ui")]
-    has_page: bool,
     /// The registries of the application.
     #[cfg(feature = "prometheus")]
-    pub(crate) registries: Vec<Registry>,
+    registries: Vec<Registry>,
     #[cfg(feature = "prometheus")]
     has_metrics: bool,
-    /// The request counter, which the probe address and the internal address share.
-    #[cfg(feature = "prometheus")]
-    pub(crate) requests: Option<IntCounterVec>,
 }
 
 impl HealthServiceBuilder {
@@ -44,16 +38,16 @@ impl HealthServiceBuilder {
             health: health.clone(),
             live_fails_while_stopping: false,
             default_format: Format::Native,
-            access: AccessPolicy::default(),
+            prefix: String::new(),
+            access: AccessPolicy {
+                status_only: true,
+                tokens: Vec::new(),
+            },
             has_own_server: false,
-            #[cfg(feature = "ui")]
-            has_page: true,
             #[cfg(feature = "prometheus")]
             registries: Vec::new(),
             #[cfg(feature = "prometheus")]
             has_metrics: true,
-            #[cfg(feature = "prometheus")]
-            requests: None,
         }
     }
 
@@ -78,7 +72,6 @@ impl HealthServiceBuilder {
     ///
     /// // `/health` answers `{"status":"UP"}`.
     /// let service = HealthService::builder(&Health::new())
-    ///     .status_only()
     ///     .default_format(Format::Actuator)
     ///     .build();
     /// ```
@@ -87,14 +80,23 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Does not serve the page.
-    #[cfg(feature = "ui")]
-    pub fn without_page(mut self) -> Self {
-        self.has_page = false;
+    /// Puts `prefix` before all paths: with `/internal` they are `/internal/health`, `/internal/readyz`,
+    /// `/internal/metrics`, and so on. Slashes around it do not matter.
+    pub fn prefix(mut self, prefix: &str) -> Self {
+        let segments = prefix.split('/').filter(|segment| !segment.is_empty());
+        self.prefix = segments.flat_map(|segment| ["/", segment]).collect();
         self
     }
 
-    /// Shows the status only: the codes, and bodies without names, messages and figures.
+    /// Shows the details: the checks with their messages at `/health`, the page, the events and the metrics. Every
+    /// client sees them, unless a [`token`](Self::token) is set. This is the default of a `HealthServer`.
+    pub fn details(mut self) -> Self {
+        self.access.status_only = false;
+        self
+    }
+
+    /// Shows the status only: the codes, and bodies without names, messages and values. This is the default,
+    /// except in a `HealthServer`.
     ///
     /// The paths of checks, histories, summary, metrics, events and page do not exist then (404),
     /// unless the client has a [`token`](Self::token). `exclude` is ignored.
@@ -111,12 +113,12 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Requires a bearer token for everything but the probes: 401 without one. The groups and checks
-    /// of Spring Boot's paths are 404 then, as if they did not exist.
+    /// Shows the details to clients that send this bearer token. Other clients get 401, or 404 for the groups and
+    /// checks of Spring Boot's paths.
     ///
-    /// The probes show clients without a token the status only, and do not let them exclude checks.
-    /// Together with [`status_only`](Self::status_only) the status of the node and of groups stays
-    /// public as well. Each call adds a valid token, so that clients can change to a new one at any time.
+    /// The probes show clients without a token the status only, and do not let them exclude checks. So do `/health`
+    /// and the groups, unless [`details`](Self::details) is set: then they require the token too.
+    /// Each call adds a valid token, so that clients can change to a new one at any time.
     ///
     /// # Examples
     ///
@@ -132,15 +134,8 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Serves the probes only, and 404 elsewhere. Use it for a public address if an internal
-    /// address serves the details (see
-    /// [`bind_with_internal`](crate::HealthServerBuilder::bind_with_internal)).
-    pub fn probes_only(mut self) -> Self {
-        self.access.probes_only = true;
-        self
-    }
-
-    /// Serves the application's `registry` at `/metrics` too. A metric whose name is taken is left out.
+    /// Serves the application's `registry` at `/metrics` too, which needs [`details`](Self::details) or a
+    /// [`token`](Self::token). A metric whose name is taken is left out.
     ///
     /// # Examples
     ///
@@ -172,42 +167,31 @@ impl HealthServiceBuilder {
         #[cfg(any(feature = "prometheus", feature = "ui"))]
         let has_details = self.access.has_details();
         #[cfg(feature = "prometheus")]
-        let registries = if self.has_metrics && has_details {
-            Some(self.registries)
+        let metrics = if self.has_metrics && has_details {
+            Metrics::new(&self.health, self.registries)
+                .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
+                .ok()
         } else {
             if !self.registries.is_empty() {
                 tracing::warn!(
-                    "`registry` has no effect: `without_metrics`, `probes_only`, or `status_only` without a token turns /metrics off"
+                    "`registry` has no effect: /metrics needs `details` or a token, and `without_metrics` turns it off"
                 );
             }
             None
         };
-        // The names of the metrics are constants, which tests register.
-        #[cfg(feature = "prometheus")]
-        let requests = self
-            .requests
-            .or_else(|| registries.as_ref().and_then(|_| request_counter().ok()));
-        #[cfg(feature = "prometheus")]
-        let metrics = registries
-            .zip(requests.as_ref())
-            .and_then(|(added, requests)| {
-                Metrics::new(&self.health, requests, added)
-                    .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
-                    .ok()
-            });
         let inner = Inner {
             #[cfg(feature = "ui")]
-            timeline: (self.has_page && has_details).then(Timeline::default),
+            timeline: has_details.then(Timeline::default),
             #[cfg(feature = "prometheus")]
             metrics,
-            #[cfg(feature = "prometheus")]
-            requests,
             health: self.health,
             access: self.access,
             default_format: self.default_format,
             live_fails_while_stopping: self.live_fails_while_stopping,
             has_own_server: self.has_own_server,
-            cache: RenderCache::default(),
+            prefix: self.prefix,
+            #[cfg(any(feature = "actix", feature = "axum"))]
+            warned_hidden: std::sync::Once::new(),
         };
         HealthService {
             inner: Arc::new(inner),

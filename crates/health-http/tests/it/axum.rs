@@ -6,16 +6,21 @@
     reason = "tests: a helper that panics fails the test that called it"
 )]
 
+use std::time::Duration;
+
 use ::axum::Router;
 use ::axum::body::Body;
 use ::axum::extract::State;
 use ::axum::http::{Request, StatusCode};
+use ::axum::middleware::map_request;
 use ::axum::routing::{get, post};
 use health_core::{CheckExt, Health};
-use health_http::axum::{nested, router};
-use health_http::{Format, HealthService};
+use health_http::axum::RouterExt;
+use health_http::{Format, HealthService, Token};
+use health_testkit::log::Log;
 use http_body_util::BodyExt;
 use tower::ServiceExt;
+use tower::limit::GlobalConcurrencyLimitLayer;
 
 mod drain;
 
@@ -50,15 +55,13 @@ const LIVE: &str = r#"{"live":true"#;
 const CHECK: &str = r#"{"name":"db""#;
 const PAGE: &str = "<!doctype html>";
 const METRICS: &str = "# HELP health_";
-/// An error of the health service.
-const ERROR: &str = r#"{"error":"#;
 /// The fallback of the application.
 const ABSENT: &str = "nothing here";
 
 /// Paths, and what their answers begin with.
 type Paths = &'static [(&'static str, &'static str)];
 
-const MERGED_ROUTER: Paths = &[
+const STATUS_ONLY: Paths = &[
     ("/health", STATUS),
     ("/health/ready", READY),
     ("/health/live", LIVE),
@@ -78,15 +81,7 @@ const MERGED_ROUTER: Paths = &[
     ("/health/missing", ABSENT),
     ("/actuator/health", r#"{"status":"UP"}"#),
 ];
-const NESTED_AT_THE_PREFIX: Paths = &[
-    ("/a/health", STATUS),
-    ("/a/health/ready", READY),
-    ("/a/health/live", LIVE),
-    ("/a/health/health", STATUS),
-    ("/a/health/checks", ABSENT),
-    ("/health", ABSENT),
-];
-const MERGED_SERVICE: Paths = &[
+const DETAILS: Paths = &[
     ("/health", REPORT),
     ("/readyz", READY),
     ("/health/checks/db", CHECK),
@@ -100,82 +95,85 @@ const MERGED_SERVICE: Paths = &[
     ("/", ABSENT),
     ("/health/missing", ABSENT),
 ];
-const NESTED_SERVICE: Paths = &[
-    ("/any/prefix", REPORT),
-    ("/any/prefix/", REPORT),
-    ("/any/prefix/ready", READY),
-    ("/any/prefix/healthz", LIVE),
-    ("/any/prefix/checks/db", CHECK),
-    ("/any/prefix/ui", PAGE),
-    ("/any/prefix/ui/state", "{"),
-    ("/any/prefix/metrics", METRICS),
-    ("/any/prefix/health/ready", READY),
-    ("/any/prefix/missing", ERROR),
-    ("/any", ABSENT),
-];
-const NESTED_STATUS: Paths = &[
-    ("/health", STATUS),
-    ("/health/ready", READY),
-    ("/health/checks", ERROR),
-    ("/health/ui", ERROR),
-];
-const ROUTED_SERVICE: Paths = &[
-    ("/status", REPORT),
-    ("/a/status", REPORT),
-    ("/api/live", LIVE),
-    ("/api/health/ready", READY),
-    ("/status/ready", ABSENT),
-    ("/b/status", ERROR),
-];
+
 #[tokio::test]
-async fn each_way_of_mounting_serves_the_paths_that_it_promises() {
+async fn one_call_serves_the_paths_that_it_promises_at_any_prefix() {
     let health = node().await;
-    let everything = || HealthService::new(&health);
-    let mountings: [(Router, Paths); 6] = [
-        (Router::new().merge(router(&health)), MERGED_ROUTER),
+    let options = || HealthService::builder(&health);
+    let app = Router::new;
+    let mountings: [(Router, &str, Paths); 6] = [
+        (app().with_health(&health), "", STATUS_ONLY),
         (
-            Router::new().nest("/a/health", nested(&health)),
-            NESTED_AT_THE_PREFIX,
+            app().with_health(options().prefix("a/b/")),
+            "/a/b",
+            STATUS_ONLY,
         ),
-        (Router::new().merge(everything()), MERGED_SERVICE),
+        (app().with_health(options().details()), "", DETAILS),
         (
-            Router::new().nest_service("/any/prefix", everything()),
-            NESTED_SERVICE,
+            app().with_health(options().details().prefix("/a")),
+            "/a",
+            DETAILS,
         ),
+        (app().merge(app().with_health(&health)), "", STATUS_ONLY),
         (
-            Router::new().nest_service("/health", router(&health)),
-            NESTED_STATUS,
-        ),
-        (
-            Router::new()
-                .route_service("/status", everything())
-                .route_service("/api/live", everything())
-                .route_service("/api/health/ready", everything())
-                .nest("/a", Router::new().route_service("/status", everything()))
-                .route_service("/b/{any}", everything()),
-            ROUTED_SERVICE,
+            app().nest("/a", app().with_health(&health)),
+            "/a",
+            STATUS_ONLY,
         ),
     ];
-    for (app, paths) in mountings {
+    for (app, prefix, paths) in mountings {
         let app = app.fallback(async || (StatusCode::NOT_FOUND, ABSENT));
         for (path, expected) in paths {
-            let (status, body) = fetch(&app, path).await;
-            let exists = *expected != ABSENT && *expected != ERROR;
-            assert!(body.starts_with(expected), "{path}: {status} {body}");
-            assert_eq!(status, if exists { 200 } else { 404 }, "{path}");
+            let (status, body) = fetch(&app, &format!("{prefix}{path}")).await;
+            assert!(
+                body.starts_with(expected),
+                "{prefix}{path}: {status} {body}"
+            );
+            assert_eq!(status, if *expected == ABSENT { 404 } else { 200 });
         }
+        assert_eq!(fetch(&app, "/readyz").await.0 == 200, prefix.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_token_opens_the_details_and_leaves_the_status_public() {
+    let health = node().await;
+    let options = HealthService::builder(&health).token(Token::new("secret").unwrap());
+    let app = Router::new().with_health(options);
+    assert_eq!(fetch(&app, "/health").await, (200, STATUS.into()));
+    assert_eq!(fetch(&app, "/metrics").await.0, 401);
+    let request = Request::get("/metrics").header("authorization", "Bearer secret");
+    assert_eq!(
+        send(&app, request.body(Body::empty()).unwrap()).await.0,
+        200
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_probes_are_outside_of_the_layers_of_the_application() {
+    let health = node().await;
+    let app = || Router::new().route("/", get(std::future::pending::<()>));
+    let limited = app().layer(GlobalConcurrencyLimitLayer::new(1));
+    let limited = limited.with_health(&health);
+    let busy = limited.clone();
+    tokio::spawn(async move { fetch(&busy, "/").await });
+    tokio::task::yield_now().await;
+    let deny = async |_: Request<Body>| Err::<Request<Body>, _>(StatusCode::UNAUTHORIZED);
+    let private = app().layer(map_request(deny)).with_health(&health);
+    assert_eq!(fetch(&private, "/").await.0, 401);
+    for app in [limited, private] {
+        let live = tokio::time::timeout(Duration::from_secs(1), fetch(&app, "/livez"));
+        assert_eq!(live.await.unwrap().0, 200);
     }
 }
 
 #[tokio::test]
 async fn the_page_finds_its_data_under_any_prefix() {
     let health = node().await;
-    let service = HealthService::new(&health);
-    let app = Router::new()
-        .nest_service("/any/prefix", service.clone())
-        .nest("/a", service.clone().into())
-        .merge(service);
-    for folder in ["/health", "/any/prefix", "/any/prefix/health", "/a/health"] {
+    for prefix in ["", "/any/prefix"] {
+        let app =
+            Router::new().with_health(HealthService::builder(&health).details().prefix(prefix));
+        let folder = format!("{prefix}/health");
         let (_, page) = fetch(&app, &format!("{folder}/ui")).await;
         for (link, path) in [
             (r#"STATE = "ui/state""#, "ui/state"),
@@ -203,13 +201,15 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
             .route("/health", post(async || "own post"))
             .fallback(async || "own fallback")
     };
-    let everything = HealthService::builder(&health).without_metrics().build();
-    for app in [
-        own().merge(router(&health)),
-        Router::from(router(&health)).merge(own()),
-        own().merge(everything),
-        own().nest("/x", nested(&health)),
+    let details = || HealthService::builder(&health).details();
+    for (app, warnings) in [
+        (own().with_health(&health), 0),
+        (own().with_health(details().without_metrics()), 0),
+        (own().with_health(details().prefix("/x")), 0),
+        (own().with_health(details()), 1),
     ] {
+        let log = Log::up_to(tracing::Level::WARN);
+        let _capture = log.capture();
         let app = app.with_state("own state");
         for (path, expected) in [
             ("/", "own state"),
@@ -222,17 +222,27 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
         }
         let request = Request::post("/health").body(Body::empty()).unwrap();
         assert_eq!(send(&app, request).await.1, "own post");
+        assert_eq!(log.lines_with("hides a health endpoint").len(), warnings);
     }
+}
+
+#[tokio::test]
+async fn an_application_keeps_its_own_health_route() {
+    let app = Router::new()
+        .route("/health", get(async || "own health"))
+        .route("/{*any}", get(async || "own wildcard"))
+        .with_health(&node().await);
+    assert_eq!(fetch(&app, "/health").await.1, "own health");
+    assert!(fetch(&app, "/readyz").await.1.starts_with(READY));
 }
 
 #[tokio::test]
 async fn an_existing_poller_gets_the_format_that_it_expects() {
     let health = node().await;
     let service = HealthService::builder(&health)
-        .status_only()
         .default_format(Format::Actuator)
         .build();
-    let app = Router::new().merge(service);
+    let app = Router::new().with_health(service);
     for (path, accept, expected) in [
         ("/health", "*/*", r#"{"status":"UP"}"#),
         ("/health", "application/json", r#"{"status":"UP"}"#),

@@ -2,7 +2,7 @@
 
 #[cfg(all(feature = "axum", feature = "prometheus", feature = "ui"))]
 mod axum;
+#[allow(dead_code, reason = "shared with the tests of the server")]
 mod client;
 mod service;
 mod stack;
-mod transport;

@@ -89,7 +89,10 @@ impl Extension for Standby {
 
 fn node() -> (Health, HealthService) {
     let health = Health::builder().node_id("node-1").version("1.4.2").build();
-    (health.clone(), HealthService::new(&health))
+    (
+        health.clone(),
+        HealthService::builder(&health).details().build(),
+    )
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,6 +150,7 @@ async fn a_disabled_check_is_shown_and_counts_for_nothing() {
 async fn liveness_can_be_made_to_fail_while_stopping() {
     let health = Health::new();
     let service = HealthService::builder(&health)
+        .details()
         .live_fails_while_stopping()
         .build();
     health.start().unwrap();

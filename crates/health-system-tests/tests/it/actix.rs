@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix_web::dev::Service as _;
 use actix_web::{App, HttpResponse, HttpServer, error, rt, web};
+use futures_util::{StreamExt, stream};
 use health_core::Health;
 use health_http::{HealthService, Token, actix::HealthMiddleware};
 use health_shutdown::{Shutdown, ShutdownBuilder};
@@ -68,7 +69,7 @@ async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();
     let service = HealthService::builder(&health).token(Token::new("secret").unwrap());
-    let endpoints = HealthMiddleware::with_service(&service.build()).prefix("api/");
+    let endpoints = HealthMiddleware::new(service.prefix("api/"));
     let address = serve(&shutdown, endpoints, |app| {
         let own = || web::to(|| async { "own route" });
         app.service(
@@ -123,6 +124,26 @@ async fn a_stopping_node_ends_keep_alive_except_for_upgrades() {
     ] {
         expect(send(address, request, "").await, expected).await;
     }
+}
+
+#[tokio::test]
+async fn a_silent_event_stream_does_not_hold_up_the_shutdown() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), |app| {
+        let events = || async {
+            let first = std::io::Result::Ok(web::Bytes::from("data: a\n\n"));
+            HttpResponse::Ok()
+                .content_type("text/event-stream")
+                .streaming(stream::iter([first]).chain(stream::pending()))
+        };
+        app.route("/", web::to(events));
+    });
+    let client = send(address, "GET /", "").await;
+    client.peek(&mut [0]).await.unwrap();
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    expect(client, "data: a\n\n\r\n0\r\n\r\n").await;
 }
 
 #[tokio::test]

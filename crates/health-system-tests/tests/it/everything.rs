@@ -49,7 +49,7 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
     });
     let metric = |series: &str| wait_for(&service, "/internal/metrics", &format!("\n{series}"));
     let check = |name: &str, status: &str| {
-        let path = format!("/internal/checks/{name}");
+        let path = format!("/internal/health/checks/{name}");
         wait_for(&service, &path, &format!(r#""status":"{status}""#));
     };
     let all_is_well = || {
@@ -57,18 +57,23 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
         for name in ["postgres", "cleanup", "lag"] {
             check(name, "healthy");
         }
-        wait_for(&service, "/internal/cluster", r#""leader":"a""#);
+        wait_for(&service, "/internal/health/cluster", r#""leader":"a""#);
     };
 
     all_is_well();
     metric(r#"health_lag_seconds{follower="walreceiver""#);
-    for path in ["checks", "cluster", "metrics", "extensions/lag"] {
+    for path in [
+        "health/checks",
+        "health/cluster",
+        "metrics",
+        "health/extensions/lag",
+    ] {
         assert_eq!(get(&service, &format!("/internal/{path}")).0, 401, "{path}");
     }
 
     // The budget keeps the last replica ready.
     primary.kill();
-    wait_for(&service, "/internal/checks/postgres", "stays ready");
+    wait_for(&service, "/internal/health/checks/postgres", "stays ready");
     check("lag", "unhealthy");
     metric("health_cluster_epoch 0");
     until("the decision", || {

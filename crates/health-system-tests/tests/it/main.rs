@@ -19,3 +19,4 @@ mod operations;
 mod page;
 mod process;
 mod recovery;
+mod streams;

@@ -85,7 +85,7 @@ impl Checks {
 async fn render() -> Result<f64> {
     const RENDERINGS: u32 = 300;
     let checks = Checks::start(1_000, Duration::from_hours(1), 1).await?;
-    let service = HealthService::new(&checks.health);
+    let service = HealthService::builder(&checks.health).details().build();
     let request = Request::get("/health").header("host", "bench").body(())?;
     service.answer(&request);
     let mut spent = Duration::ZERO;
@@ -114,7 +114,7 @@ async fn check_run(count: u32) -> Result<f64> {
 async fn metrics() -> Result<f64> {
     const RESPONSES: u32 = 30;
     let checks = Checks::start(1_000, Duration::from_millis(100), HISTORY + 10).await?;
-    let service = HealthService::new(&checks.health);
+    let service = HealthService::builder(&checks.health).details().build();
     let request = Request::get("/metrics").header("host", "bench").body(())?;
     if service.answer(&request).status() != StatusCode::OK {
         return Err("build with the feature `metrics`".into());

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use health_core::{Health, ReporterSpec};
 use health_http::HealthServer;
-use health_http::server::Limits;
 use tokio::time::sleep;
 
 const PAUSE: Duration = Duration::from_millis(50);
@@ -16,7 +15,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let health = Health::new();
     health.start()?;
     let server = HealthServer::builder(&health)
-        .limits(Limits::default().connections(2_000))
+        .max_connections(2_000)
         .own_thread()
         .bind("127.0.0.1:0")?
         .serve()?;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
 use health_cluster::Cluster;
 use health_core::{BoxError, Health};
-use health_http::HealthService;
+use health_http::{HealthService, axum::RouterExt};
 use health_postgres::PostgresStore;
 use sqlx::PgPool;
 use tokio::net::TcpListener;
@@ -22,7 +22,7 @@ async fn main() -> Result<()> {
     cluster.while_leader(move |_| saturate(pool.clone()));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
-    let app = axum::Router::new().merge(HealthService::new(&health));
+    let app = axum::Router::new().with_health(HealthService::builder(&health).details());
     Ok(axum::serve(listener, app).await?)
 }
 

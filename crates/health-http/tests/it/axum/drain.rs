@@ -3,22 +3,25 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use ::axum::Router;
 use ::axum::body::Body;
 use ::axum::http::{Request, StatusCode, Version};
 use ::axum::routing::get;
+use futures_util::{StreamExt, stream};
 use health_core::{Health, ReporterSpec};
-use health_http::axum::ConnectionCloseLayer;
-use health_http::{HealthServer, HealthService};
+use health_http::axum::RouterExt;
+use health_http::{DrainLayer, HealthServer, HealthService};
 use health_testkit::harness::WAIT_LIMIT;
+use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
-use tower::ServiceExt;
+use tokio::time::{sleep, timeout};
+use tower::{Layer, ServiceExt};
 
 /// A client with one connection.
 struct Client {
@@ -79,7 +82,7 @@ async fn serve(app: Router) -> (SocketAddr, oneshot::Sender<()>, JoinHandle<()>)
 #[tokio::test]
 async fn an_open_event_stream_does_not_hold_up_a_graceful_shutdown() {
     let health = Health::new();
-    let app = Router::new().merge(HealthService::new(&health));
+    let app = Router::new().with_health(HealthService::builder(&health).details());
     let (address, shut_down, server) = serve(app.clone()).await;
     let mut client = Client::open(address).await;
     client.send("/health/events").await;
@@ -121,7 +124,7 @@ async fn only_http_1_connections_are_closed_while_the_node_stops() {
     let health = Health::new();
     let app = Router::new()
         .route("/", get(async || "hello"))
-        .layer(ConnectionCloseLayer::new(&health));
+        .with_health(&health);
     let is_closed = async |version| {
         let request = Request::get("/").version(version);
         let request = request.body(Body::empty()).unwrap();
@@ -142,7 +145,7 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
     health.start().unwrap();
     let app = Router::new()
         .route("/", get(async || "hello"))
-        .layer(ConnectionCloseLayer::new(&health));
+        .with_health(&health);
     let (address, shut_down, server) = serve(app).await;
     let answered = Arc::<AtomicUsize>::default();
     let clients: Vec<_> = (0..32)
@@ -191,7 +194,7 @@ async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
             (status, [("connection", connection), ("upgrade", "echo")])
         };
         let app = Router::new().fallback(echo);
-        let (address, _stop, _) = serve(app.layer(ConnectionCloseLayer::new(&health))).await;
+        let (address, _stop, _) = serve(app.with_health(&health)).await;
         let mut client = Client::open(address).await;
         let request = format!("{request}\r\nhost: node\r\n\r\n");
         client.socket.write_all(request.as_bytes()).await.unwrap();
@@ -204,5 +207,44 @@ async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
             client.socket.write_all(b"ping").await.unwrap();
             client.read_to("ping").await;
         }
+    }
+}
+
+/// Serves ten chunks with a pause before each, and stops intake after 5.5 s. Returns the number of chunks received.
+async fn chunks_received(content_type: &'static str, chunk: &'static str, pause: u64) -> usize {
+    let health = Health::new();
+    let respond = async move || {
+        let chunks = stream::iter(0..10).then(move |_| async move {
+            sleep(Duration::from_secs(pause)).await;
+            std::io::Result::Ok(chunk)
+        });
+        ([("content-type", content_type)], Body::from_stream(chunks))
+    };
+    let app = Router::new().route("/", get(respond));
+    let layered = DrainLayer::new(&health).layer(app.clone());
+    let response = layered.oneshot(Request::new(Body::empty())).await.unwrap();
+    let app = app.with_health(&health);
+    let stop_intake = async {
+        sleep(Duration::from_millis(5_500)).await;
+        health.close_streams();
+    };
+    let layered = response.into_body().collect();
+    let (layered, (_, text), ()) = tokio::join!(layered, super::fetch(&app, "/"), stop_intake);
+    assert_eq!(layered.unwrap().to_bytes(), text);
+    text.matches(chunk).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_event_stream_ends_after_intake_has_stopped_and_a_busy_one_finishes() {
+    let event = "data: a\n\n";
+    for (content_type, chunk, pause, expected) in [
+        ("text/event-stream", event, 5, 1),
+        ("Text/Event-Stream; charset=utf-8", event, 3, 2),
+        ("text/event-stream", event, 1, 10),
+        ("text/event-stream", ": keep-alive\n\n", 1, 7),
+        ("application/x-ndjson", "{}\n", 5, 10),
+    ] {
+        let received = chunks_received(content_type, chunk, pause).await;
+        assert_eq!(received, expected, "{content_type} {chunk:?} {pause}");
     }
 }

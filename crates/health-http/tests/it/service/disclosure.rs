@@ -20,7 +20,7 @@ fn service(set_up: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder) ->
     db.set_unhealthy("gone-away");
     // The node is unhealthy for good, and the component stays as it is.
     std::mem::forget(db);
-    set_up(HealthService::builder(&health)).build()
+    set_up(HealthService::builder(&health).details()).build()
 }
 
 async fn request(service: &HealthService, path: &str, authorization: &[&str]) -> Reply {

@@ -8,7 +8,7 @@ use http_body_util::BodyExt;
 use hyper::Request;
 
 fn events(health: &Health) -> (hyper::HeaderMap, Body) {
-    let service = HealthService::new(health);
+    let service = HealthService::builder(health).details().build();
     let request = Request::get("/health/events").header("host", "node");
     let response = service.answer(&request.body(()).unwrap());
     assert_eq!(response.status(), 200);
@@ -71,7 +71,7 @@ async fn a_slow_reader_gets_the_number_of_missed_events() {
 
 #[tokio::test]
 async fn head_has_only_the_headers() {
-    let service = HealthService::new(&Health::new());
+    let service = HealthService::builder(&Health::new()).details().build();
     let request = Request::head("/health/events").header("host", "node");
     let response = service.answer(&request.body(()).unwrap());
     assert_eq!(response.headers()["content-type"], "text/event-stream");

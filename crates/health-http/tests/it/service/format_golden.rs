@@ -74,7 +74,7 @@ pub(super) fn node() -> Node {
     drop(health.reporter(ReporterSpec::new("worker")).unwrap());
     health.group(Group::tagged("storage", "storage")).unwrap();
     Node {
-        service: HealthService::new(&health),
+        service: HealthService::builder(&health).details().build(),
         health,
         _parts: parts,
     }

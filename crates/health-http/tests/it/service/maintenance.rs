@@ -1,4 +1,4 @@
-//! Maintenance shows wherever readiness shows.
+//! Maintenance fails readiness and `/health`.
 
 use health_core::{Group, ReporterSpec};
 use health_http::HealthService;
@@ -17,9 +17,11 @@ async fn every_format_shows_it_and_status_only_hides_the_reason() {
             "kubernetes" => "[-]maintenance failed",
             _ => "in maintenance: reindexing",
         };
-        let ready = get(&service, &format!("/ready?format={format}")).await;
-        assert!(ready.text.contains(expected), "{format}: {}", ready.text);
-        for (path, code) in [("/ready", 503), ("/health", 200), ("/live", 200)] {
+        for path in ["/ready", "/health"] {
+            let reply = get(&service, &format!("{path}?format={format}")).await;
+            assert!(reply.text.contains(expected), "{format}: {}", reply.text);
+        }
+        for (path, code) in [("/ready", 503), ("/health", 503), ("/live", 200)] {
             let reply = get(&public, &format!("{path}?format={format}")).await;
             assert_eq!(reply.status, code, "{path} {format}");
             assert!(!reply.text.contains("reindexing"), "{}", reply.text);
@@ -54,6 +56,7 @@ async fn report_page_and_metrics_show_it() {
     if cfg!(feature = "prometheus") {
         let scrape = get(&service, "/metrics").await.text;
         assert!(scrape.contains(r#"health_readiness_override{kind="maintenance"} 1"#));
+        assert!(scrape.contains(r#"health_node_status{status="maintenance"} 1"#));
     }
 }
 

@@ -75,7 +75,7 @@ async fn node() -> (Health, Vec<Reporter>) {
 #[tokio::test(start_paused = true)]
 async fn checks_are_as_documented() {
     let (health, _parts) = node().await;
-    let service = HealthService::new(&health);
+    let service = HealthService::builder(&health).details().build();
     let rows = rows("A check or reporter:");
     assert_eq!(rows.len(), 12);
     for row in rows {
@@ -195,7 +195,7 @@ async fn nodes_are_as_documented() {
         let cells: Vec<_> = cells.iter().map(String::as_str).collect();
         let (health, _part) = node_that_is(native);
         health.group(Group::listed("all", ["part"])).unwrap();
-        let service = HealthService::new(&health);
+        let service = HealthService::builder(&health).details().build();
         for path in ["/health", "/ready", "/health/groups/all"] {
             assert_becomes(&service, path, native, &cells).await;
         }
@@ -204,7 +204,7 @@ async fn nodes_are_as_documented() {
     health.begin_maintenance("reindexing");
     let cells: Vec<_> = rows[5][1..].iter().map(String::as_str).collect();
     assert_becomes(
-        &HealthService::new(&health),
+        &HealthService::builder(&health).details().build(),
         "/ready",
         "maintenance",
         &cells,
@@ -228,7 +228,7 @@ async fn passing_probes_of_an_unhealthy_node_are_as_documented() {
         });
         let cells: Vec<_> = cells.collect();
         let (health, _part) = node_that_is(status);
-        let service = HealthService::new(&health);
+        let service = HealthService::builder(&health).details().build();
         for path in paths {
             assert_becomes(&service, path, status, &cells).await;
         }

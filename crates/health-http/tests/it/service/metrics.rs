@@ -49,6 +49,7 @@ health_node_score_status{status="healthy"} 0
 health_node_score_status{status="unhealthy"} 1
 health_node_status{status="degraded"} 0
 health_node_status{status="healthy"} 0
+health_node_status{status="maintenance"} 0
 health_node_status{status="starting"} 0
 health_node_status{status="stopping"} 0
 health_node_status{status="unhealthy"} 1
@@ -106,7 +107,10 @@ async fn registries_are_served_too_without_a_metric_twice() {
     let orders = IntCounter::new("orders_total", "Orders.").unwrap();
     orders.inc();
     registry.register(Box::new(orders)).unwrap();
-    let service = HealthService::builder(&health).registry(registry).build();
+    let service = HealthService::builder(&health)
+        .details()
+        .registry(registry)
+        .build();
     let text = get(&service, "/metrics").await.text;
     let info = r#"health_node_info{node_id="a\"b\\c d",version=""} 1"#;
     assert!(text.contains(info), "{text}");
@@ -132,7 +136,7 @@ async fn an_extension_that_is_attached_later_adds_its_valid_series() {
 fn a_registry_that_is_not_served_is_a_warning() {
     let log = Log::up_to(Level::WARN);
     let _capture = log.capture();
-    let builder = || HealthService::builder(&Health::new());
+    let builder = || HealthService::builder(&Health::new()).details();
     builder().registry(Registry::new()).build();
     assert_eq!(log.text(), "");
     builder()

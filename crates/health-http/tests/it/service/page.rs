@@ -1,6 +1,9 @@
 //! The page and what it shows, without a browser.
 
-use health_core::{Health, ReporterSpec};
+use std::time::Duration;
+
+use health_core::ReporterSpec;
+use health_http::HealthService;
 
 use super::{Standby, get, node};
 
@@ -29,13 +32,49 @@ async fn the_page_is_one_document_that_fetches_only_from_the_node() {
 }
 
 #[tokio::test]
-async fn the_page_can_be_left_out() {
-    let service = health_http::HealthService::builder(&Health::new())
-        .without_page()
-        .build();
-    assert_eq!(get(&service, "/health/ui").await.status, 404);
-    assert_eq!(get(&service, "/health/ui/state").await.status, 404);
-    assert_eq!(get(&service, "/health/summary").await.status, 200);
+async fn the_page_shows_the_score_of_the_summary() {
+    let (health, service) = node();
+    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+    db.set_unhealthy("gone");
+    cache.set_healthy();
+    let summary = get(&service, "/health/summary").await.json();
+    let page = get(&service, "/health/ui/state").await.json();
+    assert_eq!(page["score"], summary["overall_score"]);
+}
+
+/// The entries of the timeline about the node, oldest first.
+async fn node_timeline(service: &HealthService) -> Vec<String> {
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    let state = get(service, "/health/ui/state").await.json();
+    let entries = state["transitions"].as_array().unwrap().iter().rev();
+    entries
+        .filter(|it| it["subject"] == "the node")
+        .map(|it| format!("{} {} {}", it["from"], it["to"], it["message"]).replace('"', ""))
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
+    for (passes, expected) in [
+        (true, "starting healthy "),
+        (false, "starting degraded cache: gone"),
+    ] {
+        let (health, service) = node();
+        let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+        health.start().unwrap();
+        assert_eq!(node_timeline(&service).await, [""; 0]);
+        if passes {
+            cache.set_healthy();
+        } else {
+            cache.set_unhealthy("gone");
+        }
+        assert_eq!(node_timeline(&service).await, [expected]);
+
+        let late = health.reporter(ReporterSpec::new("late")).unwrap();
+        late.set_healthy();
+        assert_eq!(node_timeline(&service).await, [expected]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

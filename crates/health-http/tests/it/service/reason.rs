@@ -20,7 +20,7 @@ fn failed(text: &str) -> (u16, String) {
 #[tokio::test(start_paused = true)]
 async fn the_reason_has_a_line_even_if_a_check_has_the_same_name() {
     let health = Health::new();
-    let service = HealthService::new(&health);
+    let service = HealthService::builder(&health).details().build();
     // Checks may have the names of these lines.
     let parts = ["shutdown", "startup"].map(|name| {
         let spec = ReporterSpec::new(name).critical().live();
@@ -83,6 +83,7 @@ async fn the_reason_has_a_line_even_if_a_check_has_the_same_name() {
 async fn liveness_that_fails_while_stopping_has_a_reason() {
     let health = Health::new();
     let service = HealthService::builder(&health)
+        .details()
         .live_fails_while_stopping()
         .build();
     health.start().unwrap();

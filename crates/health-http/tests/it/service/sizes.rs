@@ -44,7 +44,7 @@ async fn a_probe_body_is_small_whatever_fails() {
 async fn a_huge_identity_is_shortened() {
     let huge = || "\u{1f4a5}\"\\".repeat(1 << 20);
     let health = Health::builder().node_id(huge()).version(huge()).build();
-    let service = HealthService::new(&health);
+    let service = HealthService::builder(&health).details().build();
     for path in [
         "/health",
         "/health?format=ietf",

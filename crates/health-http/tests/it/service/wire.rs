@@ -31,28 +31,33 @@ async fn every_alias_gives_the_same_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn passing_responses_of_a_degraded_node_have_the_header_for_envoy() {
+async fn a_degraded_node_does_not_ask_envoy_for_less_traffic() {
     let (health, service) = node();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
-    db.set_healthy();
+    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
     health.start().unwrap();
-    let marked = async |path: &str| {
+    cache.set_unhealthy("gone");
+    for path in ["/health", "/ready"] {
         let reply = get(&service, path).await;
-        (reply.status, reply.headers.contains_key("x-envoy-degraded"))
-    };
-    let paths = ["/health", "/ready", "/readyz?verbose", "/health/checks/db"];
-    for path in paths {
-        assert_eq!(marked(path).await, (200, false), "healthy: {path}");
+        assert_eq!(reply.json()["status"], "degraded");
+        assert!(!reply.headers.contains_key("x-envoy-degraded"), "{path}");
     }
-    db.set_degraded("slow");
-    for path in paths {
-        assert_eq!(marked(path).await, (200, true), "degraded: {path}");
-        assert_eq!(marked("/live").await, (200, false));
-        assert_eq!(marked("/health/checks").await, (200, false));
-    }
-    db.set_unhealthy("gone");
-    for path in paths {
-        assert_eq!(marked(path).await, (503, false), "unhealthy: {path}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn uptime_and_timestamp_advance_between_results() {
+    let (health, service) = node();
+    let group = health_core::Group::tagged("all", "all");
+    health.group(group).unwrap();
+    health.start().unwrap();
+    for path in ["/health", "/health/groups/all", "/health/checks"] {
+        let before = get(&service, path).await.json();
+        tokio::time::advance(Duration::from_secs(60)).await;
+        // The wall clock is not paused, and is shown in milliseconds.
+        std::thread::sleep(Duration::from_millis(2));
+        let after = get(&service, path).await.json();
+        assert_ne!(after["timestamp"], before["timestamp"], "{path}");
+        let later = before["uptime"].as_u64().map(|it| it + 60_000_000_000);
+        assert_eq!(after["uptime"].as_u64(), later, "{path}");
     }
 }
 

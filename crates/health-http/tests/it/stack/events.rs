@@ -5,10 +5,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use health_core::{Health, ReporterSpec};
-use health_http::server::Limits;
 use health_testkit::harness::until;
 
-use super::node::{Placement, runtime, serve};
+use super::node::{Placement, is_idle, runtime, serve};
 use crate::client::connect_with_small_buffer;
 
 struct Reader {
@@ -61,9 +60,8 @@ fn closing_ends_the_streams_cleanly_and_at_once() {
     for placement in Placement::both() {
         let runtime = runtime(1);
         let health = Health::new();
-        // If the streams ended only at this deadline, the test would hang.
-        let limits = Limits::default().close_deadline(Duration::from_secs(3_600));
-        let (server, address) = serve(&runtime, &health, placement, limits);
+        // Streams that are cut at the close deadline do not end cleanly.
+        let (server, address) = serve(&runtime, &health, placement);
         let mut readers: Vec<_> = (0..20).map(|_| Reader::open(address)).collect();
         for reader in &mut readers {
             reader.read_until("event: beat");
@@ -77,20 +75,19 @@ fn closing_ends_the_streams_cleanly_and_at_once() {
 
 #[test]
 fn a_reader_that_reads_nothing_does_not_delay_the_others() {
-    const READERS: usize = 50;
+    const READERS: usize = 10;
     let runtime = runtime(2);
     let health = Health::new();
-    // The kernel's buffers hold much; with small ones the slow reader is behind at once.
-    let limits = Limits::default().connections(2 * READERS).send_buffer(4096);
-    let (server, address) = serve(&runtime, &health, Placement::Application, limits);
+    let (server, address) = serve(&runtime, &health, Placement::Application);
     let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
     let slow = Reader::new(connect_with_small_buffer(address));
     let mut readers: Vec<_> = (0..READERS).map(|_| Reader::open(address)).collect();
     for reader in &mut readers {
         reader.read_until("event: beat");
     }
-    for round in 0..20 {
-        queue.set_degraded(format!("round {round}."));
+    // Together the messages are more than the kernel buffers for the slow reader.
+    for round in 0..200 {
+        queue.set_degraded(format!("round {round}. {}", "x".repeat(900)));
         for reader in &mut readers {
             reader.read_until(&format!("round {round}."));
         }
@@ -106,7 +103,7 @@ fn a_reader_that_reads_nothing_does_not_delay_the_others() {
         // The server notices a closed connection only when it writes.
         queue.set_degraded("an event");
         queue.set_healthy();
-        server.connections() == 0
+        is_idle(address)
     });
     runtime.block_on(server.close());
 }

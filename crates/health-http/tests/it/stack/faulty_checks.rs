@@ -11,7 +11,6 @@ use health_core::{
     integration::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };
-use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 
 use super::node::{Placement, runtime, serve};
@@ -122,7 +121,7 @@ fn round(checks: usize, placement: Placement) {
         health.register(check(number, &gate)).unwrap();
     }
     let runtime = runtime(2);
-    let (handle, address) = serve(&runtime, &health, placement, Limits::default());
+    let (handle, address) = serve(&runtime, &health, placement);
     until("a running node", || get(address, "/ready").status == 200);
 
     let mut keep_alive = Client::connect(address);

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
-use health_http::server::Limits;
 use health_testkit::harness::until;
 
 use super::node::{Placement, runtime, serve};
@@ -49,7 +48,7 @@ fn native_responses_match_the_golden_files() {
     drop(health.reporter(ReporterSpec::new("worker")).unwrap());
 
     let runtime = runtime(1);
-    let (handle, address) = serve(&runtime, &health, Placement::Application, Limits::default());
+    let (handle, address) = serve(&runtime, &health, Placement::Application);
     until("every first result", || {
         ["database", "cache", "mail", "queue", "ledger"]
             .iter()

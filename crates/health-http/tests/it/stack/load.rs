@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, check_fn};
-use health_http::server::Limits;
 use health_testkit::harness::until;
 
-use super::node::{Placement, runtime, serve};
+use super::node::{Placement, metric, runtime, serve};
 use crate::client::{Client, Reply, get};
 
 const CHECKS: u64 = 50;
@@ -45,20 +44,19 @@ fn every_request_is_answered_and_runs_no_check() {
             health.register(check.interval(LONG).critical()).unwrap();
         }
         let runtime = runtime(2);
-        let (handle, address) = serve(&runtime, &health, placement, Limits::default());
+        let (handle, address) = serve(&runtime, &health, placement);
         until("every first result", || {
             (0..CHECKS).all(|number| health.check(&format!("check-{number}")).unwrap().runs == 1)
         });
 
-        let before = handle.counts().requests;
         std::thread::scope(|scope| {
             for _ in 0..CLIENTS {
                 scope.spawn(|| send_requests(address));
             }
         });
-        let counts = handle.counts();
+        let requests = metric(address, "health_http_requests_total");
         let sent = (CLIENTS * (KEEP_ALIVE + FRESH)) as u64;
-        assert_eq!(counts.requests - before, sent, "{placement:?}");
+        assert_eq!(requests, sent, "{placement:?}");
         assert_eq!(runs.load(Ordering::Relaxed), CHECKS, "{placement:?}: runs");
         runtime.block_on(async {
             handle.close().await;

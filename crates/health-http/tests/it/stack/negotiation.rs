@@ -2,7 +2,6 @@
 //! and the next client is served.
 
 use health_core::Health;
-use health_http::server::Limits;
 
 use super::node::{Placement, runtime, serve_started};
 use crate::client::{Client, get};
@@ -73,7 +72,7 @@ fn hostile_negotiation_ends_in_an_answer() {
         // Never started, so that the node is unhealthy in every format.
         let health = Health::new();
         let _context = runtime.enter();
-        let (handle, address) = serve_started(&health, placement, Limits::default());
+        let (handle, address) = serve_started(&health, placement);
         for (query, fields, expected) in heads() {
             let (shown, query) = match query {
                 "HUGE" => (query, format!("?format={}", "i".repeat(5000))),

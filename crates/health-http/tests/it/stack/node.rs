@@ -4,8 +4,10 @@ use std::net::SocketAddr;
 
 use health_core::Health;
 use health_http::HealthServer;
-use health_http::server::{Limits, ServerHandle};
+use health_http::server::ServerHandle;
 use tokio::runtime::Runtime;
+
+use crate::client::get;
 
 /// Where the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,24 +40,33 @@ pub(crate) fn serve(
     runtime: &Runtime,
     health: &Health,
     placement: Placement,
-    limits: Limits,
 ) -> (ServerHandle, SocketAddr) {
     let _context = runtime.enter();
     health.start().unwrap();
-    serve_started(health, placement, limits)
+    serve_started(health, placement)
 }
 
 /// Serves within a runtime; `health` may be started already.
-pub(crate) fn serve_started(
-    health: &Health,
-    placement: Placement,
-    limits: Limits,
-) -> (ServerHandle, SocketAddr) {
-    let mut server = HealthServer::builder(health).limits(limits);
+pub(crate) fn serve_started(health: &Health, placement: Placement) -> (ServerHandle, SocketAddr) {
+    let mut server = HealthServer::builder(health);
     if let Placement::OwnThread = placement {
         server = server.own_thread();
     }
     let handle = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
     let address = handle.local_addr().tcp().unwrap();
     (handle, address)
+}
+
+/// The sum of the series at `/metrics` that begin with `name`.
+pub(crate) fn metric(address: SocketAddr, name: &str) -> u64 {
+    let text = get(address, "/metrics").body;
+    let lines = text.lines().filter(|line| line.starts_with(name));
+    lines
+        .map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap())
+        .sum()
+}
+
+/// Whether no connection is open, apart from the one that asks.
+pub(crate) fn is_idle(address: SocketAddr) -> bool {
+    metric(address, "health_http_connections ") == 1
 }

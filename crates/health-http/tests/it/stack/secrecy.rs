@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use health_core::{Health, ReporterSpec};
-use health_http::server::{Limits, ServerHandle};
+use health_http::server::ServerHandle;
 use health_http::{HealthServer, HealthService, Token};
-use health_testkit::harness::{alone, until};
+use health_testkit::harness::alone;
 use tokio::runtime::Runtime;
 
 use super::node::{Placement, runtime};
@@ -57,9 +57,8 @@ fn search_all_output() {
     for placement in Placement::both() {
         let (server, mut output) = serve(&runtime, placement);
         let address = server.local_addr().tcp().unwrap();
-        let sent = send_requests(address, &mut output);
-        until("every request", || server.counts().requests >= sent);
-        write!(output, "{server:?} {:?}", server.counts_reader()).unwrap();
+        send_requests(address, &mut output);
+        write!(output, "{server:?}").unwrap();
         runtime.block_on(server.close());
         assert_eq!(count_secrets(&output), 0, "{placement:?}");
     }
@@ -88,12 +87,13 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
         write!(output, "{refused} {refused:?}").unwrap();
     }
     let service = HealthService::builder(&health)
+        .details()
         .token(valid(0))
         .token(valid(1));
     write!(output, "{service:?} {service:#?}").unwrap();
     write!(output, "{:?}", service.build()).unwrap();
     let mut server = HealthServer::builder(&health)
-        .limits(Limits::default().connections(8))
+        .max_connections(8)
         .service(|service| service.token(valid(0)).token(valid(1)));
     if let Placement::OwnThread = placement {
         server = server.own_thread();
@@ -105,10 +105,8 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
     (bound.serve().unwrap(), output)
 }
 
-/// Sends every token in every way, and appends the responses to `output`. Returns the number of
-/// complete requests.
-fn send_requests(address: SocketAddr, output: &mut String) -> u64 {
-    let mut complete = 0;
+/// Sends every token in every way, and appends the responses to `output`.
+fn send_requests(address: SocketAddr, output: &mut String) {
     for token in TOKENS {
         for path in [
             "/health",
@@ -123,7 +121,6 @@ fn send_requests(address: SocketAddr, output: &mut String) -> u64 {
                 for method in ["GET", "HEAD", "POST"] {
                     let head = format!("{method} {path} HTTP/1.1\r\nhost: n\r\n{fields}\r\n");
                     output.push_str(&exchange(address, head.as_bytes()));
-                    complete += u64::from(!fields.contains('\u{1}'));
                 }
             }
         }
@@ -143,7 +140,6 @@ fn send_requests(address: SocketAddr, output: &mut String) -> u64 {
             output.push_str(&exchange(address, head.as_bytes()));
         }
     }
-    complete
 }
 
 /// Valid and invalid header fields with a token.

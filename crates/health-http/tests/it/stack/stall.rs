@@ -5,7 +5,6 @@ use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, ReporterSpec, check_fn};
-use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 use tokio::runtime::Runtime;
 
@@ -27,7 +26,7 @@ fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
                 .interval(Duration::from_millis(50)),
         )
         .unwrap();
-    let (handle, address) = serve(&runtime, &health, Placement::OwnThread, Limits::default());
+    let (handle, address) = serve(&runtime, &health, Placement::OwnThread);
     let status = |path| get(address, path).status;
     until("a running node", || status("/ready") == 200);
 
@@ -88,7 +87,7 @@ fn a_stall_is_reported_while_the_log_blocks() {
             tracing_subscriber::fmt().with_writer(writer).init();
             let (runtime, health) = (runtime(WORKERS), Health::new());
             let placement = Placement::OwnThread;
-            let (_handle, address) = serve(&runtime, &health, placement, Limits::default());
+            let (_handle, address) = serve(&runtime, &health, placement);
             let _blocked = block_every_worker(&runtime);
             let mut lines = LOG.lock().unwrap();
             until("a failure of liveness", || {
@@ -112,7 +111,7 @@ fn results_of_checks_expire_while_the_runtime_is_blocked() {
         .timeout(often);
     health.register(check.critical()).unwrap();
     let placement = Placement::OwnThread;
-    let (handle, address) = serve(&runtime, &health, placement, Limits::default());
+    let (handle, address) = serve(&runtime, &health, placement);
     let ready = || get(address, "/ready");
     until("a running node", || ready().status == 200);
     let blocked = block_every_worker(&runtime);

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
-use health_http::server::Limits;
 use health_testkit::harness::until;
 
 use super::node::{Placement, runtime, serve};
@@ -56,7 +55,7 @@ fn a_node_in_a_process_of_its_own() {
     let worker = health.reporter(spec).unwrap();
     let runtime = runtime(2);
     drop(runtime.spawn(work(worker)));
-    let (handle, address) = serve(&runtime, &health, Placement::OwnThread, Limits::default());
+    let (handle, address) = serve(&runtime, &health, Placement::OwnThread);
     println!("\n{ADDRESS}{address}");
     let _ = std::io::stdin().read(&mut [0]);
     runtime.block_on(handle.close());

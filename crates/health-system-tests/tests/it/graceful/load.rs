@@ -34,6 +34,29 @@ fn the_axum_service_loses_no_request() {
 }
 
 #[test]
+fn the_axum_service_keeps_an_accepted_order() {
+    let journal = tempfile::NamedTempFile::new().unwrap();
+    let path = journal.path().to_str().unwrap();
+    let arguments = [
+        "--listen",
+        "127.0.0.1:0",
+        "--drain-delay",
+        "0s",
+        "--journal",
+        path,
+    ];
+    let service = Node::start_example("axum_service", &arguments);
+    service.wait_for("/ready", 200);
+    let mut client = TcpStream::connect(service.address.strip_prefix("http://").unwrap()).unwrap();
+    let request = "POST /orders HTTP/1.1\r\nhost: a\r\ncontent-length: 3\r\n\r\ntea";
+    client.write_all(request.as_bytes()).unwrap();
+    client.peek(&mut [0]).unwrap();
+    service.signal("TERM");
+    assert_eq!(service.end().0.code(), Some(0));
+    assert_eq!(std::fs::read_to_string(path).unwrap(), "tea\n");
+}
+
+#[test]
 fn the_actix_service_loses_no_request() {
     loses_no_request(Node::start_example("actix_service", &[]));
 }

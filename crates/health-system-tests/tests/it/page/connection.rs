@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use health_http::server::Limits;
+use axum::{Router, body::Body, middleware::map_response, response::Response};
+use futures_util::StreamExt;
+use health_http::{HealthService, axum::RouterExt};
 
 use super::browser::{Browser, browse};
 use super::served::Served;
@@ -116,10 +118,22 @@ fn events_without_state_are_not_enough() {
 
 #[test]
 fn a_connection_closed_for_its_age_is_not_lost() {
-    let limits = Limits::default().max_age(Duration::from_secs(1));
-    let served = Served::with_limits(limits, |service| service);
+    let served = Served::new(|service| service);
+    // Ends each response after a second, as a `HealthServer` does after five minutes.
+    let limit_age = async |response: Response| {
+        let age = tokio::time::sleep(Duration::from_secs(1));
+        response.map(|body| Body::from_stream(body.into_data_stream().take_until(age)))
+    };
     browse(async |browser| {
-        browser.open_page(&served.address).await;
+        let app = Router::new()
+            .with_health(HealthService::builder(&served.health).details())
+            .layer(map_response(limit_age));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        served
+            .health
+            .spawn(async { axum::serve(listener, app).await.unwrap() });
+        browser.open_page(&address).await;
         let watch = "(() => { window.streams = 0; window.losses = 0; const originalFetch = window.fetch; \
                      window.fetch = (url, options) => { streams += url.includes('events'); \
                      return originalFetch(url, options); }; const lost = document.getElementById('lost'); \

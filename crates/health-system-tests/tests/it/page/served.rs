@@ -1,7 +1,7 @@
 //! A server in the process of the test, for settings that the example `node` has no flag for.
 
 use health_core::Health;
-use health_http::server::{Limits, ServerHandle};
+use health_http::server::ServerHandle;
 use health_http::{HealthServer, HealthServiceBuilder};
 use tokio::runtime::{Builder, Runtime};
 
@@ -17,13 +17,6 @@ impl Served {
     pub(super) fn new(
         service: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder + Send + 'static,
     ) -> Self {
-        Self::with_limits(Limits::default(), service)
-    }
-
-    pub(super) fn with_limits(
-        limits: Limits,
-        service: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder + Send + 'static,
-    ) -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -31,9 +24,7 @@ impl Served {
             .unwrap();
         let health = Health::builder().node_id("served").build();
         let entered = runtime.enter();
-        let server = HealthServer::builder(&health)
-            .limits(limits)
-            .service(service);
+        let server = HealthServer::builder(&health).service(service);
         let server = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
         let address = format!("http://{}", server.local_addr());
         health.start().unwrap();

@@ -1,9 +1,9 @@
 //! Where a server runs: in the runtime of the application, or on a thread of its own.
 
-use health_http::server::{Limits, Server};
+use crate::server::{Limits, Server};
 
+use super::client::Client;
 use super::harness::{TestService, bind, start};
-use crate::client::Client;
 
 #[test]
 fn a_server_on_its_own_thread_outlives_the_runtime_of_the_application() {
@@ -19,11 +19,8 @@ fn a_server_on_its_own_thread_outlives_the_runtime_of_the_application() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_runtime_of_the_application_serves_as_well() {
-    let server = Server::new(
-        bind(&Limits::default()),
-        TestService::new(),
-        Limits::default(),
-    );
+    let service = TestService::new();
+    let server = Server::new(bind(), service.clone(), Limits::default());
     let address = server.local_addr().tcp().unwrap();
     let handle = server.serve().unwrap();
     let clients: Vec<_> = (0..4)
@@ -38,7 +35,7 @@ async fn the_runtime_of_the_application_serves_as_well() {
     for client in clients {
         client.await.unwrap();
     }
-    assert_eq!(handle.counts().requests, 400);
+    assert_eq!(service.requests(), 400);
     handle.close().await;
     assert!(std::net::TcpStream::connect(address).is_err());
 }

@@ -1,6 +1,6 @@
 //! Malformed input is rejected or its connection is closed, and the next client is served.
 
-use health_http::server::Limits;
+use crate::server::Limits;
 
 use super::harness::start;
 
@@ -106,6 +106,6 @@ fn a_panic_of_the_service_ends_only_its_connection() {
     }
     assert_eq!(kept.get("/").status, 200);
     server.assert_serves();
-    assert!(server.handle.connections() <= 2);
+    assert!(server.handle.shared.open_connections() <= 2);
     server.close();
 }

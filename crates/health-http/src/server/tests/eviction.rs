@@ -10,15 +10,16 @@ use std::time::Duration;
 
 use health_testkit::harness::until;
 
+use super::client::Client;
 use super::harness::{TestServer, no_timeouts, start};
-use crate::client::Client;
+use crate::server::Limits;
 
 /// A client whose connection is accepted, and that has sent nothing.
 fn silent_client(server: &TestServer) -> Client {
-    let accepted = server.handle.counts().accepted;
+    let accepted = server.handle.shared.counts().accepted;
     let client = server.client();
     until("the connection", || {
-        server.handle.counts().accepted > accepted
+        server.handle.shared.counts().accepted > accepted
     });
     client
 }
@@ -32,7 +33,10 @@ fn idle_client(server: &TestServer) -> Client {
 
 #[test]
 fn the_connection_that_was_inactive_for_longest_is_evicted() {
-    let server = start(no_timeouts().connections(3));
+    let server = start(Limits {
+        connections: 3,
+        ..no_timeouts()
+    });
     let mut first = idle_client(&server);
     let mut silent = silent_client(&server);
     let mut last = idle_client(&server);
@@ -43,13 +47,16 @@ fn the_connection_that_was_inactive_for_longest_is_evicted() {
     let _fifth = idle_client(&server);
     last.assert_closed();
     assert_eq!(first.get("/").status, 200, "it was active after the others");
-    assert_eq!(server.handle.counts().evicted, 2);
+    assert_eq!(server.handle.shared.counts().evicted, 2);
     server.close();
 }
 
 #[test]
 fn further_bytes_of_a_head_do_not_count_as_activity() {
-    let server = start(no_timeouts().connections(2));
+    let server = start(Limits {
+        connections: 2,
+        ..no_timeouts()
+    });
     let mut slow = server.client();
     slow.send("GET / HTTP/1.1\r\n");
     let mut idle = idle_client(&server);
@@ -62,7 +69,10 @@ fn further_bytes_of_a_head_do_not_count_as_activity() {
 
 #[test]
 fn a_response_that_is_being_read_is_activity() {
-    let server = start(no_timeouts().connections(2));
+    let server = start(Limits {
+        connections: 2,
+        ..no_timeouts()
+    });
     let mut reader = server.client();
     reader.request("/big");
     let mut idle = idle_client(&server);
@@ -119,7 +129,10 @@ const MAX_CONNECTIONS: usize = 512;
 /// 500 new clients a second keep more connections than the server allows. Probers send their
 /// request 2, 20 and 200 ms after they connect, and each is answered at the first try.
 fn assert_probers_are_answered_among(kinds: &[BadClient]) {
-    let server = start(no_timeouts().connections(MAX_CONNECTIONS));
+    let server = start(Limits {
+        connections: MAX_CONNECTIONS,
+        ..no_timeouts()
+    });
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -145,18 +158,18 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
                 }
             }
         });
-        until("evictions", || server.handle.counts().evicted > 100);
+        until("evictions", || server.handle.shared.counts().evicted > 100);
         let probers = [(2, 50), (20, 20), (200, 3)].map(|(delay, count)| {
             let server = &server;
             let probe = move || loop {
-                let accepted = server.handle.counts().accepted;
+                let accepted = server.handle.shared.counts().accepted;
                 let mut prober = server.client();
                 sleep(Duration::from_millis(delay));
                 if prober.try_get("/").is_some() {
                     return true;
                 }
                 // On a busy machine so many others may connect first that the prober is evicted.
-                if server.handle.counts().accepted - accepted < MAX_CONNECTIONS as u64 {
+                if server.handle.shared.counts().accepted - accepted < MAX_CONNECTIONS as u64 {
                     return false;
                 }
             };
@@ -169,7 +182,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
             assert_eq!(answered.unwrap(), count, "{delay} ms after connecting");
         }
     });
-    assert!(server.handle.connections() <= MAX_CONNECTIONS);
+    assert!(server.handle.shared.open_connections() <= MAX_CONNECTIONS);
     server.close();
 }
 

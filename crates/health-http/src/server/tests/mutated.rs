@@ -10,12 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, ReporterSpec, check_fn};
-use health_http::server::Limits;
 use health_testkit::harness::{alone, until};
 
+use super::client::{Client, get};
 use super::mutation::mutated;
-use super::node::{Placement, runtime, serve_started};
-use crate::client::{Client, get};
+use crate::HealthServer;
 
 const REQUESTS: usize = 4_000;
 /// This variable sets another number of requests.
@@ -43,7 +42,7 @@ static PANICS: AtomicU64 = AtomicU64::new(0);
 #[test]
 fn mutated_requests_do_no_harm() {
     alone(
-        "stack::mutated::mutated_requests_do_no_harm",
+        "server::tests::mutated::mutated_requests_do_no_harm",
         serve_mutated_requests,
     );
 }
@@ -70,15 +69,21 @@ fn serve_mutated_requests() {
                 .interval(Duration::from_millis(200)),
         )
         .unwrap();
-    let runtime = runtime(2);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     let context = runtime.enter();
     health.start().unwrap();
-    // Connections with an unfinished request are closed soon.
-    let limits = Limits::default()
-        .header_timeout(Duration::from_secs(1))
-        .idle_timeout(Duration::from_secs(1));
-    let servers =
-        Placement::both().map(|placement| serve_started(&health, placement, limits.clone()));
+    let servers = [false, true].map(|has_own_thread| {
+        let mut builder = HealthServer::builder(&health);
+        // Connections with an unfinished request are closed soon.
+        builder.limits.header_timeout = Duration::from_secs(1);
+        builder.limits.idle_timeout = Duration::from_secs(1);
+        if has_own_thread {
+            builder = builder.own_thread();
+        }
+        let handle = builder.bind("127.0.0.1:0").unwrap().serve().unwrap();
+        let address = handle.local_addr().tcp().unwrap();
+        (handle, address)
+    });
     for (_, address) in &servers {
         until("a running node", || get(*address, "/ready").status == 200);
     }
@@ -107,7 +112,9 @@ fn serve_mutated_requests() {
         for path in ["/ready", "/live", "/startup", "/health"] {
             assert_eq!(get(address, path).status, 200, "{path}");
         }
-        until("all connections to close", || handle.connections() == 0);
+        until("all connections to close", || {
+            handle.shared.open_connections() == 0
+        });
         runtime.block_on(handle.close());
     }
     drop(context);

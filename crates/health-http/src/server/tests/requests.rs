@@ -1,6 +1,6 @@
 //! Requests as good clients send them.
 
-use health_http::server::Limits;
+use crate::server::Limits;
 
 use super::harness::start;
 
@@ -13,8 +13,8 @@ fn a_connection_serves_one_request_after_another() {
         assert_eq!((reply.status, reply.body.as_str()), (200, "ok"));
         assert!(!reply.has_connection_close());
     }
-    let counts = server.handle.counts();
-    assert_eq!((counts.accepted, counts.requests), (1, 10));
+    let counts = server.handle.shared.counts();
+    assert_eq!((counts.accepted, server.service.requests()), (1, 10));
     server.close();
 }
 

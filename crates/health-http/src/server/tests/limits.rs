@@ -3,19 +3,26 @@
 use health_testkit::harness::until;
 
 use super::harness::{SHORT, no_timeouts, start};
+use crate::server::Limits;
 
 #[test]
 fn a_silent_connection_is_closed() {
-    let server = start(no_timeouts().header_timeout(SHORT));
+    let server = start(Limits {
+        header_timeout: SHORT,
+        ..no_timeouts()
+    });
     server.client().assert_closed();
-    assert_eq!(server.handle.counts().timed_out_header, 1);
+    assert_eq!(server.handle.shared.counts().timed_out_header, 1);
     server.assert_serves();
     server.close();
 }
 
 #[test]
 fn an_unfinished_head_is_closed_even_if_bytes_keep_arriving() {
-    let server = start(no_timeouts().header_timeout(SHORT));
+    let server = start(Limits {
+        header_timeout: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     client.send("GET / HTTP/1.1\r\nhost: a\r\nx: ");
     client.socket.set_nonblocking(true).unwrap();
@@ -26,24 +33,31 @@ fn an_unfinished_head_is_closed_even_if_bytes_keep_arriving() {
             Ok(()) => false,
         }
     });
-    assert_eq!(server.handle.counts().timed_out_header, 1);
+    assert_eq!(server.handle.shared.counts().timed_out_header, 1);
     server.close();
 }
 
 #[test]
 fn the_next_head_has_a_limit_too() {
-    let server = start(no_timeouts().header_timeout(SHORT));
+    let server = start(Limits {
+        header_timeout: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     assert_eq!(client.get("/").status, 200);
     client.send("GET / HT");
     client.assert_closed();
-    assert_eq!(server.handle.counts().timed_out_header, 1);
+    assert_eq!(server.handle.shared.counts().timed_out_header, 1);
     server.close();
 }
 
 #[test]
 fn an_idle_connection_outlives_the_header_timeout_and_ends_at_its_own() {
-    let server = start(no_timeouts().header_timeout(SHORT).idle_timeout(SHORT * 6));
+    let server = start(Limits {
+        header_timeout: SHORT,
+        idle_timeout: SHORT * 6,
+        ..no_timeouts()
+    });
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     // The end of this connection shows that the header timeout has passed.
@@ -51,21 +65,24 @@ fn an_idle_connection_outlives_the_header_timeout_and_ends_at_its_own() {
     silent.assert_closed();
     assert_eq!(idle.get("/").status, 200);
     idle.assert_closed();
-    let counts = server.handle.counts();
+    let counts = server.handle.shared.counts();
     assert_eq!((counts.timed_out_header, counts.timed_out_idle), (1, 1));
     server.close();
 }
 
 #[test]
 fn a_client_that_reads_nothing_is_closed() {
-    let server = start(no_timeouts().write_timeout(SHORT));
+    let server = start(Limits {
+        write_timeout: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     client.request("/big");
     until("the end of a slow reader", || {
-        server.handle.counts().timed_out_write == 1
+        server.handle.shared.counts().timed_out_write == 1
     });
     until("the connection to close", || {
-        server.handle.connections() == 0
+        server.handle.shared.open_connections() == 0
     });
     assert_eq!(client.try_reply(), None, "the response was cut");
     server.assert_serves();
@@ -74,17 +91,23 @@ fn a_client_that_reads_nothing_is_closed() {
 
 #[test]
 fn a_slow_reader_gets_the_whole_response() {
-    let server = start(no_timeouts().write_timeout(SHORT * 10));
+    let server = start(Limits {
+        write_timeout: SHORT * 10,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     let reply = client.get("/big");
     assert_eq!(reply.body.len(), super::harness::BIG);
-    assert_eq!(server.handle.counts().timed_out_write, 0);
+    assert_eq!(server.handle.shared.counts().timed_out_write, 0);
     server.close();
 }
 
 #[test]
 fn a_busy_connection_is_closed_at_its_maximum_age() {
-    let server = start(no_timeouts().max_age(SHORT));
+    let server = start(Limits {
+        max_age: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     until("the last response", || {
         let reply = client.try_get("/");
@@ -97,27 +120,38 @@ fn a_busy_connection_is_closed_at_its_maximum_age() {
 
 #[test]
 fn an_idle_connection_is_closed_at_its_maximum_age() {
-    let server = start(no_timeouts().max_age(SHORT));
+    let server = start(Limits {
+        max_age: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     assert_eq!(client.get("/").status, 200);
     client.assert_closed();
-    assert_eq!(server.handle.counts().timed_out_age, 1);
+    assert_eq!(server.handle.shared.counts().timed_out_age, 1);
     server.close();
 }
 
 #[test]
 fn an_endless_response_is_closed_at_its_maximum_age() {
-    let server = start(no_timeouts().max_age(SHORT).write_timeout(SHORT));
+    let server = start(Limits {
+        max_age: SHORT,
+        write_timeout: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     client.request("/hold");
     client.assert_closed();
-    assert_eq!(server.handle.counts().timed_out_age, 1);
+    assert_eq!(server.handle.shared.counts().timed_out_age, 1);
     server.close();
 }
 
 #[test]
 fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
-    let server = start(no_timeouts().header_timeout(SHORT).connections(2000));
+    let server = start(Limits {
+        header_timeout: SHORT,
+        connections: 2000,
+        ..no_timeouts()
+    });
     let clients: Vec<_> = (0..1000)
         .map(|n| {
             let mut client = server.client();
@@ -128,10 +162,10 @@ fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
         })
         .collect();
     until("all timeouts", || {
-        server.handle.counts().timed_out_header == 1000
+        server.handle.shared.counts().timed_out_header == 1000
     });
     until("all connections to close", || {
-        server.handle.connections() == 0
+        server.handle.shared.open_connections() == 0
     });
     drop(clients);
     server.assert_serves();

@@ -3,19 +3,19 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use health_http::server::{Limits, Server};
+use crate::server::{Limits, Server};
 use health_testkit::harness::until;
 
+use super::client::Client;
 use super::harness::{LONG, TestService, bind, block_on, start};
-use crate::client::Client;
 
 #[test]
 fn a_request_in_flight_finishes_and_its_response_says_close() {
     let server = start(Limits::default());
     let mut client = server.client();
     client.request("/hold");
-    until("the request", || server.handle.counts().requests == 1);
-    let (release, address) = (server.release.clone(), server.address);
+    until("the request", || server.service.requests() == 1);
+    let (release, address) = (server.service.release.clone(), server.address);
     let closing = std::thread::spawn(|| server.close());
     until("a closed port", || TcpStream::connect(address).is_err());
     release.add_permits(1);
@@ -30,12 +30,15 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
 fn queued_connections_are_served() {
     // More than may be open at once.
     const QUEUED: usize = 500;
-    let limits = Limits::default().connections(64);
+    let limits = Limits {
+        connections: 64,
+        ..Limits::default()
+    };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
-    let server = Server::new(bind(&limits), TestService::new(), limits);
+    let server = Server::new(bind(), TestService::new(), limits);
     let address = server.local_addr().tcp().unwrap();
     let handle = {
         let _within = runtime.enter();
@@ -58,11 +61,17 @@ fn queued_connections_are_served() {
 
 #[test]
 fn a_last_request_on_an_idle_connection_is_answered() {
-    let server = start(Limits::default().close_timeout(LONG).close_deadline(LONG));
+    let server = start(Limits {
+        close_timeout: LONG,
+        close_deadline: LONG,
+        ..Limits::default()
+    });
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut fresh = server.client();
-    until("both connections", || server.handle.counts().accepted == 2);
+    until("both connections", || {
+        server.handle.shared.counts().accepted == 2
+    });
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
     until("a closed port", || TcpStream::connect(address).is_err());
@@ -77,15 +86,17 @@ fn a_last_request_on_an_idle_connection_is_answered() {
 
 #[test]
 fn silent_connections_do_not_hold_up_closing() {
-    let server = start(
-        Limits::default()
-            .close_timeout(Duration::from_millis(20))
-            .close_deadline(LONG),
-    );
+    let server = start(Limits {
+        close_timeout: Duration::from_millis(20),
+        close_deadline: LONG,
+        ..Limits::default()
+    });
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut silent = server.client();
-    until("both connections", || server.handle.counts().accepted == 2);
+    until("both connections", || {
+        server.handle.shared.counts().accepted == 2
+    });
     server.close();
     idle.assert_closed();
     silent.assert_closed();
@@ -93,15 +104,17 @@ fn silent_connections_do_not_hold_up_closing() {
 
 #[test]
 fn a_request_that_never_ends_is_closed_at_the_close_deadline() {
-    let server = start(Limits::default().close_deadline(Duration::from_millis(100)));
+    let server = start(Limits {
+        close_deadline: Duration::from_millis(100),
+        ..Limits::default()
+    });
     let mut client = server.client();
     client.request("/hold");
-    until("the request", || server.handle.counts().requests == 1);
-    let counts = server.handle.counts_reader();
+    until("the request", || server.service.requests() == 1);
+    let shared = server.handle.shared.clone();
     server.close();
     client.assert_closed();
-    assert_eq!(counts.counts().cut_at_close, 1);
-    assert_eq!(counts.connections(), 0);
+    assert_eq!(shared.open_connections(), 0);
 }
 
 #[test]
@@ -125,14 +138,14 @@ fn no_request_is_lost_while_clients_keep_sending() {
             })
         })
         .collect();
-    until("some requests", || server.handle.counts().requests > 100);
-    let counts = server.handle.counts_reader();
+    until("some requests", || server.service.requests() > 100);
+    let service = server.service.clone();
     server.close();
     let answered: u32 = clients
         .into_iter()
         .map(|client| client.join().unwrap())
         .sum();
-    assert_eq!(u64::from(answered), counts.counts().requests);
+    assert_eq!(u64::from(answered), service.requests());
 }
 
 #[test]
@@ -153,5 +166,5 @@ fn a_closed_port_can_be_bound_again_at_once() {
     server.assert_serves();
     let address = server.address;
     block_on(server.handle.close());
-    health_http::server::Listener::bind(address, &Limits::default()).unwrap();
+    crate::server::Listener::bind(&address.to_string()).unwrap();
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::SocketAddr;
 
+use crate::HealthServer;
+use crate::server::{Limits, ServerHandle};
 use health_core::{Health, ReporterSpec};
-use health_http::server::{Limits, ServerHandle};
 use health_testkit::harness::until;
 use tokio::runtime::Runtime;
 
-use super::node::{Placement, runtime, serve};
-use crate::client::{Client, connect_with_small_buffer};
-use crate::transport::harness::{SHORT, no_timeouts};
+use super::client::{Client, connect_with_small_buffer};
+use super::harness::{SHORT, no_timeouts};
 
 struct ScrapedNode {
     runtime: Runtime,
@@ -22,8 +22,14 @@ struct ScrapedNode {
 
 impl ScrapedNode {
     fn start(health: Health, limits: Limits) -> Self {
-        let runtime = runtime(1);
-        let (server, address) = serve(&runtime, &health, Placement::own_thread(), limits);
+        let runtime = Runtime::new().unwrap();
+        let context = runtime.enter();
+        health.start().unwrap();
+        let mut builder = HealthServer::builder(&health);
+        builder.limits = limits;
+        let server = builder.bind("127.0.0.1:0").unwrap().serve().unwrap();
+        let address = server.local_addr().tcp().unwrap();
+        drop(context);
         Self {
             runtime,
             health,
@@ -33,10 +39,10 @@ impl ScrapedNode {
     }
 
     fn connect(&self) -> Client {
-        let accepted = self.server.counts().accepted;
+        let accepted = self.server.shared.counts().accepted;
         let connection = Client::connect(self.address);
         until("the connection", || {
-            self.server.counts().accepted > accepted
+            self.server.shared.counts().accepted > accepted
         });
         connection
     }
@@ -73,7 +79,13 @@ fn assert_values(series: &Series, expected: &[(&str, f64)]) {
 
 #[test]
 fn evictions_are_counted() {
-    let node = ScrapedNode::start(Health::new(), no_timeouts().connections(2));
+    let node = ScrapedNode::start(
+        Health::new(),
+        Limits {
+            connections: 2,
+            ..no_timeouts()
+        },
+    );
     let _silent = node.connect();
     let mut idle = node.connect();
     assert_eq!(idle.get("/live").status, 200);
@@ -99,10 +111,22 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
     let bounds = ["header", "idle", "write", "age"];
     for bound in bounds {
         let limits = match bound {
-            "header" => no_timeouts().header_timeout(SHORT),
-            "idle" => no_timeouts().idle_timeout(SHORT),
-            "write" => no_timeouts().write_timeout(SHORT),
-            _ => no_timeouts().max_age(SHORT),
+            "header" => Limits {
+                header_timeout: SHORT,
+                ..no_timeouts()
+            },
+            "idle" => Limits {
+                idle_timeout: SHORT,
+                ..no_timeouts()
+            },
+            "write" => Limits {
+                write_timeout: SHORT,
+                ..no_timeouts()
+            },
+            _ => Limits {
+                max_age: SHORT,
+                ..no_timeouts()
+            },
         };
         let health = Health::new();
         let _parts: Vec<_> = (0..400)
@@ -121,7 +145,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
         };
         slow.write_all(request.as_bytes()).unwrap();
         until(bound, || {
-            let counts = node.server.counts();
+            let counts = node.server.shared.counts();
             let timeouts = [
                 counts.timed_out_header,
                 counts.timed_out_idle,
@@ -143,11 +167,14 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
 #[cfg(unix)]
 #[test]
 fn failures_to_accept_are_counted() {
-    let command = super::process::command("stack::scrape::with_few_descriptors");
     let status = std::process::Command::new("sh")
         .args(["-c", "ulimit -n 64 && exec \"$0\" \"$@\""])
-        .arg(command.get_program())
-        .args(command.get_args())
+        .arg(std::env::current_exe().unwrap())
+        .args([
+            "--ignored",
+            "--exact",
+            "server::tests::scrape::with_few_descriptors",
+        ])
         .status();
     assert!(status.unwrap().success());
 }
@@ -168,13 +195,13 @@ fn with_few_descriptors() {
     };
     until("failures to accept", || {
         take_all();
-        node.server.counts().accept_failures >= 2
+        node.server.shared.counts().accept_failures >= 2
     });
     drop(held);
     // There are no further failures once new clients are served.
     let mut last = node.connect();
     assert_eq!(last.get("/live").status, 200);
-    let failures = node.server.counts().accept_failures;
+    let failures = node.server.shared.counts().accept_failures;
     let series = scrape(&mut last);
     assert_values(&series, &[("accept_failures_total", as_float(failures))]);
     node.stop();

@@ -1,15 +1,15 @@
-//! Binding, apart from serving: addresses, errors, adoption, Unix sockets.
+//! Binding, apart from serving: addresses, errors, Unix sockets.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use health_http::server::{BindError, Limits, Listener, LocalAddr, ServeError, Server};
+use crate::server::{BindError, Limits, Listener, Server};
 
+use super::client::Client;
 use super::harness::{TestService, bind, block_on};
-use crate::client::Client;
 
-fn serve(listener: Listener) -> health_http::server::ServerHandle {
+fn serve(listener: Listener) -> crate::server::ServerHandle {
     Server::new(listener, TestService::new(), Limits::default())
-        .serve_on_own_thread()
+        .serve_on_own_thread(async {})
         .unwrap()
 }
 
@@ -20,7 +20,7 @@ fn has_ipv6() -> bool {
 
 #[test]
 fn localhost_is_served_on_ipv4_and_ipv6_at_one_port() {
-    let handle = serve(Listener::bind("localhost:0", &Limits::default()).unwrap());
+    let handle = serve(Listener::bind("localhost:0").unwrap());
     let address = handle.local_addr().tcp().unwrap();
     assert_eq!(address.ip(), Ipv4Addr::LOCALHOST);
     for _ in 0..3 {
@@ -40,13 +40,13 @@ fn localhost_is_in_use_if_one_of_its_addresses_is() {
     };
     let address = taken.local_addr().unwrap();
     let localhost = format!("localhost:{}", address.port());
-    let error = Listener::bind(localhost, &Limits::default()).unwrap_err();
+    let error = Listener::bind(&localhost).unwrap_err();
     assert!(error.to_string().contains("is in use"), "{error}");
 }
 
 #[test]
 fn the_unspecified_ipv6_address_is_served_on_ipv4_too() {
-    let handle = serve(Listener::bind("[::]:0", &Limits::default()).unwrap());
+    let handle = serve(Listener::bind("[::]:0").unwrap());
     let port = handle.local_addr().tcp().unwrap().port();
     let ipv4 = (Ipv4Addr::LOCALHOST, port).into();
     assert_eq!(Client::connect(ipv4).get("/").status, 200);
@@ -59,7 +59,7 @@ fn the_unspecified_ipv6_address_is_served_on_ipv4_too() {
 
 #[test]
 fn clients_that_connect_before_serving_are_served() {
-    let listener = bind(&Limits::default());
+    let listener = bind();
     let mut early = Client::connect(listener.local_addr().tcp().unwrap());
     early.request("/");
     let handle = serve(listener);
@@ -69,40 +69,26 @@ fn clients_that_connect_before_serving_are_served() {
 
 #[test]
 fn errors_come_at_bind_and_name_the_address_and_the_remedy() {
-    let limits = Limits::default();
-    let taken = bind(&limits);
+    let taken = bind();
     let address = taken.local_addr().tcp().unwrap();
-    let error = Listener::bind(address, &limits).unwrap_err();
+    let error = Listener::bind(&address.to_string()).unwrap_err();
     assert!(matches!(error, BindError::InUse { .. }));
     assert!(error.to_string().contains(&address.to_string()), "{error}");
     assert!(error.to_string().contains("port 0"), "{error}");
 
-    let error = Listener::bind("192.0.2.1:0", &limits).unwrap_err();
+    let error = Listener::bind("192.0.2.1:0").unwrap_err();
     assert!(matches!(error, BindError::NotLocal { .. }), "{error}");
-    let error = Listener::bind("8080", &limits).unwrap_err();
+    let error = Listener::bind("8080").unwrap_err();
     assert!(matches!(error, BindError::Invalid { .. }), "{error}");
-    let error = Listener::bind("no-such-host.invalid:80", &limits).unwrap_err();
+    let error = Listener::bind("no-such-host.invalid:80").unwrap_err();
     assert!(matches!(error, BindError::Unresolved { .. }), "{error}");
 }
 
 #[test]
-fn a_bound_listener_is_adopted() {
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = socket.local_addr().unwrap();
-    let handle = serve(Listener::adopt_tcp(socket, &Limits::default()).unwrap());
-    assert_eq!(handle.local_addr(), &LocalAddr::Tcp(address));
-    assert_eq!(Client::connect(address).get("/").status, 200);
-    block_on(handle.close());
-}
-
-#[test]
 fn serving_outside_of_a_runtime_is_an_error() {
-    let server = Server::new(
-        bind(&Limits::default()),
-        TestService::new(),
-        Limits::default(),
-    );
-    assert!(matches!(server.serve(), Err(ServeError::NoRuntime)));
+    let server = Server::new(bind(), TestService::new(), Limits::default());
+    let error = server.serve().unwrap_err();
+    assert!(error.to_string().contains("runtime"), "{error}");
 }
 
 #[cfg(unix)]
@@ -115,10 +101,10 @@ fn a_unix_socket_is_served_and_its_file_removed() {
     let address = format!("unix:{}", path.display());
     // Left by a server that died.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
-    let handle = serve(Listener::bind(&address, &Limits::default()).unwrap());
+    let handle = serve(Listener::bind(&address).unwrap());
     assert_eq!(handle.local_addr().to_string(), address);
     assert!(matches!(
-        Listener::bind(&address, &Limits::default()),
+        Listener::bind(&address),
         Err(BindError::InUse { .. })
     ));
 
@@ -133,19 +119,6 @@ fn a_unix_socket_is_served_and_its_file_removed() {
     assert!(!path.exists());
 }
 
-#[cfg(unix)]
-#[test]
-fn an_adopted_unix_socket_keeps_its_file() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("health.sock");
-    let socket = std::os::unix::net::UnixListener::bind(&path).unwrap();
-    let handle = serve(Listener::adopt_unix(socket, &Limits::default()).unwrap());
-    let mut client = Client::new(std::os::unix::net::UnixStream::connect(&path).unwrap());
-    assert_eq!(client.get("/").status, 200);
-    block_on(handle.close());
-    assert!(path.exists());
-}
-
 /// The server runs in another process, because the limit of descriptors applies to a whole process.
 #[cfg(unix)]
 #[test]
@@ -158,7 +131,7 @@ fn a_lack_of_descriptors_closes_idle_clients_and_not_probers() {
         let server = super::harness::start(Limits::default());
         println!("\nlistening on {}", server.address);
         let _ = std::io::stdin().read(&mut [0]);
-        assert!(server.handle.counts().accept_failures > 0);
+        assert!(server.handle.shared.counts().accept_failures > 0);
         return server.close();
     }
     let name = std::thread::current().name().unwrap().to_owned();

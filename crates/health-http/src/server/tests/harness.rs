@@ -4,17 +4,18 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use health_http::Body;
-use health_http::server::{Limits, Listener, Server, ServerHandle};
+use crate::Body;
+use crate::server::{Limits, Listener, Server, ServerHandle};
+use http::{Request, Response};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::Service;
-use hyper::{Request, Response};
 use tokio::sync::Semaphore;
 
-use crate::client::Client;
+use super::client::Client;
 
 /// A timeout that is long enough for a well-behaved client on a busy machine.
 pub(crate) const SHORT: Duration = Duration::from_millis(300);
@@ -34,13 +35,19 @@ fn big() -> Bytes {
 #[derive(Clone)]
 pub(crate) struct TestService {
     pub(crate) release: Arc<Semaphore>,
+    requests: Arc<AtomicU64>,
 }
 
 impl TestService {
     pub(crate) fn new() -> Self {
         Self {
             release: Arc::new(Semaphore::new(0)),
+            requests: Arc::default(),
         }
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
     }
 }
 
@@ -52,6 +59,7 @@ impl Service<Request<Incoming>> for TestService {
     type Future = ResponseFuture;
 
     fn call(&self, request: Request<Incoming>) -> ResponseFuture {
+        self.requests.fetch_add(1, Ordering::Relaxed);
         let body = match request.uri().path() {
             "/big" => Body::from(big()),
             "/panic" => panic!("a service that panics"),
@@ -70,23 +78,22 @@ impl Service<Request<Incoming>> for TestService {
 /// A server on a thread of its own.
 pub(crate) struct TestServer {
     pub(crate) handle: ServerHandle,
-    pub(crate) release: Arc<Semaphore>,
+    pub(crate) service: TestService,
     pub(crate) address: SocketAddr,
 }
 
-pub(crate) fn bind(limits: &Limits) -> Listener {
-    Listener::bind("127.0.0.1:0", limits).unwrap()
+pub(crate) fn bind() -> Listener {
+    Listener::bind("127.0.0.1:0").unwrap()
 }
 
 pub(crate) fn start(limits: Limits) -> TestServer {
     let service = TestService::new();
-    let release = service.release.clone();
-    let server = Server::new(bind(&limits), service, limits);
+    let server = Server::new(bind(), service.clone(), limits);
     let address = server.local_addr().tcp().unwrap();
-    let handle = server.serve_on_own_thread().unwrap();
+    let handle = server.serve_on_own_thread(async {}).unwrap();
     TestServer {
         handle,
-        release,
+        service,
         address,
     }
 }
@@ -115,9 +122,11 @@ pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
 
 /// Limits without timeouts. A test sets the timeout that it needs.
 pub(crate) fn no_timeouts() -> Limits {
-    Limits::default()
-        .header_timeout(LONG)
-        .idle_timeout(LONG)
-        .write_timeout(LONG)
-        .max_age(LONG)
+    Limits {
+        header_timeout: LONG,
+        idle_timeout: LONG,
+        write_timeout: LONG,
+        max_age: LONG,
+        ..Limits::default()
+    }
 }

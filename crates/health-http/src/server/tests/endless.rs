@@ -5,8 +5,9 @@ use std::io::Write;
 
 use health_testkit::harness::until;
 
+use super::client::Client;
 use super::harness::{SHORT, no_timeouts, start};
-use crate::client::Client;
+use crate::server::Limits;
 
 /// More than all buffers between two sockets hold. Only a server that keeps reading takes it all.
 const ENDLESS: usize = 256 << 20;
@@ -63,12 +64,15 @@ fn an_endless_body_is_not_read() {
 
 #[test]
 fn no_further_requests_are_read_while_responses_are_not() {
-    let server = start(no_timeouts().write_timeout(SHORT));
+    let server = start(Limits {
+        write_timeout: SHORT,
+        ..no_timeouts()
+    });
     let mut client = server.client();
     let sent = flood(&mut client, "GET / HTTP/1.1\r\nhost: a\r\n\r\n");
     assert!(sent < ENDLESS, "the server read all requests");
     until("the end of the connection", || {
-        server.handle.counts().timed_out_write == 1
+        server.handle.shared.counts().timed_out_write == 1
     });
     server.assert_serves();
     server.close();

@@ -1,4 +1,4 @@
-//! The server without the health service, tested over raw sockets.
+//! Tests the server over raw sockets, with shortened limits.
 
 #![allow(
     clippy::disallowed_methods,
@@ -10,11 +10,18 @@
 )]
 
 mod binding;
+#[allow(dead_code, reason = "shared with the integration tests")]
+#[path = "../../tests/it/client.rs"]
+mod client;
 mod closing;
 mod endless;
 mod eviction;
-pub(crate) mod harness;
+mod harness;
 mod hostile;
 mod limits;
+mod mutated;
+mod mutation;
 mod own_thread;
 mod requests;
+#[cfg(feature = "prometheus")]
+mod scrape;

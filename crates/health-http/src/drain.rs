@@ -1,0 +1,197 @@
+//! Releases the connections of an application while its node shuts down.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use health_core::{Health, model::Lifecycle};
+use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
+use http::{Method, Request, Response, StatusCode, Version};
+use http_body::{Body, Frame, SizeHint};
+use http_body_util::combinators::UnsyncBoxBody;
+use tower_layer::Layer;
+use tower_service::Service;
+
+/// How long an event stream may be silent once intake has stopped.
+const MAX_SILENCE: Duration = Duration::from_secs(2);
+
+/// Prepares a tower service, such as a tonic or hyper server, for a graceful shutdown. `with_health` in axum and
+/// `HealthMiddleware` in actix-web already do the same.
+///
+/// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
+///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
+///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels stay as they are.
+/// - Once [intake has stopped](Health::streams_closed), a response of type `text/event-stream` ends when it has sent
+///   no event for 2 s, and its client reconnects elsewhere. Keep-alive comments are not events. A busy stream may finish.
+///
+/// # Examples
+///
+/// ```
+/// use health_http::DrainLayer;
+///
+/// let health = health_core::Health::new();
+/// let layers = tower::ServiceBuilder::new().layer(DrainLayer::new(&health));
+/// ```
+#[derive(Clone, Debug)]
+pub struct DrainLayer {
+    health: Health,
+}
+
+impl DrainLayer {
+    /// Follows the lifecycle of `health`.
+    pub fn new(health: &Health) -> Self {
+        Self {
+            health: health.clone(),
+        }
+    }
+}
+
+impl<S> Layer<S> for DrainLayer {
+    type Service = Drain<S>;
+
+    fn layer(&self, inner: S) -> Drain<S> {
+        Drain {
+            health: self.health.clone(),
+            inner,
+        }
+    }
+}
+
+/// The service of [`DrainLayer`].
+#[derive(Clone, Debug)]
+pub struct Drain<S> {
+    health: Health,
+    inner: S,
+}
+
+impl<S, R, B> Service<Request<R>> for Drain<S>
+where
+    S: Service<Request<R>, Response = Response<B>, Future: Send + 'static>,
+    B: Body<Data = Bytes> + Send + 'static,
+{
+    type Response = Response<UnsyncBoxBody<Bytes, B::Error>>;
+    type Error = S::Error;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, S::Error>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<R>) -> Self::Future {
+        let is_http1 = request.version() < Version::HTTP_2;
+        let is_connect = request.method() == Method::CONNECT;
+        let health = self.health.clone();
+        let response = self.inner.call(request);
+        Box::pin(async move {
+            let mut response = response.await?;
+            // Checked after the response, because the node may have begun to stop meanwhile.
+            if is_http1
+                && health.lifecycle() >= Lifecycle::Stopping
+                && !is_upgrade(is_connect, &response)
+            {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
+            let content_type = response.headers().get(CONTENT_TYPE);
+            let timer = content_type.and_then(|it| SilenceTimer::new(health, it.as_bytes()));
+            Ok(response.map(|body| match timer {
+                Some(timer) => UnsyncBoxBody::new(EventBody {
+                    body: Box::pin(body),
+                    timer,
+                }),
+                None => UnsyncBoxBody::new(body),
+            }))
+        })
+    }
+}
+
+/// Whether the response hands the connection to another protocol, or offers to.
+fn is_upgrade<R>(is_connect: bool, response: &Response<R>) -> bool {
+    let status = response.status();
+    let values = response.headers().get_all(CONNECTION).iter();
+    let mut options = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    status == StatusCode::SWITCHING_PROTOCOLS
+        || (is_connect && status.is_success())
+        || options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"upgrade"))
+}
+
+struct EventBody<B> {
+    body: Pin<Box<B>>,
+    timer: SilenceTimer,
+}
+
+impl<B: Body<Data = Bytes>> Body for EventBody<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
+        let next = self.body.as_mut().poll_frame(cx);
+        self.timer.limit(cx, next, Frame::data_ref)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// Ends an event stream that is silent for [`MAX_SILENCE`] after intake has stopped.
+pub(crate) struct SilenceTimer {
+    health: Health,
+    /// Runs while the stream waits for its next event.
+    expiry: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+}
+
+impl SilenceTimer {
+    /// A timer for a response of this type; `None` unless it is an event stream.
+    pub(crate) fn new(health: Health, content_type: &[u8]) -> Option<Self> {
+        let essence = content_type
+            .split(|byte| *byte == b';')
+            .next()?
+            .trim_ascii();
+        let expiry = None;
+        essence
+            .eq_ignore_ascii_case(b"text/event-stream")
+            .then_some(Self { health, expiry })
+    }
+
+    /// Passes on `next`, the result of polling the stream, or ends the stream. `data` returns the bytes of an item.
+    pub(crate) fn limit<T, E>(
+        &mut self,
+        cx: &mut Context<'_>,
+        next: Poll<Option<Result<T, E>>>,
+        data: impl FnOnce(&T) -> Option<&Bytes>,
+    ) -> Poll<Option<Result<T, E>>> {
+        match &next {
+            Poll::Ready(Some(Ok(item))) if data(item).is_some_and(|it| !is_keep_alive(it)) => {
+                self.expiry = None;
+            }
+            Poll::Pending if self.poll_expiry(cx).is_ready() => {
+                self.expiry = None;
+                return Poll::Ready(None);
+            }
+            _ => {}
+        }
+        next
+    }
+
+    fn poll_expiry(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let expiry = self.expiry.get_or_insert_with(|| {
+            let closed = self.health.streams_closed();
+            Box::pin(async {
+                closed.await;
+                tokio::time::sleep(MAX_SILENCE).await;
+            })
+        });
+        expiry.as_mut().poll(cx)
+    }
+}
+
+/// Whether `data` has only comments and empty lines, which clients ignore.
+fn is_keep_alive(data: &[u8]) -> bool {
+    let mut lines = data.split(|byte| matches!(byte, b'\r' | b'\n'));
+    lines.all(|line| matches!(line.first(), None | Some(b':')))
+}

@@ -1,0 +1,110 @@
+//! Server-sent events and a WebSocket that end cleanly in a shutdown.
+//!
+//! - `/news` is mostly silent. It needs no code: `with_health` ends it.
+//! - `/ticks` never falls silent, so it ends itself when intake stops.
+//! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
+#![expect(clippy::print_stdout, reason = "prints its address")]
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use axum::{Router, routing::get};
+use futures_util::{Stream, StreamExt, stream};
+use health_core::Health;
+use health_http::axum::RouterExt;
+use health_shutdown::{Phase, Shutdown, ShutdownReport, Step};
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::TaskTracker;
+
+#[derive(Clone)]
+struct App {
+    health: Health,
+    sockets: TaskTracker,
+}
+
+#[tokio::main]
+async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+    let address = std::env::args().nth(1);
+    let address = address.as_deref().unwrap_or("127.0.0.1:8080");
+    let health = Health::new();
+    health.start()?;
+    let shutdown = Shutdown::new(&health)?;
+
+    // axum does not wait for upgraded connections, so a step does.
+    let sockets = TaskTracker::new();
+    let open = sockets.clone();
+    let wait = Step::new("websockets", |_| async move {
+        open.close();
+        open.wait().await;
+    });
+    shutdown.add_step(Phase::StopServices, wait)?;
+
+    let app = Router::new()
+        .route("/news", get(news))
+        .route("/ticks", get(ticks))
+        .route("/echo", get(echo))
+        .with_health(&health)
+        .with_state(App { health, sockets });
+    let listener = TcpListener::bind(address).await?;
+    println!("listening on http://{}", listener.local_addr()?);
+    let server = axum::serve(listener, app);
+    Ok(shutdown
+        .serve(|stop| server.with_graceful_shutdown(stop))
+        .await)
+}
+
+async fn news() -> impl IntoResponse {
+    Sse::new(every(Duration::from_mins(1))).keep_alive(KeepAlive::default())
+}
+
+async fn ticks(State(app): State<App>) -> impl IntoResponse {
+    Sse::new(every(Duration::from_millis(500)).take_until(app.health.streams_closed()))
+}
+
+/// Numbered events with a pause between them.
+fn every(pause: Duration) -> impl Stream<Item = Result<Event, Infallible>> {
+    stream::iter(0_u64..).then(move |number| async move {
+        if number > 0 {
+            sleep(pause).await;
+        }
+        Ok(Event::default().data(number.to_string()))
+    })
+}
+
+async fn echo(State(app): State<App>, upgrade: WebSocketUpgrade) -> Response {
+    let open = app.sockets.token();
+    upgrade.on_upgrade(|mut socket| async move {
+        tokio::select! {
+            () = echo_messages(&mut socket) => {}
+            () = app.health.streams_closed() => close(&mut socket).await,
+        }
+        drop(open);
+    })
+}
+
+async fn echo_messages(socket: &mut WebSocket) {
+    while let Some(Ok(message)) = socket.recv().await {
+        if matches!(message, Message::Text(_)) && socket.send(message).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Tells the client to reconnect, and waits up to a second for its own close frame.
+async fn close(socket: &mut WebSocket) {
+    let frame = CloseFrame {
+        code: close_code::RESTART,
+        reason: "shutting down".into(),
+    };
+    let handshake = async {
+        if socket.send(Message::Close(Some(frame))).await.is_ok() {
+            while let Some(Ok(_)) = socket.recv().await {}
+        }
+    };
+    let _ = timeout(Duration::from_secs(1), handshake).await;
+}
