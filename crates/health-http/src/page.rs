@@ -25,7 +25,7 @@ const SCRIPT: &str = include_str!("page/page.js");
 /// prints the new hashes.
 const POLICY: &str = "default-src 'none'; \
     style-src 'sha256-RSWKwKyphSLDw2vvv95wNknIOUzJw/hlpbQg98riS1c='; \
-    script-src 'sha256-EMybAhUvdAKZvCpk7CcnThhRi0OcaArey+9NkVWK998='; \
+    script-src 'sha256-tolQDHKEQDSQ/LXYgOsQM8ngfnTonYAD6V4YAYPrPiA='; \
     connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {

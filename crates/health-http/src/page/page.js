@@ -237,7 +237,7 @@ const BANNERS = { maintenance: "Not ready", kept_ready: "A critical check fails"
 let announcedStatus = "";
 function render() {
   const { kind, message } = node.readiness_override ?? {};
-  const status = kind === "maintenance" && node.status === "healthy" ? kind : node.status;
+  const { status } = node;
   renderBadge($("node-status"), status);
   $("override").hidden = !BANNERS[kind];
   setText($("override"), BANNERS[kind] ? `${BANNERS[kind]} – ${message}` : "");
@@ -261,7 +261,7 @@ function renderFacts() {
     ["up", formatDuration((nodeNow() - node.start_time) / 1000)],
     ["version", node.version || "–"],
     ["checks", String(checks.size)],
-    ["score", node.score == null ? "–" : formatScore(node.score)],
+    ["score", formatScore(node.score)],
   ];
   // All times are by the clock of the node.
   if (Math.abs(clockOffset) > 30_000) facts.push(["clock", `${formatDuration(Math.abs(clockOffset) / 1000)} ${clockOffset > 0 ? "ahead of" : "behind"} this browser's`]);
