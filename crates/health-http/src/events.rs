@@ -7,9 +7,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use health_core::model::Cause;
-use health_core::{CheckState, CheckStatus, Event, EventKind, Health, Impact, Probe, Subscription};
-use serde::Serialize;
+use health_core::{CheckState, CheckStatus, Event, EventKind, Health, Probe, Subscription};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -139,34 +137,18 @@ fn text(event: &Event) -> Option<Bytes> {
     Some(format!("event: {name}\nid: {}\ndata: {data}\n\n", event.seq).into())
 }
 
-#[derive(Serialize)]
-struct EventCheckJson<'a> {
-    timestamp: &'a str,
-    name: &'a str,
-    status: CheckStatus,
-    cause: Cause,
-    impact: Impact,
-    message: &'a str,
-    enabled: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    from: Option<CheckStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    to: Option<CheckStatus>,
-}
-
-/// A check. A transition also has the status `from` which it changed.
+/// The data of an event about a check.
 fn check_json(check: &CheckState, at: &str, from: Option<CheckStatus>) -> Value {
-    json!(EventCheckJson {
-        timestamp: at,
-        name: check.name(),
-        status: check.status,
-        cause: check.cause,
-        impact: check.spec.impact,
-        message: &check.reason(),
-        enabled: check.enabled,
-        from,
-        to: from.map(|_| check.status),
-    })
+    let mut data = json!({
+        "timestamp": at, "name": check.name(), "status": check.status, "cause": check.cause,
+        "impact": check.spec.impact, "message": check.reason(), "enabled": check.enabled,
+    });
+    // A transition also has the status from which it changed.
+    if let (Some(from), Some(data)) = (from, data.as_object_mut()) {
+        data.insert("from".into(), json!(from));
+        data.insert("to".into(), json!(check.status));
+    }
+    data
 }
 
 fn timestamp(at: SystemTime) -> String {

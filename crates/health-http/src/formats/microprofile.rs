@@ -5,10 +5,8 @@
 //! healthy, or whose latest result was not, also has `message` and `cause` in `data`, unless it has
 //! details of that name.
 
-use std::borrow::Cow;
-
 use health_core::{CheckState, CheckStatus, model::Cause};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::{Definition, Subject, json};
@@ -31,48 +29,27 @@ struct Payload<'a> {
 struct Procedure<'a> {
     name: &'a str,
     status: &'static str,
-    #[serde(skip_serializing_if = "Data::is_empty")]
-    data: Data<'a>,
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    data: Map<String, Value>,
 }
 
 impl<'a> Procedure<'a> {
     fn new(check: &'a CheckState) -> Self {
+        let problem = check.problem().map(|it| problem(&it, check.cause));
+        let mut data = problem.unwrap_or_default();
+        let details = check.details.as_deref().into_iter().flatten();
+        data.extend(details.filter_map(|(key, value)| Some((key.clone(), scalar(value)?))));
         Self {
             name: check.name(),
             status: up(is_up(check)),
-            data: Data {
-                details: check.details.as_deref(),
-                problem: check.problem().map(|problem| (problem, check.cause)),
-            },
+            data,
         }
     }
 }
 
-struct Data<'a> {
-    details: Option<&'a Map<String, Value>>,
-    problem: Option<(Cow<'a, str>, Cause)>,
-}
-
-impl Data<'_> {
-    fn is_empty(&self) -> bool {
-        self.problem.is_none()
-            && self
-                .details
-                .is_none_or(|map| map.values().all(Value::is_null))
-    }
-}
-
-impl Serialize for Data<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let details = self.details.into_iter().flatten();
-        let scalars = details.filter_map(|(key, value)| Some((key.as_str(), scalar(value)?)));
-        let known = |key: &str| self.details.is_some_and(|map| map.contains_key(key));
-        let ours = self.problem.iter().flat_map(|(problem, cause)| {
-            let message = Value::from(problem.as_ref());
-            [("message", message), ("cause", Value::from(cause.as_str()))]
-        });
-        serializer.collect_map(scalars.chain(ours.filter(|(key, _)| !known(key))))
-    }
+fn problem(message: &str, cause: Cause) -> Map<String, Value> {
+    let fields = [("message", message), ("cause", cause.as_str())];
+    Map::from_iter(fields.map(|(key, value)| (key.to_owned(), value.into())))
 }
 
 /// A value that this format can hold.
@@ -97,10 +74,7 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
     let maintenance = subject.maintenance_message().map(|message| Procedure {
         name: "maintenance",
         status: up(false),
-        data: Data {
-            details: None,
-            problem: Some((message.into(), Cause::Reported)),
-        },
+        data: problem(message, Cause::Reported),
     });
     json(&Payload {
         status: up(subject.passing),

@@ -87,16 +87,11 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
     })
 }
 
+/// A probe: `{"ready":true,"status":…}`, with `live` or `started` for the other probes.
 #[derive(Serialize)]
-struct ReadyJson<'a> {
-    ready: bool,
-    status: NodeStatus,
-    message: &'a str,
-}
-
-#[derive(Serialize)]
-struct LiveJson<'a> {
-    live: bool,
+struct ProbeJson<'a> {
+    #[serde(flatten)]
+    verdict: VerdictJson,
     status: NodeStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     uptime: Option<String>,
@@ -105,33 +100,27 @@ struct LiveJson<'a> {
 }
 
 #[derive(Serialize)]
-struct StartupJson<'a> {
-    started: bool,
-    status: NodeStatus,
-    message: &'a str,
+#[serde(rename_all = "lowercase")]
+enum VerdictJson {
+    Ready(bool),
+    Live(bool),
+    Started(bool),
 }
 
 fn render_probe(probe: Probe, subject: &Subject<'_>) -> Vec<u8> {
     let (passing, status) = (subject.passing, subject.status);
-    let message = subject.message.unwrap_or(status.as_str());
-    match probe {
-        Probe::Live => json(&LiveJson {
-            live: passing,
-            status,
-            uptime: subject.message.map(|_| Uptime(subject.uptime).to_string()),
-            message: (!passing).then_some(message),
-        }),
-        Probe::Startup => json(&StartupJson {
-            started: passing,
-            status,
-            message,
-        }),
-        Probe::Ready | Probe::Health => json(&ReadyJson {
-            ready: passing,
-            status,
-            message,
-        }),
-    }
+    let is_live = probe == Probe::Live;
+    let shows_uptime = is_live && subject.message.is_some();
+    json(&ProbeJson {
+        verdict: match probe {
+            Probe::Live => VerdictJson::Live(passing),
+            Probe::Startup => VerdictJson::Started(passing),
+            Probe::Ready | Probe::Health => VerdictJson::Ready(passing),
+        },
+        status,
+        uptime: shows_uptime.then(|| Uptime(subject.uptime).to_string()),
+        message: (!is_live || !passing).then(|| subject.message.unwrap_or(status.as_str())),
+    })
 }
 
 /// The order of the fields is that on the wire.
@@ -144,7 +133,7 @@ struct CheckJson<'a> {
     message: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<Cow<'a, str>>,
-    details: DetailsJson<'a>,
+    details: Cow<'a, Map<String, Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     details_dropped: Option<u32>,
     impact: Impact,
@@ -161,14 +150,6 @@ struct CheckJson<'a> {
     timestamp: Option<Timestamp>,
 }
 
-/// An object, which is empty for a check without details.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum DetailsJson<'a> {
-    Some(&'a Map<String, Value>),
-    None {},
-}
-
 #[derive(Serialize)]
 struct SpecJson<'a> {
     enabled: bool,
@@ -183,46 +164,32 @@ struct SpecJson<'a> {
 
 impl<'a> CheckJson<'a> {
     fn new(check: &'a CheckState) -> Self {
-        let CheckState {
-            ref spec,
-            status,
-            confirmation,
-            cause,
-            ref message,
-            ref details,
-            details_dropped,
-            latency,
-            at,
-            since,
-            consecutive_failures,
-            score,
-            ..
-        } = *check;
         Self {
             name: None,
-            status,
+            status: check.status,
             healthy: check.healthy(),
             // While a threshold holds the status, the latest message alone would contradict it.
-            message: match confirmation {
+            message: match check.confirmation {
                 Some(_) => check.reason(),
-                None => Cow::Borrowed(message),
+                None => Cow::Borrowed(&check.message),
             },
             reason: check.problem(),
-            details: match details.as_deref() {
-                Some(details) => DetailsJson::Some(details),
-                None => DetailsJson::None {},
-            },
-            details_dropped: Some(details_dropped).filter(|dropped| *dropped > 0),
-            impact: spec.impact,
-            cause,
+            details: check
+                .details
+                .as_deref()
+                .map(Cow::Borrowed)
+                .unwrap_or_default(),
+            details_dropped: Some(check.details_dropped).filter(|dropped| *dropped > 0),
+            impact: check.spec.impact,
+            cause: check.cause,
             raw_status: raw_status(check),
-            confirmation,
-            since: Timestamp(since),
-            score,
-            consecutive_failures,
+            confirmation: check.confirmation,
+            since: Timestamp(check.since),
+            score: check.score,
+            consecutive_failures: check.consecutive_failures,
             spec: None,
-            latency: latency.map_or(0, nanos),
-            timestamp: at.map(Timestamp),
+            latency: check.latency.map_or(0, nanos),
+            timestamp: check.at.map(Timestamp),
         }
     }
 
@@ -414,7 +381,7 @@ mod tests {
             healthy: true,
             message: "".into(),
             reason: Some("".into()),
-            details: DetailsJson::None {},
+            details: Cow::default(),
             details_dropped: Some(1),
             impact: Impact::Critical,
             cause: Cause::Reported,

@@ -148,37 +148,23 @@ fn registry(checks: &[Arc<CheckState>]) -> String {
 
 impl<'a> PageCheckJson<'a> {
     fn new(check: &'a CheckState, history: Option<History>) -> Self {
-        let CheckState {
-            ref spec,
-            enabled,
-            status,
-            cause,
-            ref message,
-            ref details,
-            latency,
-            at,
-            since,
-            consecutive_failures,
-            score,
-            ..
-        } = *check;
-        let message = check.problem().unwrap_or(Cow::Borrowed(message));
+        let message = check.problem().unwrap_or(Cow::Borrowed(&check.message));
         Self {
             name: check.name(),
-            status,
-            cause,
-            enabled,
-            impact: spec.impact,
+            status: check.status,
+            cause: check.cause,
+            enabled: check.enabled,
+            impact: check.spec.impact,
             message,
-            description: &spec.description,
-            tags: &spec.tags,
+            description: &check.spec.description,
+            tags: &check.spec.tags,
             schedule: schedule(check),
-            since: unix_millis(since),
-            at: at.map(unix_millis),
-            latency_ms: latency.map(millis),
-            score,
-            failures: consecutive_failures,
-            details: details.as_deref(),
+            since: unix_millis(check.since),
+            at: check.at.map(unix_millis),
+            latency_ms: check.latency.map(millis),
+            score: check.score,
+            failures: check.consecutive_failures,
+            details: check.details.as_deref(),
             runs: history.map_or_else(Runs::default, |history| Runs::of(&history)),
         }
     }

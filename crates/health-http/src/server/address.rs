@@ -1,5 +1,6 @@
 //! The address of a server.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -92,26 +93,17 @@ pub(crate) fn resolve(name: &str) -> Result<Vec<SocketAddr>, BindError> {
             (Ipv6Addr::LOCALHOST, port).into(),
         ]);
     }
-    let distinct = |addresses: std::vec::IntoIter<SocketAddr>| {
-        let mut found = Vec::new();
-        for address in addresses {
-            if !found.contains(&address) {
-                found.push(address);
-            }
-        }
-        found
+    let unresolved = |source| BindError::Unresolved {
+        address: name.to_owned(),
+        source,
     };
-    match name.to_socket_addrs().map(distinct) {
-        Ok(addresses) if !addresses.is_empty() => Ok(addresses),
-        Ok(_) => Err(BindError::Unresolved {
-            address: name.to_owned(),
-            source: std::io::ErrorKind::NotFound.into(),
-        }),
-        Err(source) => Err(BindError::Unresolved {
-            address: name.to_owned(),
-            source,
-        }),
+    let mut addresses: Vec<_> = name.to_socket_addrs().map_err(unresolved)?.collect();
+    let mut seen = HashSet::new();
+    addresses.retain(|address| seen.insert(*address));
+    if addresses.is_empty() {
+        return Err(unresolved(std::io::ErrorKind::NotFound.into()));
     }
+    Ok(addresses)
 }
 
 #[cfg(test)]
