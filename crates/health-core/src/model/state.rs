@@ -61,7 +61,7 @@ pub struct CheckState {
     /// When it was last healthy or degraded.
     pub last_success: Option<SystemTime>,
     /// Whether it counts: a disabled check does not, nor does a new check during its grace period.
-    pub(crate) counted: bool,
+    pub counted: bool,
     /// The share of healthy results in its history, in 0..=1. A degraded result counts half. It is 0 before the
     /// first result.
     pub score: f64,

@@ -263,8 +263,9 @@ struct KeyMetricsJson {
 /// `/health/summary`: the node in a few figures.
 pub(crate) fn summary(report: &Report) -> Vec<u8> {
     let enabled = || report.checks.iter().filter(|check| check.enabled);
+    let counted = || enabled().filter(|check| check.counted);
     let count = |statuses: &[CheckStatus]| {
-        let matching = enabled().filter(|check| statuses.contains(&check.status));
+        let matching = counted().filter(|check| statuses.contains(&check.status));
         matching.count()
     };
     let (healthy, degraded) = (
@@ -272,7 +273,7 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
         count(&[CheckStatus::Degraded]),
     );
     let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
-    let unhealthy = enabled().count() - healthy - degraded - unknown;
+    let unhealthy = counted().count() - healthy - degraded - unknown;
     let slowest = enabled().filter_map(|check| check.latency).max();
     json(&SummaryJson {
         status: report.status,

@@ -163,7 +163,7 @@ async fn the_list_of_checks_and_one_of_them() {
             ("description", json!("the main database")),
             ("kind", json!("active")),
             ("interval", json!(15_000_000_000_u64)),
-            ("timeout", json!(10_000_000_000_u64)),
+            ("timeout", json!(5_000_000_000_u64)),
             ("schedule", json!("interval")),
             ("tags", json!(["storage"])),
             ("status", json!("healthy")),
