@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, io, process};
 
-use health_core::model::{Lifecycle, Phase};
+use health_core::model::Phase;
 use health_core::{Health, Probe};
 
 use crate::report::ShutdownReport;
@@ -95,7 +95,7 @@ impl ServiceState {
         let Some(report) = report else {
             let verdict = health.verdict(Probe::Health);
             return Self {
-                ready: health.lifecycle() == Lifecycle::Running,
+                ready: health.verdict(Probe::Startup).passing,
                 stopping: None,
                 status: health.redact(&format!("{}: {}", verdict.status, verdict.message)),
             };
