@@ -59,7 +59,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     for text in &flags.file_check {
         health.register(file_check(text)?)?;
     }
-    health.start()?;
     let shutdown = Shutdown::builder(&health)
         .drain_delay(flags.drain_delay)
         .install()?;

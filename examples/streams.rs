@@ -32,7 +32,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
     let health = Health::new();
-    health.start()?;
     let shutdown = Shutdown::new(&health)?;
 
     // axum does not wait for upgraded connections, so a step does.

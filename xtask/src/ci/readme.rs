@@ -14,8 +14,8 @@ const README: &str = "README.md";
 const ADDRESS: &str = "127.0.0.1:8080";
 /// The name that the README gives to the checkout of this repository.
 const CHECKOUT: &str = "health";
-/// The line before which the fragments are inserted.
-const START: &str = "health.start()?;";
+/// The statement before which the fragments are inserted.
+const ANCHOR: &str = "let shutdown =";
 
 /// A program of the README, and the lines for its `Cargo.toml`.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ fn programs(text: &str) -> Vec<Program<'_>> {
             }),
             "rust" => {
                 if let Some(program) = found.last_mut() {
-                    program.code = program.code.replace(START, &format!("{code}\n{START}"));
+                    program.code = program.code.replace(ANCHOR, &format!("{code}\n{ANCHOR}"));
                 }
             }
             _ => {}
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn a_program_has_the_dependencies_above_it_and_the_fragments_below_it() {
-        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {health.start()?;}\n```\n\
+        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {let shutdown = 1;}\n```\n\
                     ```sh\nfn main()\n```\n```rust\nlet part = 1;\n```\n```rust\nfn main() {1}\n```\n";
         let program = |code: &str| Program {
             dependencies: "[dependencies]",
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(
             programs(text),
             [
-                program("fn main() {let part = 1;\nhealth.start()?;}"),
+                program("fn main() {let part = 1;\nlet shutdown = 1;}"),
                 program("fn main() {1}")
             ]
         );
