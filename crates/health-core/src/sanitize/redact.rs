@@ -38,7 +38,15 @@ const SECRET_WORDS: [&str; 5] = ["auth", "sig", "jwt", "session", "pin"];
 /// Endings of environment variables that make them secret.
 const VARIABLE_ENDINGS: [&str; 4] = ["_KEY", "_AUTH", "_PIN", "_JWT"];
 /// The schemes of authorization headers, after which the credential follows.
-const SCHEMES: [&str; 6] = ["basic", "bearer", "digest", "negotiate", "token", "apikey"];
+const SCHEMES: [&str; 7] = [
+    "basic",
+    "bearer",
+    "digest",
+    "negotiate",
+    "ntlm",
+    "token",
+    "apikey",
+];
 /// How many bytes of a password with spaces are searched for its end.
 const MAX_PASSWORD: usize = 128;
 
@@ -109,7 +117,10 @@ impl Redaction {
         if !self.is_secret(key) {
             return None;
         }
-        let value = rest_of(after, 1).trim_start();
+        let value = after
+            .strip_prefix("=>")
+            .unwrap_or(rest_of(after, 1))
+            .trim_start();
         // The `Debug` output of an option.
         let value = value.strip_prefix("Some(").unwrap_or(value);
         let start = text.len() - value.len();
@@ -119,10 +130,10 @@ impl Redaction {
         let is_assignment = after.starts_with('=');
         let is_json = before.trim_end().ends_with('"')
             && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
-        let scheme = truncate(value, 16).split_once(' ');
-        let has_scheme = scheme.is_some_and(|(word, _)| SCHEMES.contains(&&*word.to_lowercase()));
+        let is_authorization = fold(key).ends_with("authorization");
         let is_header = key.ends_with("Authorization")
-            || has_scheme && (is_assignment || fold(key).ends_with("authorization"));
+            || has_scheme(value) && (is_assignment || is_authorization)
+            || is_authorization && has_token(value);
         let length = if is_header {
             until(value, |c| matches!(c, '\n' | '\r')).len()
         } else if is_assignment || is_json {
@@ -133,6 +144,20 @@ impl Redaction {
         };
         Some(start..start + length)
     }
+}
+
+/// Whether `value` begins with the scheme of an authorization header.
+fn has_scheme(value: &str) -> bool {
+    let scheme = truncate(value, 16).split_once(' ');
+    scheme.is_some_and(|(word, _)| SCHEMES.contains(&word.to_lowercase().as_str()))
+}
+
+/// Whether one of the first two words of `value` is too long for prose, or mixes letters and digits.
+fn has_token(value: &str) -> bool {
+    let is_mixed =
+        |word: &str| word.contains(char::is_numeric) && word.contains(char::is_alphabetic);
+    let mut words = truncate(value, 64).split_whitespace().take(2);
+    words.any(|word| word.len() >= 20 || is_mixed(word))
 }
 
 fn is_key_char(c: char) -> bool {
@@ -308,6 +333,10 @@ mod tests {
         let redaction = Redaction::default();
         for (text, expected) in [
             ("all well", "all well"),
+            ("authorization: eyJhbGciOiJIUzI1NiJ9", "authorization: ***"),
+            ("AUTHORIZATION: Custom hunter2", "AUTHORIZATION: ***"),
+            ("secret => hunter2", "secret => ***"),
+            ("\"password\" => \"hunter2\"", "\"password\" => \"***\""),
             (
                 "authorization: basic aHVudGVy\nnext",
                 "authorization: ***\nnext",
