@@ -272,9 +272,12 @@ impl Inner {
         };
         match path {
             ActuatorPath::Node => Some(Route::Report),
-            // A group that replaces the probe must not hide a maintenance.
+            // A group that replaces the probe must not hide a maintenance or a start.
             ActuatorPath::Component("readiness")
-                if health.verdict(Probe::Ready).status == NodeStatus::Maintenance =>
+                if matches!(
+                    health.verdict(Probe::Ready).status,
+                    NodeStatus::Maintenance | NodeStatus::Starting
+                ) =>
             {
                 Some(Route::Probe(Probe::Ready))
             }
