@@ -246,11 +246,11 @@ impl Listener {
             let report = shutdown
                 .upgrade()
                 .and_then(|it| Some(it.begun.get()?.report()));
-            if let Some(what) = report.map(|it| it.waits_for()) {
-                output::print(&format!(
-                    "shutting down: waiting for {what}; a second Ctrl-C exits at once"
-                ));
-            }
+            // Without a handle the steps have run, and `main` drops its runtime.
+            let what = report.map_or("the program to exit".to_owned(), |it| it.waits_for());
+            output::print(&format!(
+                "shutting down: waiting for {what}; a second Ctrl-C exits at once"
+            ));
         };
         let _ = Builder::new()
             .name("shutdown-notice".to_owned())
