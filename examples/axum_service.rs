@@ -3,7 +3,6 @@
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::error::Error;
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use axum::{
     routing::{get, post},
 };
 use clap::Parser;
-use health_core::{CheckExt, Health, Registration, check_fn_with_state};
+use health_core::{BoxError, CheckExt, Health, Registration, check_fn_with_state};
 use health_http::{HealthService, axum::RouterExt};
 use health_shutdown::{Phase, Shutdown, ShutdownReport, Step, Worker};
 use tokio::fs::File;
@@ -95,7 +94,7 @@ async fn write_orders(
     mut worker: Worker,
     mut queue: Receiver<String>,
     mut journal: File,
-) -> io::Result<()> {
+) -> Result<(), BoxError> {
     // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
     while let Some(Some(order)) = worker.idle(queue.recv()).await {
         journal.write_all(order.as_bytes()).await?;
@@ -104,7 +103,7 @@ async fn write_orders(
     while let Ok(order) = queue.try_recv() {
         journal.write_all(order.as_bytes()).await?;
     }
-    journal.flush().await
+    Ok(journal.flush().await?)
 }
 
 fn file_exists(name: &str, path: PathBuf) -> Registration {

@@ -51,8 +51,8 @@ pub trait RouterExt {
     /// prefix, a token, or to show the details.
     ///
     /// Call it last. Like [`Router::layer`], it applies to what the router has so far: those routes are drained, and
-    /// those layers, such as authentication or a concurrency limit, do not apply to the endpoints. `with_state` and
-    /// `fallback` may come before or after it.
+    /// those layers, such as authentication or a concurrency limit, do not apply to the endpoints. That includes the
+    /// `fallback`. `with_state` may come before or after it.
     ///
     /// If the application has a `GET` route at the path of an endpoint, it keeps that route, and the first request to
     /// it logs a warning.

@@ -57,7 +57,8 @@ pub trait CheckExt: Into<Registration> {
         edit(self, |spec| spec.impact = impact)
     }
 
-    /// The check counts for these probes, instead of health and readiness.
+    /// The check counts for these probes, instead of health and readiness. Without [`Probe::Ready`], a critical check
+    /// holds readiness only until its first result.
     fn probes(self, probes: Probes) -> Registration {
         edit(self, |spec| spec.set_probes(probes))
     }
