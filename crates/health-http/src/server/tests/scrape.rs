@@ -91,7 +91,12 @@ fn evictions_are_counted() {
     assert_eq!(idle.get("/live").status, 200);
     let mut first = node.connect();
     assert_values(&scrape(&mut first), &[("connections_evicted_total", 1.0)]);
-    let series = scrape(&mut node.connect());
+    let (mut last, mut series, mut scrapes) = (node.connect(), Series::new(), 0.0);
+    until("the end of the evicted connection's task", || {
+        series = scrape(&mut last);
+        scrapes += 1.0;
+        series["connections"] < 3.0
+    });
     assert_values(
         &series,
         &[
@@ -99,7 +104,7 @@ fn evictions_are_counted() {
             ("connections", 2.0),
             ("connections_accepted_total", 4.0),
             ("requests_total{code=\"200\",route=\"live\"}", 1.0),
-            ("requests_total{code=\"200\",route=\"metrics\"}", 1.0),
+            ("requests_total{code=\"200\",route=\"metrics\"}", scrapes),
             ("accept_failures_total", 0.0),
         ],
     );
