@@ -20,6 +20,7 @@
 //! let cluster = Cluster::join(&health, MemoryStore::new()).await?;
 //! cluster.while_leader(|epoch| async move {
 //!     println!("this node leads, in epoch {epoch}");
+//!     Ok(())
 //! });
 //! cluster.watch_leadership().wait_for(Option::is_some).await?;
 //! assert!(cluster.is_leader());

@@ -125,7 +125,7 @@ const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
 /// # Examples
 ///
 /// ```
-/// use health_core::CheckExt;
+/// # use health_core::CheckExt;
 /// # #[cfg(feature = "sqlx")]
 /// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 /// # use health_cluster::Cluster;

@@ -45,7 +45,16 @@ pub(crate) fn spawn(
             Some(Ok(Err(error))) => fail(format!("failed: {error}")),
             Some(Err(panic)) => fail(format!("panicked: {panic}")),
             // An abandoned task has no result, so it has not passed.
-            None => {}
+            None => {
+                if let Some(shutdown) = handle.upgrade() {
+                    shutdown.log.write(move || {
+                        tracing::warn!(
+                            task = name,
+                            "the startup task is abandoned; workers that wait for it never run"
+                        );
+                    });
+                }
+            }
         }
         reporter.freeze();
     });

@@ -71,3 +71,15 @@ async fn a_group_named_readiness_does_not_hide_it() {
     let reply = get(&service, "/actuator/health/readiness").await;
     assert_eq!(reply.json()["status"], "OUT_OF_SERVICE");
 }
+
+#[tokio::test]
+async fn a_group_named_readiness_does_not_hide_a_late_start() {
+    let (health, service) = node();
+    let db = health.reporter(ReporterSpec::new("db")).unwrap();
+    db.set_healthy();
+    health.group(Group::listed("readiness", ["db"])).unwrap();
+    health.start().unwrap();
+    let _migration = health.reporter(ReporterSpec::new("migration").startup());
+    let reply = get(&service, "/actuator/health/readiness").await;
+    assert_eq!(reply.status, 503);
+}
