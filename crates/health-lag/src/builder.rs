@@ -62,7 +62,7 @@ impl LagMonitorBuilder {
     /// # Examples
     ///
     /// ```
-    /// use health_core::Health;
+    /// use health_core::{CheckExt, Health};
     /// use health_lag::LagMonitor;
     ///
     /// // The node is not ready while the check is unhealthy.
