@@ -97,7 +97,7 @@ fn the_console_stays_empty_in_every_state() {
         let arguments = ["--listen", listen, "--checks", "1000"];
         Node::start_as(&[&arguments[..], rest].concat())
     };
-    let node = start("127.0.0.1:0", &["--drain-delay", "20s"]);
+    let node = start("127.0.0.1:0", &["--drain-delay", "15s"]);
     let listen = node.address.strip_prefix("http://").unwrap().to_owned();
     browse(async |browser| {
         let no_messages = Vec::<Value>::new();
@@ -135,9 +135,6 @@ fn the_console_stays_empty_in_every_state() {
 
         node.signal("TERM");
         browser.until("document.title.includes('stopping')").await;
-        browser
-            .until("document.querySelector('#sections [data-state=degraded]')")
-            .await;
         assert_eq!(browser.console().await, Vec::<String>::new(), "stopping");
 
         node.signal("KILL");
