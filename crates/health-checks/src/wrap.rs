@@ -33,7 +33,7 @@ use crate::invalid::InvalidCheck;
 /// A check that panics or times out has proven nothing: it stays unhealthy in any wrapper.
 ///
 /// To repeat a check before its failure counts, use
-/// [`CheckExt::thresholds`](health_core::CheckExt::thresholds).
+/// [`CheckExt::thresholds`].
 ///
 /// # Examples
 ///
