@@ -268,10 +268,8 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
         let matching = counted().filter(|check| statuses.contains(&check.status));
         matching.count()
     };
-    let (healthy, degraded) = (
-        count(&[CheckStatus::Healthy]),
-        count(&[CheckStatus::Degraded]),
-    );
+    let healthy = count(&[CheckStatus::Healthy]);
+    let degraded = count(&[CheckStatus::Degraded]);
     let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
     let unhealthy = counted().count() - healthy - degraded - unknown;
     let slowest = enabled().filter_map(|check| check.latency).max();
