@@ -98,6 +98,8 @@ pub mod system;
 pub mod testing;
 #[cfg(feature = "time")]
 pub mod time;
+#[cfg(feature = "tls")]
+pub mod tls;
 pub mod wrap;
 
 pub use gauge::{gauge, gauge_async};

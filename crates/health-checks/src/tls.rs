@@ -1,0 +1,277 @@
+//! Which servers a client trusts, and which certificate it presents.
+
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+
+use tokio_rustls::rustls;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{self, CryptoProvider, ring};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+
+use crate::invalid::InvalidCheck;
+
+/// The provider is named, because rustls has no default in a program that is built with two.
+#[allow(
+    deprecated,
+    reason = "the alternative, aws-lc-rs, takes much longer to build"
+)]
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| ring::default_provider().into());
+
+static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
+    LazyLock::new(|| Roots::new(rustls_native_certs::load_native_certs().certs));
+
+/// The TLS settings of a client.
+///
+/// By default, the server's certificate must match the host name and be issued under one of the
+/// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are read
+/// once per process.
+///
+/// # Examples
+///
+/// ```no_run
+/// use health_checks::tls::Tls;
+///
+/// let tls = Tls::with_roots_pem(std::fs::read("/tls/ca.crt")?)?
+///     .client_certificate_pem(std::fs::read("/tls/tls.crt")?, std::fs::read("/tls/tls.key")?)?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Default)]
+pub struct Tls {
+    trust: Trust,
+    any_host_name: bool,
+    identity: Option<Arc<SingleCertAndKey>>,
+}
+
+#[derive(Clone, Default)]
+enum Trust {
+    #[default]
+    System,
+    Roots(Arc<Roots>),
+    Any,
+    Config(Arc<ClientConfig>),
+}
+
+impl Tls {
+    /// Trusts only the certificates in `pem`: roots, or the certificate of the server itself.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `pem` has no certificate, or a malformed one.
+    pub fn with_roots_pem(pem: impl AsRef<[u8]>) -> Result<Self, InvalidCheck> {
+        let roots = Roots::new(certificates(pem.as_ref(), "the root certificates")?);
+        if roots.store.len() < roots.certificates.len() {
+            return Err(invalid("a root certificate is malformed"));
+        }
+        Ok(Self::trusting(Trust::Roots(roots)))
+    }
+
+    /// Uses a configuration of rustls as it is.
+    pub fn with_config(config: Arc<ClientConfig>) -> Self {
+        Self::trusting(Trust::Config(config))
+    }
+
+    /// Encrypts the connection, but trusts any certificate. An attacker on the network can pose as the
+    /// server.
+    pub fn not_verified() -> Self {
+        Self::trusting(Trust::Any)
+    }
+
+    fn trusting(trust: Trust) -> Self {
+        Self {
+            trust,
+            ..Self::default()
+        }
+    }
+
+    /// Accepts a trusted certificate for any host name, as `verify-ca` does in PostgreSQL and MySQL.
+    #[doc(hidden)]
+    pub fn any_host_name(mut self) -> Self {
+        self.any_host_name = true;
+        self
+    }
+
+    /// Presents this certificate chain to a server that requests one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the certificate or the key is malformed, or if they do not belong together.
+    pub fn client_certificate_pem(
+        mut self,
+        certificate: impl AsRef<[u8]>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Self, InvalidCheck> {
+        let chain = certificates(certificate.as_ref(), "the client certificate")?;
+        let key = PrivateKeyDer::from_pem_slice(key.as_ref())
+            .map_err(|_| invalid("the client key is not an unencrypted private key in PEM"))?;
+        let identity = CertifiedKey::from_der(chain, key, &PROVIDER)
+            .map_err(|error| invalid(format!("cannot use the client certificate: {error}")))?;
+        self.identity = Some(Arc::new(identity.into()));
+        Ok(self)
+    }
+
+    /// Returns these settings as a configuration of rustls.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the system's root certificates are needed, and there are none.
+    pub fn client_config(&self) -> Result<ClientConfig, InvalidCheck> {
+        let mut config = match &self.trust {
+            Trust::System if SYSTEM_ROOTS.store.is_empty() => {
+                return Err(invalid("this system has no root certificates"));
+            }
+            Trust::System => self.verifying(Some(&SYSTEM_ROOTS))?,
+            Trust::Roots(roots) => self.verifying(Some(roots))?,
+            Trust::Any => self.verifying(None)?,
+            Trust::Config(config) => ClientConfig::clone(config),
+        };
+        if let Some(identity) = &self.identity {
+            config.client_auth_cert_resolver = identity.clone();
+        }
+        Ok(config)
+    }
+
+    fn verifying(&self, roots: Option<&Arc<Roots>>) -> Result<ClientConfig, InvalidCheck> {
+        let verifier = Verifier {
+            roots: roots.cloned(),
+            any_host_name: self.any_host_name,
+        };
+        Ok(ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| invalid(error.to_string()))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth())
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").finish_non_exhaustive()
+    }
+}
+
+fn invalid(problem: impl Into<String>) -> InvalidCheck {
+    InvalidCheck::new("tls", problem)
+}
+
+fn certificates(pem: &[u8], what: &str) -> Result<Vec<CertificateDer<'static>>, InvalidCheck> {
+    match CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>() {
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        _ => Err(invalid(format!(
+            "cannot read {what}: expected PEM with `BEGIN CERTIFICATE`"
+        ))),
+    }
+}
+
+#[derive(Debug)]
+struct Roots {
+    store: RootCertStore,
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+impl Roots {
+    fn new(certificates: Vec<CertificateDer<'static>>) -> Arc<Self> {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(certificates.iter().cloned());
+        Arc::new(Self {
+            store,
+            certificates,
+        })
+    }
+}
+
+/// Verifies as rustls does, but can skip the roots or the host name.
+#[derive(Debug)]
+struct Verifier {
+    roots: Option<Arc<Roots>>,
+    any_host_name: bool,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let Some(roots) = &self.roots else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        match verify_server_cert_signed_by_trust_anchor(
+            &certificate,
+            &roots.store,
+            intermediates,
+            now,
+            PROVIDER.signature_verification_algorithms.all,
+        ) {
+            // The user trusts this very certificate, and webpki has verified its dates.
+            Err(error) if is_untrusted(&error) && roots.certificates.contains(end_entity) => {}
+            verified => verified?,
+        }
+        if !self.any_host_name {
+            verify_server_name(&certificate, server_name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if self.cannot_read_key(cert) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        let algorithms = &PROVIDER.signature_verification_algorithms;
+        crypto::verify_tls12_signature(message, cert, dss, algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if self.cannot_read_key(cert) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        let algorithms = &PROVIDER.signature_verification_algorithms;
+        crypto::verify_tls13_signature(message, cert, dss, algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let algorithms = &PROVIDER.signature_verification_algorithms;
+        algorithms.supported_schemes()
+    }
+}
+
+impl Verifier {
+    /// Whether the certificate is accepted unverified although webpki cannot parse it, as with X.509 v1.
+    /// Otherwise the server must prove that it has the key, on which channel binding relies.
+    fn cannot_read_key(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.roots.is_none() && ParsedCertificate::try_from(certificate).is_err()
+    }
+}
+
+fn is_untrusted(error: &Error) -> bool {
+    match error {
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => true,
+        Error::InvalidCertificate(CertificateError::Other(other)) => matches!(
+            other.0.downcast_ref(),
+            Some(webpki::Error::CaUsedAsEndEntity)
+        ),
+        _ => false,
+    }
+}
