@@ -7,8 +7,7 @@ use health_checks::server::{ErrorKind, ServerError, Stage};
 use tonic::{Code, Status};
 
 /// What a call waits for.
-pub(crate) const ANSWER: Stage =
-    Stage::Answer("check whether it is suspended, or has lost its quorum");
+pub(crate) const ANSWER: Stage = Stage::Answer;
 pub(crate) const NO_LEADER: &str = "has no leader; check its members and the network between them";
 pub(crate) const NO_SPACE: &str = "has used its space quota (NOSPACE) and refuses writes; compact and defragment it, disarm the alarm, and set --auto-compaction-retention";
 

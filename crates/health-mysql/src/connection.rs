@@ -180,9 +180,9 @@ fn classify_code(code: u16) -> ErrorKind {
         1045 | 1698 | 1130 | 1820 | 1862 | 3118 | 4151 => ErrorKind::Credentials,
         1044 | 1049 => ErrorKind::NoDatabase,
         1146 => NO_TABLE,
-        1040 => ErrorKind::TooManyConnections("max_connections"),
-        1203 => ErrorKind::TooManyConnections("max_user_connections"),
-        1226 => ErrorKind::TooManyConnections("the limits of this user"),
+        1040 => ErrorKind::TooManyConnections,
+        1203 => ErrorKind::TooManyConnections,
+        1226 => ErrorKind::TooManyConnections,
         1053 | 1077..=1079 => ErrorKind::NotReady,
         // Network errors as the server sees them, killed, idle for too long.
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,

@@ -20,8 +20,7 @@ pub(crate) enum ClientError {
 }
 
 /// What a run waits for.
-pub(crate) const ANSWER: Stage =
-    Stage::Answer("check whether it hangs, and whether the user may use its inboxes");
+pub(crate) const ANSWER: Stage = Stage::Answer;
 
 pub(crate) fn server_error(failure: ClientError) -> ServerError {
     ServerError::with_error(classify(&failure), failure)

@@ -7,9 +7,7 @@ use health_checks::server::{ErrorKind, ServerError, Stage, within};
 use serde_json::Value;
 
 /// Until a cluster notices that its leader is lost, no server responds.
-const RESPONSE: Stage = Stage::Answer(
-    "check whether JetStream has a leader, and whether the user may publish to $JS.API.INFO",
-);
+const RESPONSE: Stage = Stage::Answer;
 const DISABLED: ErrorKind =
     ErrorKind::Specific("has no JetStream; enable it for the server and for this account");
 const NO_LEADER: ErrorKind =

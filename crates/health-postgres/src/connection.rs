@@ -168,7 +168,7 @@ fn classify_sqlstate(code: &str) -> ErrorKind {
     match code {
         "28000" | "28P01" => ErrorKind::Credentials,
         "3D000" => ErrorKind::NoDatabase,
-        "53300" => ErrorKind::TooManyConnections("max_connections"),
+        "53300" => ErrorKind::TooManyConnections,
         "57P03" => ErrorKind::NotReady,
         "57P01" | "57P02" | "57P04" | "57P05" => ErrorKind::Ended,
         "57014" => ErrorKind::Cancelled,
@@ -195,7 +195,7 @@ mod tests {
             ("28P01", ErrorKind::Credentials),
             ("28000", ErrorKind::Credentials),
             ("3D000", ErrorKind::NoDatabase),
-            ("53300", ErrorKind::TooManyConnections("max_connections")),
+            ("53300", ErrorKind::TooManyConnections),
             ("57P03", ErrorKind::NotReady),
             ("57P01", ErrorKind::Ended),
             ("57014", ErrorKind::Cancelled),

@@ -322,7 +322,7 @@ fn store_error(error: ServerError, grant: &'static str) -> StoreError {
         (ErrorKind::Permission(_), _) => ErrorKind::Permission(grant),
         (kind, _) if kind.is_permanent() => kind.clone(),
         // A refusal makes the member back off. Each attempt would cost the exhausted server a process.
-        (kind @ ErrorKind::TooManyConnections(_), _) => kind.clone(),
+        (kind @ ErrorKind::TooManyConnections, _) => kind.clone(),
         (_, Some("3F000")) => ErrorKind::Specific(
             "has no schema for the table health_cluster; correct the search_path, or grant USAGE on the schema",
         ),

@@ -285,7 +285,7 @@ fn classify_reply(code: &str, detail: Option<&str>) -> ErrorKind {
             ErrorKind::Specific("is in protected mode; set a password, or bind its addresses")
         }
         "ERR" if detail.is_some_and(|detail| detail.contains("max number of clients")) => {
-            ErrorKind::TooManyConnections("maxclients")
+            ErrorKind::TooManyConnections
         }
         _ => ErrorKind::Other,
     }

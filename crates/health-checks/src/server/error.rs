@@ -1,6 +1,6 @@
-//! Errors of servers: a public message with the remedy, and the private error for the log.
+//! Errors of servers: a public message that says what was observed, and the private error for the log.
 
-use std::borrow::Cow;
+use std::fmt::Display;
 use std::future::Future;
 use std::io;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::timeout_at;
 
 use crate::clock;
 
-/// What went wrong. There is one kind for each remedy.
+/// What went wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -23,8 +23,8 @@ pub enum ErrorKind {
     Credentials,
     /// The database does not exist.
     NoDatabase,
-    /// The server has reached a limit of connections; the text names its setting.
-    TooManyConnections(&'static str),
+    /// The server has reached a limit of connections.
+    TooManyConnections,
     /// The server is starting, shutting down or recovering.
     NotReady,
     /// The server closed the connection.
@@ -33,7 +33,7 @@ pub enum ErrorKind {
     Cancelled,
     /// The server stopped waiting for a lock.
     Locked,
-    /// The user lacks a privilege; the text says what grants it.
+    /// The user lacks a privilege; the text names it if it is known, and is empty otherwise.
     Permission(&'static str),
     /// The TLS handshake failed.
     Tls,
@@ -47,7 +47,7 @@ pub enum ErrorKind {
     TimedOut(Stage),
     /// Another error of the server, with its code.
     Code(String),
-    /// An error that only this server has; the text says what is wrong, and the remedy.
+    /// An error that only this server has; the text says what was observed.
     Specific(&'static str),
     /// Anything else.
     Other,
@@ -77,65 +77,37 @@ impl ErrorKind {
         )
     }
 
-    /// The message about the server `name`: its state and the remedy.
-    fn advice(&self, name: &str) -> String {
-        let advice: Cow<'static, str> = match self {
-            Self::PoolClosed => {
-                return format!(
-                    "{name}: the pool is closed; open a new one, or unregister this check too"
-                );
-            }
-            Self::Pool => return format!("{name}: the pool gives no connection; see the log"),
+    /// What was observed of the server `name`.
+    fn describe(&self, name: &str) -> String {
+        let observed = match self {
+            Self::PoolClosed => return format!("{name}: the pool is closed"),
+            Self::Pool => return format!("{name}: the pool gives no connection"),
             Self::TimedOut(Stage::Pool) => {
-                return format!(
-                    "{name}: no free connection in the pool; find what holds the connections, enlarge the pool, or check whether {name} hangs"
-                );
+                return format!("{name}: no free connection in the pool");
             }
-            Self::Tls => {
-                return format!(
-                    "{name}: no TLS connection; check the certificates and the TLS mode"
-                );
+            Self::Tls => return format!("{name}: no TLS connection"),
+            Self::Code(code) => return format!("{name} answers with {code}"),
+            Self::Permission("") => "denies this user the permission",
+            Self::Permission(grant) => {
+                return format!("{name} denies this user the permission; {grant}");
             }
-            Self::Refused => "accepts no connection; start it, or correct its address".into(),
-            Self::Unreachable => "cannot be reached; check its address and the network".into(),
-            Self::Credentials => {
-                "refuses the login; correct the credentials, and check whether this host is allowed"
-                    .into()
-            }
-            Self::NoDatabase => {
-                "has no such database for this user; create it, grant access, or correct its name"
-                    .into()
-            }
-            Self::TooManyConnections(setting) => {
-                format!("has no connection left; close unused connections, or raise {setting}")
-                    .into()
-            }
-            Self::NotReady => {
-                "is starting, shutting down or recovering; wait, or see its log".into()
-            }
-            Self::Ended => {
-                "closed the connection; check whether it is running, and see its log".into()
-            }
-            Self::Cancelled => "cancelled the query; check its time limit for queries".into(),
-            Self::Locked => {
-                "timed out waiting for a lock; end the transaction that holds it".into()
-            }
-            Self::Permission(remedy) => format!("denies this user the permission; {remedy}").into(),
-            Self::UnexpectedAnswer => "gives an unexpected answer; correct its address".into(),
-            Self::TimedOut(Stage::Connect) => {
-                "accepted no connection in time; check the network, and whether it hangs".into()
-            }
-            Self::TimedOut(Stage::Query) => {
-                "did not answer the query in time; check whether it hangs or is overloaded".into()
-            }
-            Self::TimedOut(Stage::Answer(remedy)) => {
-                format!("did not answer in time; {remedy}").into()
-            }
-            Self::Code(code) => format!("answers with {code}; see the log").into(),
-            Self::Specific(advice) => (*advice).into(),
-            Self::Other => "cannot be checked; see the log".into(),
+            Self::Refused => "accepts no connection",
+            Self::Unreachable => "cannot be reached",
+            Self::Credentials => "refuses the login",
+            Self::NoDatabase => "has no such database for this user",
+            Self::TooManyConnections => "has no connection left",
+            Self::NotReady => "is starting, shutting down or recovering",
+            Self::Ended => "closed the connection",
+            Self::Cancelled => "cancelled the query",
+            Self::Locked => "timed out waiting for a lock",
+            Self::UnexpectedAnswer => "gives an unexpected answer",
+            Self::TimedOut(Stage::Connect) => "accepted no connection in time",
+            Self::TimedOut(Stage::Query) => "did not answer the query in time",
+            Self::TimedOut(Stage::Answer) => "did not answer in time",
+            Self::Specific(observed) => observed,
+            Self::Other => "cannot be checked",
         };
-        format!("{name} {advice}")
+        format!("{name} {observed}")
     }
 }
 
@@ -143,6 +115,8 @@ impl ErrorKind {
 #[derive(Debug)]
 pub struct ServerError {
     kind: ErrorKind,
+    /// The code and the words of the server, or of the layer that failed.
+    quote: Option<String>,
     /// The underlying error, which only the log shows.
     error: Option<BoxError>,
     /// The latency of the answer before the error.
@@ -151,7 +125,7 @@ pub struct ServerError {
 
 impl From<io::Error> for ServerError {
     fn from(error: io::Error) -> Self {
-        Self::with_error(ErrorKind::from_io(&error), error)
+        Self::new(ErrorKind::from_io(&error)).quoting(error)
     }
 }
 
@@ -160,6 +134,7 @@ impl ServerError {
     pub fn new(kind: ErrorKind) -> Self {
         Self {
             kind,
+            quote: None,
             error: None,
             latency_ms: None,
         }
@@ -168,9 +143,22 @@ impl ServerError {
     /// Creates an error with an underlying error, which only the log shows.
     pub fn with_error(kind: ErrorKind, error: impl Into<BoxError>) -> Self {
         Self {
-            kind,
             error: Some(error.into()),
-            latency_ms: None,
+            ..Self::new(kind)
+        }
+    }
+
+    /// Adds the server's own error code and words to the public message.
+    pub fn quoting(mut self, words: impl Display) -> Self {
+        self.quote = Some(words.to_string());
+        self
+    }
+
+    fn message(&self, name: &str) -> String {
+        let observed = self.kind.describe(name);
+        match &self.quote {
+            Some(quote) => format!("{observed}: {quote}"),
+            None => observed,
         }
     }
 
@@ -186,7 +174,7 @@ impl ServerError {
 
     /// The public message about the server `name`, and the error for the log.
     pub fn into_parts(self, name: &str) -> (String, Option<BoxError>) {
-        (self.kind.advice(name), self.error)
+        (self.message(name), self.error)
     }
 
     /// Converts into a standard error that displays the public message. Its source is the underlying error.
@@ -197,10 +185,10 @@ impl ServerError {
 
     /// The outcome of the check of the server `name`.
     pub fn outcome(self, name: &str) -> Outcome {
-        let advice = self.kind.advice(name);
+        let message = self.message(name);
         let outcome = match self.kind {
-            ErrorKind::TimedOut(_) => Outcome::timeout(advice),
-            _ => Outcome::unhealthy(advice),
+            ErrorKind::TimedOut(_) => Outcome::timeout(message),
+            _ => Outcome::unhealthy(message),
         };
         let outcome = outcome.detail_if_known("latency_ms", self.latency_ms);
         match self.error {
@@ -228,8 +216,8 @@ pub enum Stage {
     Connect,
     /// The answer to a query.
     Query,
-    /// Any answer. The text is the remedy if there is none.
-    Answer(&'static str),
+    /// Any response, from a client that does not report what it waits for.
+    Answer,
 }
 
 /// Awaits `work` until `deadline`, and then drops it.
@@ -265,66 +253,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_has_a_remedy() {
-        use ErrorKind::{
-            Cancelled, Code, Credentials, Ended, NoDatabase, NotReady, Other, Permission, Pool,
-            PoolClosed, Refused, Specific, TimedOut, Tls, TooManyConnections, UnexpectedAnswer,
-            Unreachable,
-        };
-        for (kind, words) in [
-            (Refused, "postgres accepts no connection; start it"),
-            (Unreachable, "postgres cannot be reached"),
-            (Credentials, "correct the credentials"),
-            (NoDatabase, "no such database"),
-            (TooManyConnections("maxclients"), "raise maxclients"),
-            (NotReady, "starting, shutting down or recovering"),
-            (Ended, "closed the connection"),
-            (Cancelled, "cancelled the query"),
-            (Permission("grant it all"), "the permission; grant it all"),
-            (Tls, "TLS mode"),
-            (UnexpectedAnswer, "correct its address"),
-            (Pool, "postgres: the pool gives no connection"),
-            (PoolClosed, "postgres: the pool is closed"),
-            (
-                TimedOut(Stage::Pool),
-                "postgres: no free connection in the pool",
-            ),
-            (
-                TimedOut(Stage::Connect),
-                "postgres accepted no connection in time",
-            ),
-            (
-                TimedOut(Stage::Query),
-                "postgres did not answer the query in time",
-            ),
-            (
-                TimedOut(Stage::Answer("wake it")),
-                "postgres did not answer in time; wake it",
-            ),
-            (Code("SQLSTATE XX000".into()), "answers with SQLSTATE XX000"),
-            (Specific("sleeps; wake it"), "postgres sleeps; wake it"),
-            (Other, "see the log"),
-        ] {
-            let timed_out = matches!(kind, TimedOut(_));
-            let outcome = ServerError::new(kind).outcome("postgres");
-            assert_eq!(outcome.status(), Status::Unhealthy);
-            assert_eq!(outcome.cause() == Cause::Timeout, timed_out, "{outcome:?}");
-            assert!(outcome.message().contains(words), "{}", outcome.message());
-        }
+    fn a_message_says_what_was_observed_in_the_words_of_the_server() {
+        let refused = ServerError::new(ErrorKind::Credentials).quoting("28000 no encryption");
+        let outcome = refused.outcome("postgres");
+        assert_eq!(outcome.status(), Status::Unhealthy);
+        assert_eq!(
+            outcome.message(),
+            "postgres refuses the login: 28000 no encryption"
+        );
+        let late = ServerError::new(ErrorKind::TimedOut(Stage::Query)).outcome("postgres");
+        assert_eq!(late.cause(), Cause::Timeout);
+        assert_eq!(late.message(), "postgres did not answer the query in time");
     }
 
     #[test]
     fn only_the_log_shows_the_error() {
         let outcome = ServerError::with_error(ErrorKind::Other, "alice at db01").outcome("mysql");
-        assert_eq!(outcome.message(), "mysql cannot be checked; see the log");
+        assert_eq!(outcome.message(), "mysql cannot be checked");
         assert_eq!(outcome.error().unwrap().to_string(), "alice at db01");
         assert!(outcome.details().is_empty());
         let (message, error) =
             ServerError::with_error(ErrorKind::Other, "alice at db01").into_parts("mysql");
-        assert_eq!(message, "mysql cannot be checked; see the log");
+        assert_eq!(message, "mysql cannot be checked");
         assert_eq!(error.unwrap().to_string(), "alice at db01");
         let error = ServerError::with_error(ErrorKind::Other, "alice at db01").into_error("mysql");
-        assert_eq!(error.to_string(), "mysql cannot be checked; see the log");
+        assert_eq!(error.to_string(), "mysql cannot be checked");
         assert_eq!(error.source().unwrap().to_string(), "alice at db01");
     }
 

@@ -16,8 +16,7 @@ use super::error::{ErrorKind, ServerError, Stage, within};
 
 /// With a limit of one, a single dead connection would block the check until TCP gives up.
 const MAX_IN_FLIGHT: usize = 2;
-const STAGE: Stage =
-    Stage::Answer("check whether it is running, and whether the pool has a free connection");
+const STAGE: Stage = Stage::Answer;
 
 /// The rows of a statement, or the client's error, which only the log shows.
 pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
