@@ -60,7 +60,7 @@ impl StoreClient {
             return Ok(None);
         };
         let value = serde_json::from_slice(&record.value).map_err(|error| {
-            let message = format!("the record `{key}` is unreadable ({error}); delete it");
+            let message = format!("the record `{key}` is unreadable: {error}");
             StoreError::Refused(message.into())
         })?;
         Ok(Some((record.version, value)))

@@ -73,7 +73,8 @@ impl Stability {
             return Some("the leader's job keeps failing; the log has its errors".to_owned());
         }
         let window = self.window;
-        is_recent(*self.changes.get(MAX_CHANGES - 1)?).then(|| format!("the leader changed {MAX_CHANGES} times within {window:?}; check the jobs and the store"))
+        is_recent(*self.changes.get(MAX_CHANGES - 1)?)
+            .then(|| format!("the leader changed {MAX_CHANGES} times within {window:?}"))
     }
 }
 

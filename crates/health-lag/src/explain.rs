@@ -129,7 +129,7 @@ impl FollowerStatus {
         let is_blocked = self.conditions.has(Condition::Stalled)
             && !self.stopped
             && self.not_received == Some(0);
-        let blocked = "it receives the log but does not apply it; check whether replay is paused, delayed or blocked";
+        let blocked = "it receives the log but does not apply it";
         let reported = self.source_error.as_deref().or(self.remark.as_deref());
         reported.or(is_blocked.then_some(blocked))
     }

@@ -78,13 +78,11 @@ fn readings<NID: NodeId, N: Node>(
     silence: Duration,
 ) -> Result<Readings, SourceError> {
     if let Err(fatal) = &metrics.running_state {
-        let stopped = SourceError::new("the raft node has stopped; see its log, and restart it");
+        let stopped = SourceError::new("the raft node has stopped");
         return Err(stopped.with_error(fatal.to_string()));
     }
     if metrics.state == ServerState::Candidate {
-        return Err(SourceError::new(
-            "the raft node has no leader; check the other nodes and the network",
-        ));
+        return Err(SourceError::new("the raft node has no leader"));
     }
     let readings = Readings::new().complete();
     let Some(replication) = &metrics.replication else {
@@ -93,13 +91,13 @@ fn readings<NID: NodeId, N: Node>(
     let quorum = metrics.millis_since_quorum_ack.map(Duration::from_millis);
     if quorum.is_some_and(|since| since > silence) {
         return Err(SourceError::new(
-            "the raft leader has no answer from a quorum, and may have lost its leadership; check the other nodes and the network",
+            "the raft leader has no answer from a quorum, and may have lost its leadership",
         ));
     }
     let has_others = replication.keys().any(|id| *id != metrics.id);
     if has_others && unchanged > silence {
         return Err(SourceError::new(
-            "the metrics of the raft leader do not change, not even for its heartbeats; check whether it hangs",
+            "the metrics of the raft leader do not change, not even for its heartbeats",
         ));
     }
     let leader = metrics.last_log_index;
@@ -109,7 +107,7 @@ fn readings<NID: NodeId, N: Node>(
         let sample = leader.zip(matched.as_ref()).map_or_else(
             || {
                 Err(SourceError::new(
-                    "the follower has not answered this leader yet; check whether it runs",
+                    "the follower has not answered this leader yet",
                 ))
             },
             |(leader, matched)| {
@@ -141,9 +139,7 @@ impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
         let now = clock::instant();
         let mut observed = self.metrics.lock().unwrap_or_else(PoisonError::into_inner);
         let Ok(changed) = observed.metrics.has_changed() else {
-            return Err(SourceError::new(
-                "the raft node is gone; see why it was shut down",
-            ));
+            return Err(SourceError::new("the raft node is gone"));
         };
         if changed || observed.changed_at.is_none() {
             observed.changed_at = Some(now);

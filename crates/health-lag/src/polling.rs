@@ -292,7 +292,7 @@ async fn poll(
     if !running.is_empty() {
         let ended = timeout(limit, running.join_next()).await;
         ended.map_err(|_| {
-            let message = "an earlier poll still blocks its thread; see what it waits for";
+            let message = "an earlier poll still blocks its thread";
             SourceError::with_cause(message, Cause::Timeout)
         })?;
     }
@@ -307,8 +307,7 @@ async fn poll(
         Ok(_) => Err(SourceError::new("the runtime ended the poll")),
         Err(_) => {
             running.abort_all();
-            let message =
-                format!("gave no answer within {limit:?}; check whether it hangs or is overloaded");
+            let message = format!("gave no answer within {limit:?}");
             Err(SourceError::with_cause(message, Cause::Timeout))
         }
     }

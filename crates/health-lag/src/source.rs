@@ -221,7 +221,7 @@ pub struct SourceError {
 }
 
 impl SourceError {
-    /// What is wrong, and the remedy. The monitor applies the node's redaction to it.
+    /// What was observed. The monitor applies the node's redaction to it.
     pub fn new(message: impl Into<Cow<'static, str>>) -> Self {
         Self::with_cause(message, Cause::Reported)
     }

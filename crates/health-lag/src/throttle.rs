@@ -229,7 +229,7 @@ impl Gate {
             }
         }
         if snapshots.is_empty() {
-            let message = "there is no follower; check whether one is connected, and not excluded";
+            let message = "there is no follower";
             reason.get_or_insert_with(|| WaitReason::new(None, message));
         }
         if let Some((name, _)) = state.windows.iter().find(|(_, it)| !it.has_room(started)) {

@@ -35,9 +35,7 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
             return Ok(Ok(T::default()));
         };
         if self.running_calls() >= MAX_THREADS {
-            return Err(format!(
-                "{MAX_THREADS} calls of the validator hang; restart the member"
-            ));
+            return Err(format!("{MAX_THREADS} calls of the validator hang"));
         }
         let validate = Arc::clone(&self.0);
         let parse = catch_panic(move || async move {

@@ -51,10 +51,7 @@ pub(super) async fn run(
         publish_leader(shared, election.leader(now), now);
         terms.publish(term);
         if let Some(error) = renewal_error.take_if(|_| term.is_none()) {
-            tracing::warn!(
-                error,
-                "the lease could not be renewed; check the cluster's store"
-            );
+            tracing::warn!(error, "the lease could not be renewed");
         }
         if let Some(term) = term
             && audited_epoch.replace(term.epoch) != Some(term.epoch)

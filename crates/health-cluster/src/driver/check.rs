@@ -98,12 +98,14 @@ impl<'a> ClusterCheck<'a> {
         if state.member_list.has_duplicate() {
             let name = &self.shared.me.name;
             problems.push(format!(
-                "another process also uses the member name `{name}`; rename one"
+                "another process also uses the member name `{name}`"
             ));
         }
         if let Some((peer, error)) = state.member_list.unreachable(now) {
             let (name, address) = (&peer.id, peer.address.as_deref().unwrap_or("no address"));
-            problems.push(format!("cannot reach the member `{name}` ({address}): {error}; check its address and the firewall"));
+            problems.push(format!(
+                "cannot reach the member `{name}` ({address}): {error}"
+            ));
         }
         if problems.is_empty() {
             Outcome::healthy()

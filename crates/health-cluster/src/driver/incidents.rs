@@ -71,9 +71,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
         now,
     );
     if let Some(((ours, _), (peer, theirs))) = leader.zip(rivals.first_key_value()) {
-        let message = format!(
-            "follows the leader `{ours}`, but `{peer}` follows `{theirs}`; check that all members use one store"
-        );
+        let message = format!("follows the leader `{ours}`, but `{peer}` follows `{theirs}`");
         let members = rivals.into_keys().chain([shared.me.name.clone()]).collect();
         faults.push(ClusterFault {
             check: Incident::SPLIT_BRAIN,

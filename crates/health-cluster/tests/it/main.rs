@@ -204,7 +204,7 @@ async fn two_processes_with_one_name_are_noticed() {
     assert_eq!(check.status, CheckStatus::Degraded);
     assert_eq!(
         check.message,
-        "another process also uses the member name `a`; rename one"
+        "another process also uses the member name `a`"
     );
 }
 

@@ -13,7 +13,7 @@ pub enum BindError {
         address: String,
     },
     /// The host name has no address.
-    #[error("the host of {address} is unknown; check its name, or write an IP address")]
+    #[error("the host of {address} is unknown")]
     Unresolved {
         /// The address as given.
         address: String,
@@ -21,17 +21,13 @@ pub enum BindError {
         source: io::Error,
     },
     /// Another socket listens there.
-    #[error(
-        "{address} is in use; stop the process that listens there, or choose another address (port 0 finds a free port)"
-    )]
+    #[error("{address} is in use")]
     InUse {
         /// The address.
         address: String,
     },
     /// The process may not listen there.
-    #[error(
-        "no permission to listen on {address}; choose a port from 1024 up, or a writable directory"
-    )]
+    #[error("no permission to listen on {address}")]
     Denied {
         /// The address.
         address: String,
@@ -43,7 +39,7 @@ pub enum BindError {
         address: String,
     },
     /// There is a file at the path, and it is not a socket.
-    #[error("{address} exists and is not a socket; remove it, or choose another path")]
+    #[error("{address} exists and is not a socket")]
     NotASocket {
         /// The address.
         address: String,

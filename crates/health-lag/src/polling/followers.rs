@@ -163,9 +163,7 @@ impl PolledFollowers {
     /// Keeps the placeholder registered while there are too few followers.
     fn require(&mut self, min: usize, count: usize) {
         if count < min {
-            let error = SourceError::new(format!(
-                "{count} of at least {min} required followers; check whether the others run and are connected"
-            ));
+            let error = SourceError::new(format!("{count} of at least {min} required followers"));
             let placeholder = self.register(&format!("missing:{}", self.leader)).ok();
             self.placeholder = placeholder.inspect(|it| it.failed(&error));
         } else if let Some(placeholder) = self.placeholder.take() {

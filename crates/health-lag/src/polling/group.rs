@@ -33,11 +33,9 @@ impl Group {
         let error = match worst {
             Some(worst) if count >= size => return worst,
             Some(_) => SourceError::new(format!(
-                "its leader names only {count} of the {size} followers with this name; check whether they run and are connected"
+                "its leader names only {count} of the {size} followers with this name"
             )),
-            None => SourceError::new(
-                "its leader does not name it; check whether it runs and is connected",
-            ),
+            None => SourceError::new("its leader does not name it"),
         };
         FollowerReading::new(name, Err(error))
     }

@@ -123,13 +123,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
             Some((Cause::Reported, "no host in redis://***@db/1; see")),
             1,
         ),
-        (
-            Some((
-                Cause::Timeout,
-                "gave no answer within 5s; check whether it hangs or is overloaded",
-            )),
-            1,
-        ),
+        (Some((Cause::Timeout, "gave no answer within 5s")), 1),
         (Some((Cause::Panic, "panicked: no such table")), 1),
         (Some((Cause::Panic, "panicked: before the future")), 1),
         (None, 2),

@@ -68,13 +68,13 @@ fn clients_that_connect_before_serving_are_served() {
 }
 
 #[test]
-fn errors_come_at_bind_and_name_the_address_and_the_remedy() {
+fn errors_come_at_bind_and_name_the_address() {
     let taken = bind();
     let address = taken.local_addr().tcp().unwrap();
     let error = Listener::bind(&address.to_string()).unwrap_err();
     assert!(matches!(error, BindError::InUse { .. }));
     assert!(error.to_string().contains(&address.to_string()), "{error}");
-    assert!(error.to_string().contains("port 0"), "{error}");
+    assert!(error.to_string().ends_with("is in use"), "{error}");
 
     let error = Listener::bind("192.0.2.1:0").unwrap_err();
     assert!(matches!(error, BindError::NotLocal { .. }), "{error}");
