@@ -34,7 +34,7 @@
 //!
 //! | feature | checks |
 //! |---|---|
-//! | always | [numbers of the service](gauge()), [wrappers, and checks made of checks](wrap) |
+//! | always | [numbers of the service](gauge()) |
 //! | `system` (default) | [memory](system::MemoryCheck) of the process and [of the machine](system::MachineMemoryCheck), [disk](system::DiskCheck) and inodes, [load](system::CpuLoadCheck), [pressure](system::PressureCheck), [descriptors](system::DescriptorCheck), [age of a file](system::FileAgeCheck) |
 //! | `net` | [TCP](net::TcpCheck), [Unix sockets](net::UnixSocketCheck), [DNS](net::DnsCheck) |
 //! | `http` | [HTTP and HTTPS](http::HttpCheck), [certificates](http::CertificateCheck) |
@@ -100,7 +100,6 @@ pub mod testing;
 pub mod time;
 #[cfg(feature = "tls")]
 pub mod tls;
-pub mod wrap;
 
 pub use gauge::{gauge, gauge_async};
 pub use invalid::InvalidCheck;

@@ -14,7 +14,6 @@ use async_trait::async_trait;
 use tokio::time::timeout_at;
 
 use crate::clock;
-use crate::isolation::catch_panic;
 use crate::model::outcome::Outcome;
 
 /// A health check. For a closure, see [`check_fn`](crate::check_fn).
@@ -82,12 +81,6 @@ impl CheckContext {
         Self::new(clock.instant(clock.mono().after(timeout)))
     }
 
-    /// The context of a part of this run, which is abandoned at `deadline` if that comes first.
-    /// The caller has to drop the part at that time.
-    pub fn until(&self, deadline: Instant) -> Self {
-        Self::new(self.deadline.min(deadline))
-    }
-
     /// When the run is abandoned. Work that outlives the run, such as a spawned task or a blocking closure,
     /// should end by then.
     pub fn deadline(&self) -> Instant {
@@ -98,29 +91,4 @@ impl CheckContext {
     pub(crate) async fn with_deadline<F: Future>(&self, future: F) -> Option<F::Output> {
         timeout_at(self.deadline.into(), future).await.ok()
     }
-}
-
-/// Runs `check` once; a panic in it becomes an outcome with the cause `panic`.
-///
-/// For checks that are made of checks: a panic in one part does not end the others. It has no timeout. Cancel
-/// safe if `check` is.
-///
-/// # Examples
-///
-/// ```
-/// use health_core::{Check, CheckContext, Outcome, check_fn, model::Cause, integration::run_isolated};
-///
-/// async fn first_of(checks: &[std::sync::Arc<dyn Check>], cx: &CheckContext) -> Outcome {
-///     for check in checks {
-///         let outcome = run_isolated(check, cx).await;
-///         if outcome.cause() != Cause::Panic {
-///             return outcome;
-///         }
-///     }
-///     Outcome::unhealthy("all parts panicked")
-/// }
-/// ```
-pub async fn run_isolated(check: &(impl Check + ?Sized), cx: &CheckContext) -> Outcome {
-    let outcome = catch_panic(|| check.check(cx)).await;
-    outcome.unwrap_or_else(|text| Outcome::panicked(&text))
 }

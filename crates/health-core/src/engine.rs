@@ -5,6 +5,7 @@
 
 pub(crate) mod effect;
 mod entry;
+mod groups;
 mod lifecycle;
 mod messages;
 pub(crate) mod node;
@@ -193,7 +194,7 @@ impl Engine {
         self.verdicts_changed = true;
         self.report = None;
         let Some(probe) = scope.probe() else {
-            return;
+            return self.record_group(index, now);
         };
         let (to, passing) = scope.verdict.answers.fresh;
         let reason = Arc::clone(&scope.verdict.message);

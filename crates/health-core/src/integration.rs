@@ -17,7 +17,6 @@ use crate::model::readiness::KeptReady;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Status};
 
-pub use crate::check::run_isolated;
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;

@@ -30,6 +30,13 @@ impl Spec {
                 return refuse(format!("{what} is zero; give it a positive duration"));
             }
         }
+        if let Some((degraded, unhealthy)) = self.latency_limits
+            && (degraded.is_zero() || degraded > unhealthy)
+        {
+            return refuse(format!(
+                "the latency limits are {degraded:?} and {unhealthy:?}; give 0 < degraded <= unhealthy"
+            ));
+        }
         if self.thresholds.down == 0 || self.thresholds.up == 0 {
             return refuse("a threshold is 0; the minimum is 1".to_owned());
         }

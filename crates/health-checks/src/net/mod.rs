@@ -11,19 +11,18 @@
 //! The system resolves names, on a thread of each check. Proxies and their environment variables
 //! are not used. The runtime needs its I/O driver (`enable_io` or `enable_all`).
 //!
-//! To check that some of several servers can be reached, use [`quorum`](crate::wrap::quorum):
+//! To require that some of several servers can be reached, put their checks in a [`Group`](health_core::Group):
 //!
 //! ```
 //! use health_checks::net::TcpCheck;
-//! use health_checks::wrap::quorum;
-//! use health_core::CheckExt;
+//! use health_core::{Aggregation, CheckExt, Group, Health};
 //!
-//! let mut seeds = Vec::new();
+//! let health = Health::new();
 //! for seed in ["a.example.com:7000", "b.example.com:7000", "c.example.com:7000"] {
-//!     seeds.push(TcpCheck::new(seed)?.named(seed));
+//!     health.register(TcpCheck::new(seed)?.named(seed).tag("seed"))?;
 //! }
-//! let registration = quorum("seeds", 2, seeds)?;
-//! # Ok::<(), health_checks::InvalidCheck>(())
+//! health.group(Group::tagged("seeds", "seed").aggregation(Aggregation::Quorum(2)).critical())?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 pub(crate) mod connect;

@@ -21,6 +21,5 @@ mod support;
 mod system;
 mod testing;
 mod time;
-mod wrap;
 
 use health_testkit::{authority, harness, server};

@@ -112,6 +112,14 @@ pub trait CheckExt: Into<Registration> {
         edit(self, |spec| spec.timeout = timeout)
     }
 
+    /// A run that takes `degraded` or longer is degraded at best, and one that takes `unhealthy` or longer is
+    /// unhealthy. With `Duration::MAX` for `unhealthy`, only the [`timeout`](Self::timeout) fails a slow run.
+    fn latency_limits(self, degraded: Duration, unhealthy: Duration) -> Registration {
+        edit(self, |spec| {
+            spec.latency_limits = Some((degraded, unhealthy))
+        })
+    }
+
     /// `down` worse results in a row lower the status, `up` better ones raise it. The first
     /// result applies at once. The report shows the latest result in any case.
     fn thresholds(self, down: u32, up: u32) -> Registration {

@@ -32,7 +32,7 @@ impl Registration {
         &self.spec
     }
 
-    /// The check itself, to be run as a part of another one; see [`run_isolated`](crate::integration::run_isolated).
+    /// The check itself, which a unit test can run with [`CheckContext::for_test`](crate::CheckContext::for_test).
     pub fn check(&self) -> &Arc<dyn Check> {
         &self.check
     }

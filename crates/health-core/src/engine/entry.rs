@@ -254,10 +254,17 @@ impl Entry {
     /// Records a result.
     pub(super) fn record(&mut self, result: Sanitized, latency: Option<Duration>, now: Now) {
         let Sanitized {
-            outcome,
+            mut outcome,
             details_dropped,
             error,
         } = result;
+        if let Some(took) = latency
+            && let Some((status, limit)) = self.spec.judge_latency(took)
+            && status > outcome.status
+        {
+            outcome.status = status;
+            outcome.message = format!("slow: took {took:.1?}, limit {limit:?}").into();
+        }
         let status = outcome.status;
         self.expire(now.mono);
         if self.validity == Validity::Stale {

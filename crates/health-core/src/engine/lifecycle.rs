@@ -21,7 +21,7 @@ impl Engine {
         }
         for scope in &self.scopes {
             if let ScopeKind::Group { name, members } = &scope.kind {
-                self.check_members(name, members)?;
+                self.check_members(name, members, scope.check.is_some())?;
             }
         }
         self.node.started = true;

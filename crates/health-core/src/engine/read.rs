@@ -23,7 +23,12 @@ impl Engine {
     pub(crate) fn verdicts(&self) -> Verdicts {
         let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup].map(|probe| {
             let scope = self.scopes.get(probe as usize);
-            scope.map_or_else(ScopeVerdict::default, |scope| scope.verdict.clone())
+            let mut verdict = scope.map_or_else(ScopeVerdict::default, |it| it.verdict.clone());
+            if matches!(probe, Probe::Health | Probe::Ready) {
+                let expires = &mut verdict.expiries.critical;
+                *expires = self.critical_groups_expire().min(*expires);
+            }
+            verdict
         });
         let groups = self.scopes.iter().filter_map(|scope| match &scope.kind {
             ScopeKind::Probe(_) => None,

@@ -1,4 +1,4 @@
-//! Registers, replaces, unregisters, enables and disables checks; adds groups.
+//! Registers, replaces, unregisters, enables and disables checks.
 
 use std::sync::Arc;
 
@@ -6,13 +6,11 @@ use tokio::sync::Notify;
 
 use crate::error::Error;
 use crate::model::event::EventKind;
-use crate::model::group::{Group, Members};
 use crate::model::moment::{Moment, Now};
 use crate::model::readiness::KeptReady;
 use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::{CheckStatus, Impact, Lifecycle, Probe, Status};
-use crate::validate::validate_name;
 
 use super::Engine;
 use super::effect::Effect;
@@ -215,51 +213,5 @@ impl Engine {
             entry.state = Arc::new(state);
             entry.memberships = memberships;
         });
-    }
-
-    pub(crate) fn group(&mut self, group: Group, now: Now) -> Result<(), Error> {
-        validate_name(&group.name)?;
-        if self.group_index(&group.name).is_some() {
-            return Err(Error::Taken(group.name));
-        }
-        if self.node.started {
-            self.check_members(&group.name, &group.members)?;
-        }
-        let index = self.scopes.len();
-        let members = group.members.clone();
-        let mut scope = Scope::for_group(group, &self.node);
-        for entry in self.entries.values_mut() {
-            if members.contains(&entry.spec) {
-                let impact = entry.spec.impact;
-                entry.memberships.push((index, impact));
-                scope.add(entry, impact);
-            }
-        }
-        self.scopes.push(scope);
-        self.evaluate(index, now);
-        Ok(())
-    }
-
-    pub(super) fn group_index(&self, name: &str) -> Option<usize> {
-        self.scopes.iter().position(
-            |scope| matches!(&scope.kind, ScopeKind::Group { name: group, .. } if group.as_ref() == name),
-        )
-    }
-
-    /// Every check that a group lists must be registered.
-    pub(super) fn check_members(&self, group: &str, members: &Members) -> Result<(), Error> {
-        let Members::Listed(names) = members else {
-            return Ok(());
-        };
-        let unknown = names
-            .iter()
-            .find(|name| !self.names.contains_key(name.as_str()));
-        match unknown {
-            None => Ok(()),
-            Some(check) => Err(Error::UnknownMember {
-                group: group.to_owned(),
-                check: check.clone(),
-            }),
-        }
     }
 }

@@ -36,6 +36,8 @@ pub(super) struct Scope {
     /// The checks that are not healthy, by severity, the worst first.
     failing: [Names; 5],
     pub(super) verdict: ScopeVerdict,
+    /// The entry that shows the status of a critical group.
+    pub(super) check: Option<Key>,
     /// The last report on the group.
     pub(super) report: Option<Arc<Report>>,
 }
@@ -56,6 +58,7 @@ impl Scope {
                 aggregation,
                 ..ScopeVerdict::default()
             },
+            check: None,
             report: None,
         };
         scope.update(node);
@@ -71,7 +74,11 @@ impl Scope {
             name: group.name.into(),
             members: group.members,
         };
-        Self::new(kind, group.aggregation, node)
+        let aggregation = match group.aggregation {
+            Aggregation::WorstOf if group.is_critical => Aggregation::All,
+            aggregation => aggregation,
+        };
+        Self::new(kind, aggregation, node)
     }
 
     /// The probe; `None` for a group.
@@ -231,12 +238,9 @@ impl Scope {
     /// The sentence that explains what a probe or group answers.
     fn message(&self, node: &Node) -> Arc<str> {
         let (_, passing) = self.verdict.answers.fresh;
-        let failing = self.failing.iter().flatten().map(AsRef::as_ref);
-        let count = self.failing.iter().map(Names::len).sum();
-        let checks = || messages::checks(&self.tallies, failing, count);
         match (node.lifecycle_for(self.probe()), self.probe()) {
             (Lifecycle::Starting, Some(Probe::Live)) if passing => "alive, starting".into(),
-            (Lifecycle::Starting, Some(Probe::Live)) => checks(),
+            (Lifecycle::Starting, Some(Probe::Live)) => self.describe_checks(),
             (Lifecycle::Starting, _) => messages::starting(node.started, node.awaited()),
             (Lifecycle::Stopping | Lifecycle::Stopped, Some(Probe::Live)) if !passing => {
                 stale_message(NodeStatus::Stopping).into()
@@ -245,14 +249,39 @@ impl Scope {
             (Lifecycle::Stopped, _) => "stopped".into(),
             (_, Some(Probe::Startup)) => "started".into(),
             (_, Some(Probe::Live)) if self.tallies.total() == 0 => "alive".into(),
-            _ if self.is_empty_group() => messages::EMPTY_GROUP.into(),
-            _ => match self.verdict.aggregation {
-                Aggregation::Quorum(needed) if (1..needed).contains(&self.tallies.total()) => {
-                    messages::too_few(&self.tallies, needed)
-                }
-                _ => checks(),
-            },
+            _ => self.describe_checks(),
         }
+    }
+
+    fn describe_checks(&self) -> Arc<str> {
+        match self.verdict.aggregation {
+            _ if self.is_empty_group() => messages::EMPTY_GROUP.into(),
+            Aggregation::Quorum(needed) if (1..needed).contains(&self.tallies.total()) => {
+                messages::too_few(&self.tallies, needed)
+            }
+            _ => {
+                let failing = self.failing.iter().flatten().map(AsRef::as_ref);
+                let count = self.failing.iter().map(Names::len).sum();
+                messages::checks(&self.tallies, failing, count)
+            }
+        }
+    }
+
+    /// The result of a critical group; `None` while it waits for results of its members.
+    ///
+    /// Until the group has passed, a member without a result can neither fail it nor be left out.
+    pub(super) fn result(&self, has_passed: bool) -> Option<(Status, Arc<str>)> {
+        let in_grace = self.countable - self.tallies.total() as usize;
+        let is_waiting = if has_passed {
+            in_grace > 0 && in_grace == self.countable
+        } else {
+            let pending = (0..in_grace).fold(self.tallies, |tallies, _| {
+                tallies.with(Impact::NonCritical, None)
+            });
+            pending.counted(None) > 0
+                && self.verdict.aggregation.status(&pending) == Status::Unhealthy
+        };
+        (!is_waiting).then(|| (self.status_without(&[]), self.describe_checks()))
     }
 }
 

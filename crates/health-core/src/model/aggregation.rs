@@ -15,6 +15,8 @@ pub enum Aggregation {
     /// The worst of what each check contributes (see [`Impact::node_status`](crate::Impact::node_status)).
     #[default]
     WorstOf,
+    /// The worst status of the checks that count, whether they are critical or not.
+    All,
     /// Healthy if any check that counts is healthy, else degraded if any is, else unhealthy.
     Any,
     /// Healthy with at least this many healthy checks, degraded with at least this many healthy or degraded
@@ -47,6 +49,7 @@ impl Aggregation {
         let serving = healthy + tallies.counted(Some(Status::Degraded));
         match self {
             Self::WorstOf => worst_of(tallies),
+            Self::All => at_least(tallies.total(), healthy, serving),
             Self::Any => at_least(1, healthy, serving),
             Self::Quorum(needed) => at_least((*needed).max(1), healthy, serving),
             Self::Score { healthy, degraded } => by_score(tallies.score(), *healthy, *degraded),
@@ -112,6 +115,10 @@ mod tests {
             (&worst, vec![(C, None)], U),
             (&worst, vec![(I, None), (I, Some(U)), (C, Some(H))], H),
             (&worst, vec![(C, Some(D)), (C, Some(U))], U),
+            (&Aggregation::All, vec![(N, Some(H)), (I, Some(U))], H),
+            (&Aggregation::All, vec![(N, Some(H)), (N, Some(D))], D),
+            (&Aggregation::All, vec![(N, Some(H)), (N, Some(U))], U),
+            (&Aggregation::All, vec![(N, Some(H)), (N, None)], U),
             (&Aggregation::Any, vec![], H),
             (&Aggregation::Any, vec![(C, Some(U)), (N, Some(H))], H),
             (&Aggregation::Any, vec![(C, Some(U)), (N, Some(D))], D),

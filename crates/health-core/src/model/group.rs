@@ -5,17 +5,22 @@ use std::collections::BTreeSet;
 use crate::model::aggregation::Aggregation;
 use crate::model::spec::Spec;
 
-/// A named subset of the checks, by tag or by list.
+/// A named subset of the checks, by tag or by list, with one status.
 ///
-/// A group is unhealthy while no check counts in it: none matches, for example because of a
-/// misspelt tag, or all that match are disabled or informational.
+/// Each check keeps its own interval, timeout and thresholds. A group is unhealthy while no check counts in it: none
+/// matches, for example because of a misspelt tag, or all that match are disabled or informational.
 ///
 /// # Examples
 ///
+/// The node needs one of two resolvers. While only one works, the node is degraded.
+///
 /// ```
-/// use health_core::{Aggregation, Group, Health};
+/// use health_core::{Aggregation, CheckExt, Group, Health, check_fn};
+///
 /// let health = Health::new();
-/// health.group(Group::tagged("storage", "db").aggregation(Aggregation::Quorum(2)))?;
+/// health.register(check_fn("east", |_| async { true }).tag("dns"))?;
+/// health.register(check_fn("west", |_| async { false }).tag("dns"))?;
+/// health.group(Group::tagged("resolvers", "dns").aggregation(Aggregation::Any).critical())?;
 /// # Ok::<(), health_core::Error>(())
 /// ```
 #[derive(Clone, Debug)]
@@ -24,6 +29,7 @@ pub struct Group {
     pub(crate) name: String,
     pub(crate) members: Members,
     pub(crate) aggregation: Aggregation,
+    pub(crate) is_critical: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -48,6 +54,7 @@ impl Group {
             name: name.into(),
             members: Members::Tag(tag.into()),
             aggregation: Aggregation::WorstOf,
+            is_critical: false,
         }
     }
 
@@ -60,12 +67,23 @@ impl Group {
             name: name.into(),
             members: Members::Listed(checks.into_iter().map(Into::into).collect()),
             aggregation: Aggregation::WorstOf,
+            is_critical: false,
         }
     }
 
     /// How its checks become its status; worst-of by default.
     pub fn aggregation(mut self, aggregation: Aggregation) -> Self {
         self.aggregation = aggregation;
+        self
+    }
+
+    /// The node is not ready until the group has passed once, and while it is unhealthy.
+    ///
+    /// The group's status appears as a critical check with the group's name, so it is logged, exported and can start
+    /// a shutdown like any other. It cannot be a member of another critical group. [`Aggregation::All`] takes the place
+    /// of [`Aggregation::WorstOf`], by which a non-critical member could never fail the group.
+    pub fn critical(mut self) -> Self {
+        self.is_critical = true;
         self
     }
 }

@@ -55,12 +55,12 @@ impl Outcome {
         Self::new(Status::Healthy, "")
     }
 
-    /// Degraded: it works, but not as it should. `message` names the remedy.
+    /// Degraded: it works, but not as it should. `message` says what was observed.
     pub fn degraded(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Degraded, message)
     }
 
-    /// Unhealthy: it does not work. `message` names the remedy.
+    /// Unhealthy: it does not work. `message` says what was observed.
     pub fn unhealthy(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Unhealthy, message)
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::model::hysteresis::Thresholds;
-use crate::model::status::{Impact, Kind, Probe, Probes};
+use crate::model::status::{Impact, Kind, Probe, Probes, Status};
 
 /// Everything about a check but the check itself. The defaults are those of
 /// [`Registration::new`](crate::Registration::new).
@@ -31,6 +31,8 @@ pub struct Spec {
     pub confirm_interval: Option<Duration>,
     /// How long a run may take; 5 s by default.
     pub timeout: Duration,
+    /// How long a run may take before it is degraded, and before it is unhealthy; no limits by default.
+    pub latency_limits: Option<(Duration, Duration)>,
     /// Results in a row that change the status; 1 and 1 by default.
     pub thresholds: Thresholds,
     /// Wait this long before the first run; 0 by default.
@@ -102,6 +104,7 @@ impl Spec {
             min_interval: Duration::ZERO,
             confirm_interval: None,
             timeout: Duration::from_secs(5),
+            latency_limits: None,
             thresholds: Thresholds::default(),
             initial_delay: Duration::ZERO,
             jitter: Duration::ZERO,
@@ -136,6 +139,13 @@ impl Spec {
             .confirm_interval
             .or_else(|| (!self.probes.contains(Probe::Live)).then_some(default))?;
         (interval < self.interval).then_some(interval)
+    }
+
+    /// The status of a run that took `latency`, and the limit that it has reached; `None` if it was fast enough.
+    pub(crate) fn judge_latency(&self, latency: Duration) -> Option<(Status, Duration)> {
+        let (degraded, unhealthy) = self.latency_limits?;
+        let limits = [(Status::Unhealthy, unhealthy), (Status::Degraded, degraded)];
+        limits.into_iter().find(|(_, limit)| latency >= *limit)
     }
 
     /// Its impact on `probe`; `None` if it does not count for it.

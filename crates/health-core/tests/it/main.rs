@@ -15,6 +15,7 @@ mod blocking;
 mod closures;
 #[cfg(feature = "deserialize")]
 mod config;
+mod critical_group;
 mod disclosure;
 mod events;
 mod extension;

@@ -135,3 +135,42 @@ async fn messages_details_and_histories_are_limited() {
     );
     assert!(json!(*nested).to_string().len() < 100);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_run_is_judged_by_the_latency_limits() {
+    for (seconds, reported, status, message) in [
+        (0, Status::Healthy, CheckStatus::Healthy, "own"),
+        (
+            1,
+            Status::Healthy,
+            CheckStatus::Degraded,
+            "slow: took 1.0s, limit 1s",
+        ),
+        (1, Status::Unhealthy, CheckStatus::Unhealthy, "own"),
+        (
+            4,
+            Status::Degraded,
+            CheckStatus::Unhealthy,
+            "slow: took 4.0s, limit 3s",
+        ),
+    ] {
+        let health = Health::new();
+        let slow = move || {
+            check_fn("slow", move |_| async move {
+                sleep(secs(seconds)).await;
+                Outcome::new(reported, "own")
+            })
+        };
+        assert!(
+            health
+                .register(slow().latency_limits(secs(3), secs(1)))
+                .is_err()
+        );
+        health
+            .register(slow().latency_limits(secs(1), secs(3)))
+            .unwrap();
+        health.start().unwrap();
+        let state = health.run_now("slow").await.unwrap();
+        assert_eq!((state.status, &*state.message), (status, message));
+    }
+}

@@ -136,6 +136,27 @@ fn stale_results_count_in_each_aggregation() {
 }
 
 #[test]
+fn a_critical_group_expires_with_its_members() {
+    let runtime = paused_runtime();
+    let health = runtime.block_on(async {
+        let health = Health::new();
+        health.register(check_fn("east", |_| async {})).unwrap();
+        health
+            .group(Group::listed("dns", ["east"]).critical())
+            .unwrap();
+        health.start().unwrap();
+        sleep(secs(5)).await;
+        assert!(health.verdict(Probe::Ready).passing);
+        health
+    });
+    drop(runtime);
+    later(100, || {
+        assert!(!health.verdict(Probe::Ready).passing);
+        assert_eq!(health.report().status, NodeStatus::Unhealthy);
+    });
+}
+
+#[test]
 fn a_missing_first_result_counts_without_a_scheduler() {
     let health = orphaned(|_| {});
     assert!(health.verdict(Probe::Ready).passing);

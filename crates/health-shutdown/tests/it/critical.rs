@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{
-    CheckExt, Health, Registration, ReporterSpec, check_fn,
+    CheckExt, Group, Health, Registration, ReporterSpec, check_fn,
     extension::{CriticalFailure, Extension, Guard, Veto},
     integration::keep_ready,
     model::KeptReady,
@@ -65,6 +65,19 @@ async fn a_critical_failure_that_lasts_begins_a_shutdown() {
     );
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 70, "{report}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_critical_group_that_keeps_failing_begins_a_shutdown() {
+    let (health, shutdown) = failing(CheckExt::non_critical, policy());
+    health
+        .group(Group::listed("storage", ["db"]).critical())
+        .unwrap();
+    health.start().unwrap();
+    let Some(Reason::Critical(reason)) = begins_within(&shutdown, secs(8)).await else {
+        panic!("no shutdown began")
+    };
+    assert!(reason.contains("`storage`"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]
