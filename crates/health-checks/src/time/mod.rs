@@ -150,7 +150,7 @@ impl NtpDriftCheck {
         let names: Vec<&str> = outvoted.iter().map(|(server, _)| *server).collect();
         if agreeing.len() * 2 <= answers.len() {
             return Outcome::unhealthy(format!(
-                "{} NTP servers contradict each other; add servers, so that most agree",
+                "{} NTP servers contradict each other",
                 answers.len()
             ));
         }
@@ -164,7 +164,7 @@ impl NtpDriftCheck {
         let wrong = if names.is_empty() {
             String::new()
         } else {
-            format!("; wrong clocks: {}", names.join(", "))
+            format!("; outvoted: {}", names.join(", "))
         };
         let message = format!("the clock is {drift} {side} NTP, limit {limit}{wrong}");
         let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
@@ -303,7 +303,7 @@ mod tests {
             (
                 &[1.0, HOUR, 2.0],
                 Healthy,
-                "the clock is 2 ms behind NTP, limit 100 ms; wrong clocks: ntp2",
+                "the clock is 2 ms behind NTP, limit 100 ms; outvoted: ntp2",
             ),
             (
                 &[1.0, 3.0, f64::NAN],
@@ -313,7 +313,7 @@ mod tests {
             (
                 &[0.0, HOUR],
                 Unhealthy,
-                "2 NTP servers contradict each other; add servers, so that most agree",
+                "2 NTP servers contradict each other",
             ),
             (
                 &[1.0, f64::NAN],

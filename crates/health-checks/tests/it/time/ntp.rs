@@ -81,7 +81,7 @@ async fn the_median_of_the_drifts_counts() {
 async fn a_single_wrong_clock_is_named() {
     let servers = start(&[Reply::Ahead(0), Reply::Ahead(7_200_000), Reply::Ahead(0)]);
     let state = result(drift(&servers)).await;
-    let named = format!("; wrong clocks: {}", servers[1].address);
+    let named = format!("; outvoted: {}", servers[1].address);
     assert!(state.message.ends_with(&named), "{state:?}");
     assert!((number(&state, "outvoted") - 1.0).abs() < 0.1);
 }
