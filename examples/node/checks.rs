@@ -35,8 +35,7 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
 fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
     Ok(vec![
         // Uses the memory limit of the container, if there is one.
-        MemoryCheck::default().into(),
-        // In many containers the root is read-only.
+        MemoryCheck::new().into(),
         DiskCheck::new(std::env::temp_dir())?.into(),
         DescriptorCheck::new().into(),
     ])
@@ -54,10 +53,11 @@ fn outcome(path: &Path, found: io::Result<std::fs::Metadata>) -> Outcome {
     match found {
         Ok(_) => Outcome::healthy(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Outcome::unhealthy(format!("{shown} is missing; create it"))
+            Outcome::unhealthy(format!("{shown} is missing"))
         }
-        Err(error) => Outcome::unhealthy(format!("{shown} cannot be read; check the permissions"))
-            .with_error(error),
+        Err(error) => {
+            Outcome::unhealthy(format!("{shown} cannot be read: {error}")).with_error(error)
+        }
     }
 }
 

@@ -88,11 +88,6 @@ pub(crate) const PEERS: &[&Need] = &[
     &server("iproute2", &["ip", "-Version"]),
     &server("faketime", &["faketime", "--version"]),
     &server("openssl", &["openssl", "version"]),
-    &Need {
-        package: "monitoring-plugins-basic",
-        probe: &["test", "-x", "/usr/lib/nagios/plugins/check_load"],
-        purpose: "the tests of the command check",
-    },
     &browser("chromium", &["chromium", "--version"]),
     &browser("chromium-driver", &["chromedriver", "--version"]),
 ];

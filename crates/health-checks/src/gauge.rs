@@ -3,7 +3,7 @@
 //! ```
 //! use std::time::{Duration, Instant};
 //! use health_checks::gauge;
-//! use health_core::{CheckExt, Error, Health};
+//! use health_core::{BoxError, CheckExt, Health};
 //! # struct Node;
 //! # impl Node {
 //! #     fn peers(&self) -> usize { 5 }
@@ -13,25 +13,25 @@
 //! #     fn queue(&self) -> Vec<u8> { Vec::new() }
 //! # }
 //!
-//! fn register(health: &Health, node: &'static Node) -> Result<(), Error> {
+//! fn register(health: &Health, node: &'static Node) -> Result<(), BoxError> {
 //!     let seconds = Duration::from_secs;
 //!
-//!     // Connections.
-//!     health.register(gauge("peers", || node.peers()).at_least(1).degraded_below(3))?;
+//!     // Connections: degraded below 3, unhealthy below 1.
+//!     health.register(gauge("peers", || node.peers()).lower_limits(3, 1)?)?;
 //!
 //!     // A leader is known: without one the value is `None`, which is unhealthy.
 //!     let heartbeat_age = || node.leader_seen().map(|seen| seen.elapsed());
-//!     health.register(gauge("leader-heartbeat-age", heartbeat_age).at_most(seconds(15)))?;
+//!     health.register(gauge("leader-heartbeat-age", heartbeat_age).limits(seconds(5), seconds(15))?)?;
 //!
 //!     // Replication lag. An error is unhealthy, too.
 //!     let lag = || Ok(node.replication_lag()?);
-//!     health.register(gauge("replication-lag", lag).at_most(seconds(60)).critical())?;
+//!     health.register(gauge("replication-lag", lag).limits(seconds(10), seconds(60))?.critical())?;
 //!
 //!     // Convergence: operations that are not applied yet.
-//!     health.register(gauge("pending-operations", || node.pending_operations()).at_most(10_000))?;
+//!     health.register(gauge("pending-operations", || node.pending_operations()).limits(1000, 10_000)?)?;
 //!
-//!     // A task queue.
-//!     health.register(gauge("queued-tasks", || node.queue().len()).at_most(1000))?;
+//!     // A task queue: degraded from 800 tasks, unhealthy from 1000.
+//!     health.register(gauge("queued-tasks", || node.queue().len()).limits(800, 1000)?)?;
 //!     Ok(())
 //! }
 //! ```
@@ -44,7 +44,8 @@ use std::time::Duration;
 use health_core::{BoxError, Outcome, Registration, Status, blocking_fn, check_fn};
 
 use crate::duration::HumanDuration;
-use crate::limits::HumanNumber;
+use crate::invalid::InvalidCheck;
+use crate::limits::{HumanNumber, StatusLimits};
 
 /// A check for the number that `read` returns: an integer, a float or a [`Duration`], an `Option`
 /// of these, or a `Result`, in which `?` works with any error.
@@ -67,8 +68,9 @@ use crate::limits::HumanNumber;
 ///
 /// let check = {
 ///     let node = node.clone();
-///     gauge("peers", move || node.peers()).at_least(3) // "2 peers; at least 3 are required"
+///     gauge("peers", move || node.peers()).lower_limits(3, 1)? // "2 peers; at least 3 are expected"
 /// };
+/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 pub fn gauge<R: Reading>(
     name: impl Into<String>,
@@ -94,7 +96,8 @@ pub fn gauge<R: Reading>(
 ///     let orders = orders.clone();
 ///     async move { orders.lock().await.len() }
 /// })
-/// .at_most(10_000);
+/// .limits(1000, 10_000)?;
+/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 pub fn gauge_async<R, F>(
     name: impl Into<String>,
@@ -133,29 +136,31 @@ impl<N: Number> Gauge<N> {
         let rules = Rules {
             subject: name.replace(['-', '_'], " "),
             unit: None,
-            limits: Vec::new(),
+            upper: None,
+            lower: None,
         };
         Self { name, read, rules }
     }
 
-    /// Unhealthy below `limit`.
-    pub fn at_least(self, limit: N) -> Self {
-        self.limit(Status::Unhealthy, Bound::AtLeast, limit)
+    /// Makes the check degraded from the first value up, and unhealthy from the second.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: N, unhealthy: N) -> Result<Self, InvalidCheck> {
+        self.rules.upper = Some(self.validate(StatusLimits::rising(degraded, unhealthy))?);
+        Ok(self)
     }
 
-    /// Unhealthy above `limit`.
-    pub fn at_most(self, limit: N) -> Self {
-        self.limit(Status::Unhealthy, Bound::AtMost, limit)
-    }
-
-    /// Degraded below `limit`.
-    pub fn degraded_below(self, limit: N) -> Self {
-        self.limit(Status::Degraded, Bound::AtLeast, limit)
-    }
-
-    /// Degraded above `limit`.
-    pub fn degraded_above(self, limit: N) -> Self {
-        self.limit(Status::Degraded, Bound::AtMost, limit)
+    /// Makes the check degraded below the first value, and unhealthy below the second. A gauge may have both these
+    /// and [`limits`](Self::limits).
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `degraded` ≥ `unhealthy`.
+    pub fn lower_limits(mut self, degraded: N, unhealthy: N) -> Result<Self, InvalidCheck> {
+        self.rules.lower = Some(self.validate(StatusLimits::falling(degraded, unhealthy))?);
+        Ok(self)
     }
 
     /// The unit of the number in messages, such as `MB`.
@@ -164,13 +169,12 @@ impl<N: Number> Gauge<N> {
         self
     }
 
-    fn limit(mut self, status: Status, bound: Bound, value: N) -> Self {
-        self.rules.limits.push(Limit {
-            status,
-            bound,
-            value,
-        });
-        self
+    fn validate(&self, limits: StatusLimits<N>) -> Result<StatusLimits<N>, InvalidCheck> {
+        if limits.is_ordered() {
+            return Ok(limits);
+        }
+        let problem = format!("{} {}", self.name, limits.refusal(N::text));
+        Err(InvalidCheck::new("gauge", problem))
     }
 }
 
@@ -195,30 +199,8 @@ struct Rules<N> {
     /// The name of the check as words.
     subject: String,
     unit: Option<String>,
-    limits: Vec<Limit<N>>,
-}
-
-/// The check has `status` unless the limit allows the number.
-struct Limit<N> {
-    status: Status,
-    bound: Bound,
-    value: N,
-}
-
-#[derive(Clone, Copy)]
-enum Bound {
-    AtLeast,
-    AtMost,
-}
-
-impl<N: Number> Limit<N> {
-    /// Always false if the limit is NaN.
-    fn allows(&self, number: N) -> bool {
-        match self.bound {
-            Bound::AtLeast => number >= self.value,
-            Bound::AtMost => number <= self.value,
-        }
-    }
+    upper: Option<StatusLimits<N>>,
+    lower: Option<StatusLimits<N>>,
 }
 
 impl<N: Number> Rules<N> {
@@ -243,25 +225,23 @@ impl<N: Number> Rules<N> {
         } else {
             format!("{} is {value}", self.subject)
         };
-        let missed = self.limits.iter().filter(|limit| !limit.allows(number));
-        let Some(limit) = missed.max_by_key(|limit| limit.status) else {
-            return Outcome::healthy().with_message(state);
+        let below = if counts { "fewer than" } else { "less than" };
+        let worst = [(self.upper, below), (self.lower, "at least")]
+            .into_iter()
+            .filter_map(|(limits, bound)| Some((limits?.judge(number), bound)))
+            .max_by_key(|((status, _), _)| *status);
+        let (status, limit, bound) = match worst {
+            None | Some(((Status::Healthy, _), _)) => {
+                return Outcome::healthy().with_message(state);
+            }
+            Some(((status, limit), bound)) => (status, self.with_unit(limit), bound),
         };
-        let bound = match limit.bound {
-            Bound::AtLeast => "at least",
-            Bound::AtMost => "at most",
+        let verb = if counts && limit != "1" { "are" } else { "is" };
+        let demand = match status {
+            Status::Degraded => "expected",
+            _ => "required",
         };
-        let demand = match (limit.status, limit.bound) {
-            (Status::Degraded, _) => "expected",
-            (_, Bound::AtLeast) => "required",
-            (_, Bound::AtMost) => "allowed",
-        };
-        let value = self.with_unit(limit.value);
-        let verb = if counts && value != "1" { "are" } else { "is" };
-        Outcome::new(
-            limit.status,
-            format!("{state}; {bound} {value} {verb} {demand}"),
-        )
+        Outcome::new(status, format!("{state}; {bound} {limit} {verb} {demand}"))
     }
 
     fn with_unit(&self, number: N) -> String {
@@ -413,32 +393,67 @@ mod tests {
 
     #[test]
     fn limits_and_their_messages() {
-        let peers = |n: usize| outcome(gauge("peers", move || n).at_least(1).degraded_below(3));
+        let peers = |n: usize| outcome(gauge("peers", move || n).lower_limits(3, 1).unwrap());
         assert_eq!(peers(3), is(Healthy, "3 peers"));
         assert_eq!(peers(2), is(Degraded, "2 peers; at least 3 are expected"));
         assert_eq!(peers(0), is(Unhealthy, "0 peers; at least 1 is required"));
 
         let tasks = |n: u64| {
             let gauge = gauge("queued-tasks", move || n);
-            outcome(gauge.degraded_above(800).at_most(1000))
+            outcome(gauge.limits(800, 1000).unwrap())
         };
-        assert_eq!(tasks(800), is(Healthy, "800 queued tasks"));
-        let message = "801 queued tasks; at most 800 are expected";
-        assert_eq!(tasks(801), is(Degraded, message));
-        let message = "1001 queued tasks; at most 1000 are allowed";
-        assert_eq!(tasks(1001), is(Unhealthy, message));
+        assert_eq!(tasks(799), is(Healthy, "799 queued tasks"));
+        let message = "800 queued tasks; fewer than 800 are expected";
+        assert_eq!(tasks(800), is(Degraded, message));
+        let message = "1000 queued tasks; fewer than 1000 are required";
+        assert_eq!(tasks(1000), is(Unhealthy, message));
 
         let lag = |ms| {
             let gauge = gauge("lag", move || Duration::from_millis(ms));
-            outcome(gauge.at_most(Duration::from_secs(10)))
+            let limit = Duration::from_secs(10);
+            outcome(gauge.limits(limit, limit).unwrap())
         };
-        assert_eq!(lag(10_000), is(Healthy, "lag is 10 s"));
-        let message = "lag is 12.5 s; at most 10 s is allowed";
+        assert_eq!(lag(9_999), is(Healthy, "lag is 9.999 s"));
+        let message = "lag is 12.5 s; less than 10 s is required";
         assert_eq!(lag(12_500), is(Unhealthy, message));
 
-        let space = gauge("free_space", || 50).unit("MB").at_least(100);
+        let space = gauge("free_space", || 50)
+            .unit("MB")
+            .lower_limits(200, 100)
+            .unwrap();
         let message = "free space is 50 MB; at least 100 MB is required";
         assert_eq!(outcome(space), is(Unhealthy, message));
+    }
+
+    #[test]
+    fn upper_and_lower_limits_both_apply() {
+        for (workers, status) in [
+            (0, Unhealthy),
+            (1, Degraded),
+            (5, Healthy),
+            (8, Degraded),
+            (10, Unhealthy),
+        ] {
+            let gauge = gauge("workers", move || workers).limits(8, 10).unwrap();
+            assert_eq!(
+                outcome(gauge.lower_limits(2, 1).unwrap()).0,
+                status,
+                "{workers}"
+            );
+        }
+    }
+
+    #[test]
+    fn nan_and_the_wrong_order_are_refused() {
+        let load = || gauge("load", || 1.0);
+        for (first, second) in [(2.0, 1.0), (f64::NAN, 1.0), (1.0, f64::NAN)] {
+            assert!(load().limits(first, second).is_err());
+            assert!(load().lower_limits(second, first).is_err());
+        }
+        assert_eq!(
+            load().lower_limits(1.0, 3.0).err().unwrap().to_string(),
+            "gauge: load cannot be degraded at 1 and unhealthy at 3; give degraded >= unhealthy"
+        );
     }
 
     #[test]
@@ -454,8 +469,6 @@ mod tests {
         assert_eq!(none, is(Unhealthy, "load: there is no value"));
         let error = outcome(gauge("load", || Ok("x".parse::<u32>()?)));
         assert_eq!(error, is(Unhealthy, "load: the value cannot be read"));
-        let limit = outcome(gauge("load", || 1.0).at_most(f64::NAN));
-        assert_eq!(limit.0, Unhealthy);
         assert_eq!(
             outcome(gauge("load", || Ok(Some("7".parse::<u32>()?)))).0,
             Healthy

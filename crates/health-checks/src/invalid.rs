@@ -12,9 +12,9 @@ const MAX_PROBLEM_BYTES: usize = 512;
 ///
 /// ```
 /// # #[cfg(feature = "system")] {
-/// use health_checks::system::DiskCheck;
-/// let refused = DiskCheck::root().limits(0.9, 0.5).unwrap_err();
-/// assert!(refused.to_string().starts_with("disk: "));
+/// use health_checks::system::MemoryCheck;
+/// let refused = MemoryCheck::new().limits(0.9, 0.5).unwrap_err();
+/// assert!(refused.to_string().starts_with("memory: "));
 /// # }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

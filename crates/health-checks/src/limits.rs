@@ -7,11 +7,14 @@ use health_core::Status;
 
 use crate::invalid::InvalidCheck;
 
+/// The valid limits of a fraction: over 0, and at most 1.
+pub(crate) const FRACTIONS: RangeInclusive<f64> = f64::MIN_POSITIVE..=1.0;
+
 /// The values at which a check becomes degraded and unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct StatusLimits {
-    degraded: f64,
-    unhealthy: f64,
+pub struct StatusLimits<N = f64> {
+    degraded: N,
+    unhealthy: N,
     direction: Direction,
 }
 
@@ -23,9 +26,9 @@ enum Direction {
     Falling,
 }
 
-impl StatusLimits {
+impl<N: Copy + PartialOrd> StatusLimits<N> {
     /// Degraded and unhealthy from these values up.
-    pub const fn rising(degraded: f64, unhealthy: f64) -> Self {
+    pub const fn rising(degraded: N, unhealthy: N) -> Self {
         Self {
             degraded,
             unhealthy,
@@ -34,7 +37,7 @@ impl StatusLimits {
     }
 
     /// Degraded and unhealthy below these values.
-    pub const fn falling(degraded: f64, unhealthy: f64) -> Self {
+    pub const fn falling(degraded: N, unhealthy: N) -> Self {
         Self {
             degraded,
             unhealthy,
@@ -42,59 +45,68 @@ impl StatusLimits {
         }
     }
 
+    /// The status of `value`, and the limit that it has passed or would pass next. NaN is unhealthy.
+    pub fn judge(self, value: N) -> (Status, N) {
+        let is_within = |limit: N| match self.direction {
+            Direction::Rising => value < limit,
+            Direction::Falling => value >= limit,
+        };
+        if !is_within(self.unhealthy) {
+            (Status::Unhealthy, self.unhealthy)
+        } else if !is_within(self.degraded) {
+            (Status::Degraded, self.degraded)
+        } else {
+            (Status::Healthy, self.degraded)
+        }
+    }
+
+    /// Whether a value that gets worse is degraded before it is unhealthy. False for NaN.
+    pub(crate) fn is_ordered(self) -> bool {
+        match self.direction {
+            Direction::Rising => self.degraded <= self.unhealthy,
+            Direction::Falling => self.degraded >= self.unhealthy,
+        }
+    }
+
+    /// Describes limits that are refused, and the valid order. `show` formats a limit.
+    pub(crate) fn refusal(self, show: impl Fn(N) -> String) -> String {
+        let order = match self.direction {
+            Direction::Rising => "<=",
+            Direction::Falling => ">=",
+        };
+        format!(
+            "cannot be degraded at {} and unhealthy at {}; give degraded {order} unhealthy",
+            show(self.degraded),
+            show(self.unhealthy)
+        )
+    }
+}
+
+impl StatusLimits {
     /// Replaces the limits, if they are within `range` and in the right order.
     ///
     /// # Errors
     ///
     /// The error names `check` and the valid limits.
     pub fn set(
-        self,
+        mut self,
         check: &'static str,
         degraded: f64,
         unhealthy: f64,
         range: RangeInclusive<f64>,
     ) -> Result<Self, InvalidCheck> {
-        let (is_ordered, order) = match self.direction {
-            Direction::Rising => (degraded <= unhealthy, "degraded <= unhealthy"),
-            Direction::Falling => (degraded >= unhealthy, "degraded >= unhealthy"),
-        };
-        if is_ordered && range.contains(&degraded) && range.contains(&unhealthy) {
-            Ok(Self {
-                degraded,
-                unhealthy,
-                ..self
-            })
-        } else {
-            let (min, max) = range.into_inner();
-            let bounds = if min > 0.0 && min <= f64::MIN_POSITIVE {
-                format!("both over 0 and at most {}", HumanNumber(max))
-            } else {
-                format!("both from {} to {}", HumanNumber(min), HumanNumber(max))
-            };
-            Err(InvalidCheck::new(
-                check,
-                format!(
-                    "cannot be degraded at {} and unhealthy at {}; give {order}, {bounds}",
-                    HumanNumber(degraded),
-                    HumanNumber(unhealthy)
-                ),
-            ))
+        (self.degraded, self.unhealthy) = (degraded, unhealthy);
+        if self.is_ordered() && range.contains(&degraded) && range.contains(&unhealthy) {
+            return Ok(self);
         }
-    }
-
-    /// The status of `value`, and the limit that it has passed or would pass next. NaN is unhealthy.
-    pub fn judge(self, value: f64) -> (Status, f64) {
-        let passed = |limit: f64| match self.direction {
-            Direction::Rising => value >= limit,
-            Direction::Falling => value < limit,
-        };
-        if value.is_nan() || passed(self.unhealthy) {
-            (Status::Unhealthy, self.unhealthy)
-        } else if passed(self.degraded) {
-            (Status::Degraded, self.degraded)
+        let (min, max) = range.into_inner();
+        let bounds = if min > 0.0 && min <= f64::MIN_POSITIVE {
+            format!("both over 0 and at most {}", HumanNumber(max))
         } else {
-            (Status::Healthy, self.degraded)
-        }
+            format!("both from {} to {}", HumanNumber(min), HumanNumber(max))
+        };
+        let refusal = self.refusal(|limit| HumanNumber(limit).to_string());
+        Err(InvalidCheck::new(check, format!("{refusal}, {bounds}")))
     }
 }
 

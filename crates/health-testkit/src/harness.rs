@@ -177,16 +177,10 @@ pub fn alone_with_disks(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--mount"], test, body);
 }
 
-/// Like [`alone`], as root without the capability to kill the processes of other users.
-pub fn alone_without_kill(test: &str, body: impl FnOnce()) {
-    let arguments = ["--bounding-set=-kill", "--inh-caps=-kill"];
+/// Like [`alone`], as root without the capability to ignore the permissions of files.
+pub fn alone_without_file_privileges(test: &str, body: impl FnOnce()) {
+    let arguments = ["--bounding-set=-dac_override", "--inh-caps=-dac_override"];
     alone_under("setpriv", &arguments, test, body);
-}
-
-/// Like [`alone`], as PID 1 of a new PID namespace, which adopts orphaned processes.
-pub fn alone_in_container(test: &str, body: impl FnOnce()) {
-    let arguments = ["--map-root-user", "--pid", "--fork", "--mount-proc"];
-    alone_under("unshare", &arguments, test, body);
 }
 
 /// Like [`alone_with_mounts`], also in a new network namespace, which has only loopback.

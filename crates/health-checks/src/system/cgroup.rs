@@ -5,14 +5,13 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use super::mountinfo::MountInfo;
 
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupMemory {
-    /// The usage without reclaimable memory: pages of files, and (in version 2) caches such as those of
+    /// The usage without reclaimable memory: pages of files, and kernel caches such as those of
     /// directories. Files in a tmpfs are not reclaimable.
     pub(crate) used: u64,
     pub(crate) limit: u64,
@@ -71,79 +70,25 @@ struct CgroupMount {
     point: PathBuf,
 }
 
-/// The groups whose memory limits apply to this process. They are looked up again if the process
-/// was moved.
-#[derive(Debug)]
-pub(crate) struct MemoryGroups {
-    /// `/`, or a temporary directory in tests.
-    root: PathBuf,
-    found: Mutex<Option<GroupPaths>>,
-}
-
-#[derive(Debug)]
-struct GroupPaths {
-    membership: String,
-    version: Version,
-    /// From the innermost outwards, as far as they are visible here.
-    directories: Vec<PathBuf>,
-}
-
-impl MemoryGroups {
-    pub(crate) fn new(root: impl Into<PathBuf>) -> Self {
-        Self {
-            root: root.into(),
-            found: Mutex::new(None),
+/// Of the groups that hold this process, the one that is closest to its limit. `None` if no visible group has a
+/// limit below `machine`, the memory of the machine. `root` is `/`, or a temporary directory in tests.
+pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
+    let membership = read(&root.join("proc/self/cgroup"))?;
+    let mounts = read(&root.join("proc/self/mountinfo"))?;
+    let mounts = visible(mounts.lines().filter_map(parse_mount));
+    let Some((point, group, version)) = locate_group(&membership, &mounts) else {
+        return Ok(None);
+    };
+    let point = root.join(point.strip_prefix("/").unwrap_or(point));
+    let mut fullest = None;
+    for group in group.ancestors() {
+        if let Some(group) = group_memory(&point.join(group), version, machine)?
+            && fullest.is_none_or(|fullest| group.is_fuller_than(fullest))
+        {
+            fullest = Some(group);
         }
     }
-
-    /// The group that is closest to its limit; `None` where no group has a limit below `machine`,
-    /// the memory of the machine, or none is visible.
-    pub(crate) fn fullest(&self, machine: u64) -> io::Result<Option<GroupMemory>> {
-        let Some(membership) = read(&self.root.join("proc/self/cgroup"))? else {
-            return Ok(None);
-        };
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        if (found.as_ref()).is_none_or(|found| found.membership != membership) {
-            *found = self.find(membership)?;
-        }
-        let Some(found) = found.as_ref() else {
-            return Ok(None);
-        };
-        let mut fullest = None;
-        for directory in &found.directories {
-            if let Some(group) = group_memory(directory, found.version, machine)?
-                && fullest.is_none_or(|fullest| group.is_fuller_than(fullest))
-            {
-                fullest = Some(group);
-            }
-        }
-        Ok(fullest)
-    }
-
-    fn find(&self, membership: String) -> io::Result<Option<GroupPaths>> {
-        let Some(mounts) = read(&self.root.join("proc/self/mountinfo"))? else {
-            return Ok(None);
-        };
-        let mounts = visible(mounts.lines().filter_map(parse_mount));
-        let Some((point, group, version)) = locate_group(&membership, &mounts) else {
-            return Ok(None);
-        };
-        let within = |path: &Path| {
-            let relative = path.strip_prefix("/").unwrap_or(path);
-            self.root.join(relative)
-        };
-        let directories = point
-            .join(group)
-            .ancestors()
-            .take_while(|directory| directory.starts_with(point))
-            .map(within)
-            .collect();
-        Ok(Some(GroupPaths {
-            membership,
-            version,
-            directories,
-        }))
-    }
+    Ok(fullest)
 }
 
 /// The memory of one group, if it has a limit below `machine`.
@@ -152,38 +97,35 @@ fn group_memory(
     version: Version,
     machine: u64,
 ) -> io::Result<Option<GroupMemory>> {
+    let number = |file: &str| read(&directory.join(file)).map(|text| parse(&text));
     let mut limit = machine;
     for file in version.limit_files() {
-        let text = read(&directory.join(file))?;
-        limit = text.as_deref().and_then(parse).unwrap_or(limit).min(limit);
+        limit = number(file)?.unwrap_or(limit).min(limit);
     }
     if limit == machine {
         return Ok(None);
     }
-    let usage = read(&directory.join(version.usage_file()))?;
-    let Some(usage) = usage.as_deref().and_then(parse) else {
-        return Err(io::Error::other(format!(
-            "{} has a limit, and no readable {}",
-            directory.display(),
-            version.usage_file()
-        )));
-    };
-    let stat = read(&directory.join("memory.stat"))?.unwrap_or_default();
+    let file = version.usage_file();
+    let usage = number(file)?.ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
+    // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is: the cache of
+    // directories grows until the group is at its limit.
+    let kernel = number("memory.kmem.usage_in_bytes")?.unwrap_or(0);
+    let stat = read(&directory.join("memory.stat"))?;
     let reclaimable = stat
         .lines()
         .filter_map(|line| line.split_once(' '))
         .filter(|(key, _)| version.reclaimable().contains(key))
         .filter_map(|(_, bytes)| parse(bytes))
-        .fold(0, u64::saturating_add);
+        .fold(kernel, u64::saturating_add);
     let used = usage.saturating_sub(reclaimable);
     Ok(Some(GroupMemory { used, limit }))
 }
 
-/// The text of a file; `None` if it does not exist.
-fn read(path: &Path) -> io::Result<Option<String>> {
+/// The text of a file; empty if the file does not exist.
+fn read(path: &Path) -> io::Result<String> {
     match std::fs::read(path) {
-        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(error),
     }
 }
@@ -299,7 +241,7 @@ mod tests {
     /// The memory and the limit of the fullest group, rounded to megabytes. In the recordings the
     /// programs themselves take about one.
     fn megabytes(machine: &tempfile::TempDir) -> Option<(u64, u64)> {
-        let group = MemoryGroups::new(machine.path()).fullest(MACHINE).unwrap();
+        let group = fullest_group(machine.path(), MACHINE).unwrap();
         let rounded = |bytes: u64| (bytes + MB / 2) / MB;
         group.map(|group| (rounded(group.used), rounded(group.limit)))
     }
@@ -317,7 +259,7 @@ mod tests {
     /// The memory and the limit of the fullest group.
     fn fullest(membership: &str, mounts: &[&str], files: &str) -> Option<(u64, u64)> {
         let machine = machine_with_process(membership, mounts, files);
-        let group = MemoryGroups::new(machine.path()).fullest(MACHINE).unwrap();
+        let group = fullest_group(machine.path(), MACHINE).unwrap();
         group.map(|group| (group.used, group.limit))
     }
 
@@ -345,6 +287,12 @@ mod tests {
             sys/fs/cgroup/memory/app/memory.stat = total_active_file 4000000";
         let found = fullest("4:memory:/app", &[MOUNT_1], one);
         assert_eq!(found, Some((189_000_000, 200_000_000)));
+        let directory_cache = "
+            sys/fs/cgroup/memory/app/memory.limit_in_bytes = 200000000
+            sys/fs/cgroup/memory/app/memory.usage_in_bytes = 199000000
+            sys/fs/cgroup/memory/app/memory.kmem.usage_in_bytes = 198000000";
+        let found = fullest("4:memory:/app", &[MOUNT_1], directory_cache);
+        assert_eq!(found, Some((1_000_000, 200_000_000)));
     }
 
     #[test]
@@ -461,8 +409,8 @@ mod tests {
 
     #[test]
     fn without_a_visible_group_there_is_no_limit() {
-        let nowhere = MemoryGroups::new("/no/such/root");
-        assert_eq!(nowhere.fullest(MACHINE).unwrap(), None);
+        let nowhere = Path::new("/no/such/root");
+        assert_eq!(fullest_group(nowhere, MACHINE).unwrap(), None);
         assert_eq!(fullest("", &[MOUNT_1, MOUNT_2], ""), None);
         assert_eq!(fullest("0::/a", &[], ""), None);
         assert_eq!(fullest("0::/a", &[MOUNT_2], ""), None);
@@ -474,8 +422,7 @@ mod tests {
     fn a_limit_without_a_readable_usage_is_an_error() {
         let machine = recorded("quiet");
         fs::remove_file(machine.path().join("sys/fs/cgroup/app/memory.current")).unwrap();
-        let groups = MemoryGroups::new(machine.path());
-        assert!(groups.fullest(MACHINE).is_err());
+        assert!(fullest_group(machine.path(), MACHINE).is_err());
     }
 
     #[test]
@@ -485,8 +432,12 @@ mod tests {
                      sys/fs/cgroup/b/memory.max = 7
                      sys/fs/cgroup/b/memory.current = 1";
         let machine = machine_with_process("0::/a", &[MOUNT_2], files);
-        let groups = MemoryGroups::new(machine.path());
-        let limit = || groups.fullest(MACHINE).unwrap().unwrap().limit;
+        let limit = || {
+            fullest_group(machine.path(), MACHINE)
+                .unwrap()
+                .unwrap()
+                .limit
+        };
         assert_eq!(limit(), 1000);
         fs::write(machine.path().join("sys/fs/cgroup/a/memory.max"), "2000").unwrap();
         assert_eq!(limit(), 2000);

@@ -1,10 +1,9 @@
 //! The load average of the machine.
 
-use std::future::ready;
-use std::io;
 use std::time::Duration;
 
-use health_core::{CheckExt, Outcome, Registration, check_fn};
+use health_core::{CheckExt, Outcome, Registration, blocking_fn};
+use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
@@ -16,7 +15,8 @@ const MAX_LIMIT: f64 = 100_000.0;
 /// Watches the load of the machine for each of its cores: how many tasks run or wait to run, and on
 /// Linux also those that wait for a disk. At 1, all cores are busy and no task waits.
 ///
-/// The check measures the whole machine, also in a container.
+/// In a container, too, the check compares the load of the whole machine with all cores of the machine. A container's
+/// CPU limit has no effect on it.
 ///
 /// Degraded if the average of five minutes is 2 for each core, unhealthy from 4. At 2, the alert
 /// `NodeSystemSaturation` of [node-exporter's mixin] warns.
@@ -62,19 +62,12 @@ impl CpuLoadCheck {
         Ok(self)
     }
 
-    fn outcome(&self, measured: io::Result<([f64; 3], usize)>) -> Outcome {
-        let ([one, five, fifteen], cores) = match measured {
-            Ok(measured) => measured,
-            Err(error) => {
-                return Outcome::unhealthy("the load of the machine cannot be measured")
-                    .with_error(error);
-            }
-        };
+    fn outcome(&self, load: &LoadAvg, cores: usize) -> Outcome {
         if cores == 0 {
-            return Outcome::unhealthy("the system reports no processor cores; mount /proc");
+            return Outcome::unhealthy("the system reports no processor cores");
         }
         #[expect(clippy::cast_precision_loss, reason = "no machine has 2^52 cores")]
-        let per_core = five / cores as f64;
+        let per_core = load.five / cores as f64;
         let (status, limit) = self.limits.judge(per_core);
         // Rounded down, so that a value below a limit does not read as the limit.
         let per_core = (per_core * 100.0 + 1e-9).floor() / 100.0;
@@ -82,47 +75,29 @@ impl CpuLoadCheck {
         Outcome::new(status, message)
             .detail("load_per_core", per_core)
             .detail("cores", cores)
-            .detail("load_1m", one)
-            .detail("load_5m", five)
-            .detail("load_15m", fifteen)
+            .detail("load_1m", load.one)
+            .detail("load_5m", load.five)
+            .detail("load_15m", load.fifteen)
     }
 }
 
 impl From<CpuLoadCheck> for Registration {
     fn from(check: CpuLoadCheck) -> Self {
-        check_fn(NAME, move |_| ready(check.outcome(measure())))
-            .description("load of the machine for each core")
-            .interval(Duration::from_secs(60))
-            .timeout(Duration::from_secs(5))
+        blocking_fn(NAME, move |_| {
+            check.outcome(&System::load_average(), cores())
+        })
+        .description("load of the machine for each core")
+        .interval(Duration::from_secs(60))
+        .timeout(Duration::from_secs(5))
     }
 }
 
-/// The averages of 1, 5 and 15 minutes, and how many cores the machine has.
-#[cfg(target_os = "linux")]
-fn measure() -> io::Result<([f64; 3], usize)> {
-    let load = super::procfs::read("/proc/loadavg", |text| {
-        let mut fields = text.split(' ');
-        let mut next = || fields.next()?.parse().ok();
-        Some([next()?, next()?, next()?])
-    })?;
-    // A line for each core follows the line with their sum.
-    let cores = super::procfs::read("/proc/stat", |text| {
-        Some(
-            text.lines()
-                .skip(1)
-                .filter(|it| it.starts_with("cpu"))
-                .count(),
-        )
-    })?;
-    Ok((load, cores))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn measure() -> io::Result<([f64; 3], usize)> {
-    let mut system = sysinfo::System::new().map_err(io::Error::other)?;
-    system.refresh_cpu_list(sysinfo::CpuRefreshKind::nothing());
-    let load = sysinfo::System::load_average().map_err(io::Error::other)?;
-    Ok(([load.one, load.five, load.fifteen], system.cpus().len()))
+/// The cores of the machine. `available_parallelism` would count those of the container, which the load does not
+/// refer to.
+fn cores() -> usize {
+    let mut system = System::new();
+    system.refresh_cpu_list(CpuRefreshKind::nothing());
+    system.cpus().len()
 }
 
 #[cfg(test)]
@@ -138,15 +113,14 @@ mod tests {
             (7.999, 4, Healthy, "load 1.99 for each of 4 cores, limit 2"),
             (8.0, 4, Degraded, "load 2 for each of 4 cores, limit 2"),
             (16.0, 4, Unhealthy, "load 4 for each of 4 cores, limit 4"),
-            (
-                0.0,
-                0,
-                Unhealthy,
-                "the system reports no processor cores; mount /proc",
-            ),
+            (0.0, 0, Unhealthy, "the system reports no processor cores"),
         ] {
-            let load = [3.0, five, 20.0];
-            let outcome = CpuLoadCheck::new().outcome(Ok((load, cores)));
+            let load = LoadAvg {
+                one: 3.0,
+                five,
+                fifteen: 20.0,
+            };
+            let outcome = CpuLoadCheck::new().outcome(&load, cores);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
     }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 
+use super::process;
 use crate::invalid::InvalidCheck;
-use crate::limits::{StatusLimits, percent, to_f64};
+use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
 
 const NAME: &str = "descriptors";
 const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
@@ -58,22 +59,16 @@ impl DescriptorCheck {
     ///
     /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        let range = f64::MIN_POSITIVE..=1.0;
-        self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;
+        self.limits = self.limits.set(NAME, degraded, unhealthy, FRACTIONS)?;
         Ok(self)
     }
 
     fn outcome(&self, counted: io::Result<Descriptors>) -> Outcome {
         let Descriptors { open, limit } = match counted {
             Ok(descriptors) => descriptors,
-            Err(error) if is_at_the_limit(&error) => {
-                return Outcome::unhealthy(
-                    "no descriptor is left, not even to count them; raise the limit, or find the leak",
-                )
-                .with_error(error);
-            }
             Err(error) => {
-                return Outcome::unhealthy("open descriptors cannot be counted").with_error(error);
+                let message = format!("open descriptors cannot be counted: {error}");
+                return Outcome::unhealthy(message).with_error(error);
             }
         };
         let Some(limit) = limit else {
@@ -102,57 +97,12 @@ impl From<DescriptorCheck> for Registration {
     }
 }
 
-#[cfg(target_os = "linux")]
-fn is_at_the_limit(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_at_the_limit(_: &io::Error) -> bool {
-    false
-}
-
-#[cfg(target_os = "linux")]
 fn count() -> io::Result<Descriptors> {
-    use std::os::unix::fs::MetadataExt;
-
-    const OWN: &str = "/proc/self/fd";
-    // The number of descriptors since Linux 6.2, and 0 before.
-    let size = std::fs::metadata(OWN)?.size();
-    let open = if size > 0 {
-        size
-    } else {
-        // Without the descriptor that lists them.
-        std::fs::read_dir(OWN)?.count().saturating_sub(1) as u64
-    };
-    let limits = std::fs::read_to_string("/proc/self/limits")?;
-    let (_, values) = limits
-        .split_once("Max open files")
-        .ok_or(io::ErrorKind::InvalidData)?;
-    // The soft limit is a number, or `unlimited`.
-    let limit = values
-        .split_whitespace()
-        .next()
-        .and_then(|it| it.parse().ok());
-    Ok(Descriptors { open, limit })
-}
-
-#[cfg(not(target_os = "linux"))]
-fn count() -> io::Result<Descriptors> {
-    use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
-
-    let pid = sysinfo::get_current_pid().map_err(io::Error::other)?;
-    let mut system = System::new().map_err(io::Error::other)?;
-    let processes = ProcessesToUpdate::Some(&[pid]);
-    system.refresh_processes_specifics(processes, true, ProcessRefreshKind::nothing());
-    let process = system.process(pid);
-    let open = process.and_then(|process| process.open_files());
-    let open = open.ok_or(io::ErrorKind::Unsupported)?;
+    let limit = sysinfo::System::open_files_limit().map(|limit| limit as u64);
     Ok(Descriptors {
-        open: open as u64,
-        limit: process
-            .and_then(|process| process.open_files_limit())
-            .map(|limit| limit as u64),
+        open: process::descriptors()?,
+        // "Unlimited" is the largest signed or unsigned number, depending on the system.
+        limit: limit.filter(|limit| *limit < u64::from(u32::MAX)),
     })
 }
 
@@ -236,7 +186,7 @@ mod tests {
     #[test]
     fn without_a_count_it_is_unhealthy() {
         for (error, words) in [
-            (rustix::io::Errno::MFILE, "no descriptor is left"),
+            (rustix::io::Errno::MFILE, "Too many open files"),
             (rustix::io::Errno::NOENT, "cannot be counted"),
         ] {
             let outcome = DescriptorCheck::new().outcome(Err(error.into()));

@@ -5,15 +5,13 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use thiserror::Error;
+use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
 
 use super::mount::Mount;
 use super::space::{self, Inodes, Space};
 use super::writable::write_error;
 use crate::invalid::InvalidCheck;
-use crate::limits::{StatusLimits, percent, used_fraction};
-use crate::path::WatchedPath;
-use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
+use crate::limits::{FRACTIONS, StatusLimits, percent, used_fraction};
 
 const NAME: &str = "disk";
 const LIMITS: StatusLimits = StatusLimits::rising(0.85, 0.95);
@@ -27,13 +25,12 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// the check does not count blocks reserved for privileged processes: at 100 %, the writes of the
 /// service fail.
 ///
-/// **Writes.** Unhealthy if the file system is read-only or refuses writes, for example after a disk
-/// error. On Linux, each run creates a temporary file without a name in the directory. Where the
-/// file system has no such files (NFS, FAT), it creates a directory, and removes it at once. If the
-/// service has no permission to do that, the check only knows the mount options, so watch a
-/// directory that the service writes to. In a container with `readOnlyRootFilesystem: true`, that is
-/// a volume, not `/`. If the file system is read-only on purpose, see
-/// [`read_only`](Self::read_only).
+/// **Writes.** Unhealthy if the file system becomes read-only or refuses writes, for example after a disk error. A
+/// file system that has been read-only since the first run is healthy however full it is, like the root of a container
+/// with `readOnlyRootFilesystem: true`. For a directory that the service writes to, set
+/// [`require_writable`](Self::require_writable). On Linux, each run creates a temporary file without a name in the
+/// directory. Where the file system has no such files (NFS, FAT), it creates a directory, and removes it at once. If
+/// the service has no permission to do that, the check only knows the mount options.
 ///
 /// **Mounts.** Unhealthy if the path is on another file system than before, because a volume was
 /// unmounted or replaced, or a link leads to another one. The check recovers when the former file
@@ -56,6 +53,7 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// use health_core::CheckExt;
 ///
 /// let check = DiskCheck::new("/var/lib/service")?
+///     .require_writable()
 ///     .limits(0.7, 0.9)?
 ///     .inode_limits(0.8, 0.9)?;
 /// let registration = check.named("disk-data").critical();
@@ -64,26 +62,27 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct DiskCheck {
-    path: WatchedPath,
+    /// The path as the user wrote it, for messages.
+    label: String,
+    path: PathBuf,
     limits: StatusLimits,
     inode_limits: Option<StatusLimits>,
-    read_only: bool,
+    writes_required: bool,
     mount_point_required: bool,
 }
 
-struct DiskMeasurement {
-    space: Space,
-    write_error: Option<io::Error>,
+/// What earlier runs found.
+#[derive(Default)]
+struct History {
+    mount: Option<Mount>,
+    was_writable: bool,
 }
 
-#[derive(Debug, Error)]
-enum DiskError {
-    #[error(transparent)]
-    Space(#[from] io::Error),
-    #[error("the file system that was mounted at {} is no longer there", .0.display())]
-    Replaced(PathBuf),
-    #[error("{} is not a mount point; it is on the file system of {}", path.display(), point.display())]
-    NoMountPoint { path: PathBuf, point: PathBuf },
+enum Access {
+    Writable,
+    /// Read-only since the first run, which is not a fault.
+    ReadOnly,
+    Refused(io::Error),
 }
 
 impl DiskCheck {
@@ -94,25 +93,19 @@ impl DiskCheck {
     ///
     /// Fails if the path is malformed. It need not exist yet.
     pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
-        Ok(Self::from_path(WatchedPath::new(NAME, path)?))
-    }
-
-    /// Watches the file system that holds `/`.
-    pub fn root() -> Self {
-        Self::from_path(WatchedPath {
-            written: "/".into(),
-            absolute: "/".into(),
-        })
-    }
-
-    fn from_path(path: WatchedPath) -> Self {
-        Self {
-            path,
+        let path = path.into();
+        if path.as_os_str().as_encoded_bytes().contains(&0) {
+            return Err(InvalidCheck::new(NAME, "the path contains a zero byte"));
+        }
+        let invalid = |error| InvalidCheck::new(NAME, format!("the path is invalid: {error}"));
+        Ok(Self {
+            label: path.display().to_string(),
+            path: std::path::absolute(path).map_err(invalid)?,
             limits: LIMITS,
             inode_limits: Some(INODE_LIMITS),
-            read_only: false,
+            writes_required: false,
             mount_point_required: false,
-        }
+        })
     }
 
     /// Degraded and unhealthy from these used fractions, instead of 0.85 and 0.95.
@@ -121,9 +114,7 @@ impl DiskCheck {
     ///
     /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.limits = self
-            .limits
-            .set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?;
+        self.limits = self.limits.set(NAME, degraded, unhealthy, FRACTIONS)?;
         Ok(self)
     }
 
@@ -133,7 +124,7 @@ impl DiskCheck {
     ///
     /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn inode_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        let limits = INODE_LIMITS.set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?;
+        let limits = INODE_LIMITS.set(NAME, degraded, unhealthy, FRACTIONS)?;
         self.inode_limits = Some(limits);
         Ok(self)
     }
@@ -144,10 +135,10 @@ impl DiskCheck {
         self
     }
 
-    /// Declares that the service only reads this file system. The check is then healthy even if the file
-    /// system is read-only or full.
-    pub fn read_only(mut self) -> Self {
-        self.read_only = true;
+    /// Unhealthy even if the file system has been read-only from the start. On Linux, also unhealthy if the path is a
+    /// directory in which the service has no permission to create files.
+    pub fn require_writable(mut self) -> Self {
+        self.writes_required = true;
         self
     }
 
@@ -158,52 +149,45 @@ impl DiskCheck {
         self
     }
 
-    fn measure(&self, known_mount: &Mutex<Option<Mount>>) -> Result<DiskMeasurement, DiskError> {
-        let path = self.path.absolute.as_path();
-        let space = space::measure(path);
-        let mount = Mount::holding(path).ok();
+    fn measure(&self, history: &mut History) -> io::Result<(Space, Access)> {
+        let space = space::measure(&self.path);
+        let mount = Mount::holding(&self.path).ok();
+        if let Some(known) = &history.mount
+            // The path may be missing because the volume is.
+            && let Some(now) = mount.clone().or_else(|| Mount::holding(&known.point).ok())
+            && known.is_replaced_by(&now)
         {
-            let mut known = known_mount.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(known) = known.as_ref()
-                // The path may be missing because the volume is.
-                && let Some(now) = mount.clone().or_else(|| Mount::holding(&known.point).ok())
-                && known.is_replaced_by(&now)
-            {
-                return Err(DiskError::Replaced(known.point.clone()));
-            }
-            if known.is_none() || mount.as_ref().is_some_and(|it| it.file_system.is_some()) {
-                known.clone_from(&mount);
-            }
+            return Err(io::Error::other(
+                "its file system was unmounted or replaced",
+            ));
+        }
+        if history.mount.is_none() || mount.as_ref().is_some_and(|it| it.file_system.is_some()) {
+            history.mount.clone_from(&mount);
         }
         let space = space?;
-        if let Some(Mount { point, .. }) = mount.filter(|_| self.mount_point_required)
-            && path.canonicalize().ok().as_ref() != Some(&point)
+        if self.mount_point_required
+            && mount.is_some_and(|it| self.path.canonicalize().ok() != Some(it.point))
         {
-            let path = path.to_owned();
-            return Err(DiskError::NoMountPoint { path, point });
+            return Err(io::Error::other("no file system is mounted here"));
         }
-        let write_error = if self.read_only {
-            None
-        } else {
-            write_error(path)
+        let error = write_error(&self.path, self.writes_required);
+        let is_read_only =
+            error.as_ref().map(io::Error::kind) == Some(io::ErrorKind::ReadOnlyFilesystem);
+        history.was_writable |= !is_read_only;
+        let access = match error {
+            None => Access::Writable,
+            Some(error) if history.was_writable || self.writes_required => Access::Refused(error),
+            Some(_) => Access::ReadOnly,
         };
-        Ok(DiskMeasurement { space, write_error })
+        Ok((space, access))
     }
 
-    fn outcome(&self, measured: Result<DiskMeasurement, DiskError>) -> Outcome {
-        let disk = self.path.written.display();
-        let DiskMeasurement { space, write_error } = match measured {
+    fn outcome(&self, measured: io::Result<(Space, Access)>) -> Outcome {
+        let disk = &self.label;
+        let (space, access) = match measured {
             Ok(measured) => measured,
             Err(error) => {
-                let advice = match &error {
-                    DiskError::Space(error) => advice(error),
-                    DiskError::Replaced(_) => {
-                        "its file system was unmounted or replaced; mount it again, or restart the \
-                         service if that is intended"
-                    }
-                    DiskError::NoMountPoint { .. } => "no file system is mounted here; mount it",
-                };
-                return Outcome::unhealthy(format!("disk {disk}: {advice}")).with_error(error);
+                return Outcome::unhealthy(format!("disk {disk}: {error}")).with_error(error);
             }
         };
         let used = space.used_fraction();
@@ -225,82 +209,52 @@ impl DiskCheck {
                 .detail("total_inodes", total)
                 .detail("available_inodes", available);
         }
-        if self.read_only {
-            return outcome.with_message(format!(
-                "disk {disk} {} % used, expected to be read-only",
-                percent(worst.used)
-            ));
-        }
-        let full = worst.status == Status::Unhealthy;
-        if let Some(error) = write_error
-            && let Some(problem) = write_problem(&error, full)
-        {
-            return outcome
+        let Usage { status, text } = worst;
+        // The usage explains why a full disk refuses writes.
+        let is_full = |error: &io::Error| {
+            error.kind() == io::ErrorKind::StorageFull && status == Status::Unhealthy
+        };
+        match access {
+            Access::ReadOnly => {
+                outcome.with_message(format!("disk {disk} is read-only, as it was at the start"))
+            }
+            Access::Refused(error) if !is_full(&error) => outcome
                 .with_status(Status::Unhealthy)
-                .with_message(format!("disk {disk} {problem}"))
-                .with_error(error);
+                .with_message(format!("disk {disk} refuses writes: {error}"))
+                .with_error(error),
+            _ => outcome
+                .with_status(status)
+                .with_message(format!("disk {disk} {text}")),
         }
-        let Usage { label, .. } = worst;
-        let (used, limit) = (percent(worst.used), percent(worst.limit));
-        outcome
-            .with_status(worst.status)
-            .with_message(format!("disk {disk} {label}{used} % used, limit {limit} %"))
-    }
-}
-
-/// Describes a failed write. Returns `None` if the disk is full, which has its own message.
-fn write_problem(error: &io::Error, full: bool) -> Option<&'static str> {
-    match error.kind() {
-        io::ErrorKind::ReadOnlyFilesystem => Some(
-            "is read-only; remount it, or if that is intended, watch another path or set \
-             `read_only`",
-        ),
-        io::ErrorKind::StorageFull if full => None,
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            Some("has no space for a new file; delete some, or raise the quota")
-        }
-        _ => Some("refuses writes; see the kernel's log"),
     }
 }
 
 /// The usage of space or inodes, compared with its limits.
 struct Usage {
-    label: &'static str,
-    used: f64,
     status: Status,
-    limit: f64,
+    text: String,
 }
 
 impl Usage {
-    fn new(label: &'static str, used: f64, limits: StatusLimits) -> Self {
+    fn new(prefix: &str, used: f64, limits: StatusLimits) -> Self {
         let (status, limit) = limits.judge(used);
-        Self {
-            label,
-            used,
-            status,
-            limit,
-        }
+        let (used, limit) = (percent(used), percent(limit));
+        let text = format!("{prefix}{used} % used, limit {limit} %");
+        Self { status, text }
     }
 }
 
 impl From<DiskCheck> for Registration {
     fn from(check: DiskCheck) -> Self {
-        let known_mount = Mutex::new(None);
-        blocking_fn(NAME, move |_| check.outcome(check.measure(&known_mount)))
-            .description("a file system: mounted, writable, with space left")
-            .interval(Duration::from_secs(60))
-            .timeout(Duration::from_secs(5))
-    }
-}
-
-fn advice(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::NotFound => "path not found; create it, or correct the path",
-        io::ErrorKind::PermissionDenied => {
-            "no permission for the path; let the service enter its directories"
-        }
-        space::NO_SIZE => "this file system has no size; choose a path on a disk",
-        _ => "the path cannot be read",
+        let history = Mutex::new(History::default());
+        blocking_fn(NAME, move |_| {
+            // No two runs overlap, so a run that hangs with the lock blocks no other.
+            let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            check.outcome(check.measure(&mut history))
+        })
+        .description("a file system: mounted, writable, with space left")
+        .interval(Duration::from_secs(60))
+        .timeout(Duration::from_secs(5))
     }
 }
 
@@ -319,17 +273,14 @@ mod tests {
         }
     }
 
-    fn writable(space: Space) -> DiskMeasurement {
-        DiskMeasurement {
-            space,
-            write_error: None,
-        }
+    fn writable(space: Space) -> (Space, Access) {
+        (space, Access::Writable)
     }
 
     #[test]
     fn limits() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let usual = DiskCheck::root();
+        let usual = DiskCheck::new("/").unwrap();
         let same = usual.clone().limits(0.5, 0.5).unwrap();
         let full = usual.clone().limits(1.0, 1.0).unwrap();
         for (check, used, status) in [
@@ -405,7 +356,7 @@ mod tests {
             available_bytes: 500,
             inodes: None,
         };
-        let outcome = DiskCheck::root().outcome(Ok(writable(reserved)));
+        let outcome = DiskCheck::new("/").unwrap().outcome(Ok(writable(reserved)));
         assert_eq!(outcome.details()["used_percent"], 47.3);
         assert_eq!(outcome.details()["used_bytes"], 450);
     }
@@ -495,56 +446,38 @@ mod tests {
     fn a_disk_that_refuses_writes_is_unhealthy() {
         use io::ErrorKind::{Other, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
         let disk = DiskCheck::new("/data").unwrap();
-        for (kind, available, words) in [
-            (ReadOnlyFilesystem, 500, "disk /data is read-only"),
-            (ReadOnlyFilesystem, 0, "disk /data is read-only"),
-            (StorageFull, 500, "has no space for a new file"),
-            (StorageFull, 0, "100 % used"),
-            (QuotaExceeded, 500, "quota"),
-            (Other, 500, "refuses writes"),
+        let quoted = "disk /data refuses writes: the words of the system";
+        for (kind, available, message) in [
+            (ReadOnlyFilesystem, 500, quoted),
+            (ReadOnlyFilesystem, 0, quoted),
+            (StorageFull, 500, quoted),
+            (StorageFull, 0, "disk /data 100 % used, limit 95 %"),
+            (QuotaExceeded, 500, quoted),
+            (Other, 500, quoted),
         ] {
-            let outcome = disk.outcome(Ok(DiskMeasurement {
-                space: space(1000, available),
-                write_error: Some(kind.into()),
-            }));
-            assert_eq!(outcome.status(), Status::Unhealthy, "{outcome:?}");
-            assert!(outcome.message().contains(words), "{outcome:?}");
+            let access = Access::Refused(io::Error::new(kind, "the words of the system"));
+            let outcome = disk.outcome(Ok((space(1000, available), access)));
+            assert_eq!(
+                (outcome.status(), outcome.message()),
+                (Status::Unhealthy, message)
+            );
             assert_eq!(outcome.details()["available_bytes"], available);
         }
     }
 
     #[test]
-    fn a_disk_that_is_only_read_may_be_full() {
-        let disk = DiskCheck::new("/image").unwrap().read_only();
-        let outcome = disk.outcome(Ok(writable(space(1000, 0))));
+    fn a_disk_that_was_always_read_only_may_be_full() {
+        let disk = DiskCheck::new("/image").unwrap();
+        let outcome = disk.outcome(Ok((space(1000, 0), Access::ReadOnly)));
         assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
     }
 
     #[test]
-    fn errors_are_unhealthy_and_say_what_to_do() {
-        let path = |kind: io::ErrorKind| DiskError::Space(kind.into());
-        for (error, word) in [
-            (path(io::ErrorKind::NotFound), "path not found"),
-            (path(io::ErrorKind::PermissionDenied), "no permission"),
-            (path(io::ErrorKind::Other), "cannot be read"),
-            (path(space::NO_SIZE), "has no size"),
-            (
-                DiskError::Replaced("/data/private".into()),
-                "mount it again",
-            ),
-            (
-                DiskError::NoMountPoint {
-                    path: "/data/private".into(),
-                    point: "/".into(),
-                },
-                "no file system is mounted here",
-            ),
-        ] {
-            let outcome = DiskCheck::new("/data").unwrap().outcome(Err(error));
-            assert_eq!(outcome.status(), Status::Unhealthy);
-            assert!(outcome.message().contains(word), "{}", outcome.message());
-            assert!(!outcome.message().contains("private"));
-            assert!(outcome.error().is_some());
+    fn paths_become_absolute_or_are_refused() {
+        let path = DiskCheck::new("data").unwrap().path;
+        assert!(path.is_absolute() && path.ends_with("data"));
+        for path in ["", "/var\0/data"] {
+            assert!(DiskCheck::new(path).is_err(), "{path:?}");
         }
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Inodes {
 }
 
 /// The error of a file system without a disk, such as /proc.
-pub(super) const NO_SIZE: io::ErrorKind = io::ErrorKind::Unsupported;
+const NO_SIZE: &str = "the file system has no size";
 
 /// Measures the file system that holds `path`, which must exist. Links are followed. May block for
 /// as long as the file system takes to answer.
@@ -40,7 +40,7 @@ pub(super) const NO_SIZE: io::ErrorKind = io::ErrorKind::Unsupported;
 pub(crate) fn measure(path: &Path) -> io::Result<Space> {
     let stat = rustix::fs::statvfs(path)?;
     if stat.f_blocks == 0 {
-        return Err(NO_SIZE.into());
+        return Err(io::Error::other(NO_SIZE));
     }
     Ok(Space {
         total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
@@ -60,21 +60,20 @@ pub(crate) fn measure(path: &Path) -> io::Result<Space> {
 pub(crate) fn measure(path: &Path) -> io::Result<Space> {
     use sysinfo::{DiskRefreshKind, Disks};
 
-    let path = canonical(path)?;
+    let path = path.canonicalize()?;
+    // The path starts with `\\?\C:\`, but the disk is listed as `C:\`.
+    let plain = path.to_str().and_then(|path| path.strip_prefix(r"\\?\"));
+    let path = plain.map_or(path.as_path(), Path::new);
     // Created for each measurement, because a disk whose refresh fails keeps its old figures.
-    let mut disks = Disks::new_with_refreshed_list_specifics(DiskRefreshKind::nothing())
-        .map_err(io::Error::other)?;
-    let points = disks.iter().map(sysinfo::Disk::mount_point);
-    let point = super::mount::holding(&path, points).map(Path::to_owned);
+    let mut disks = Disks::new_with_refreshed_list_specifics(DiskRefreshKind::nothing());
     let disk = disks
         .iter_mut()
-        .find(|disk| Some(disk.mount_point()) == point.as_deref());
-    let Some(disk) = disk else {
-        return Err(io::Error::other("no disk in the list holds the path"));
-    };
+        .filter(|disk| path.starts_with(disk.mount_point()))
+        .max_by_key(|disk| disk.mount_point().components().count())
+        .ok_or_else(|| io::Error::other("no disk in the list holds the path"))?;
     disk.refresh_specifics(DiskRefreshKind::nothing().with_storage());
     if disk.total_space() == 0 {
-        return Err(NO_SIZE.into());
+        return Err(io::Error::other(NO_SIZE));
     }
     Ok(Space {
         total_bytes: disk.total_space(),
@@ -82,16 +81,6 @@ pub(crate) fn measure(path: &Path) -> io::Result<Space> {
         available_bytes: disk.available_space(),
         inodes: None,
     })
-}
-
-#[cfg(not(unix))]
-fn canonical(path: &Path) -> io::Result<std::path::PathBuf> {
-    let canonical = path.canonicalize()?;
-    // The path starts with `\\?\C:\`, but the disk is listed as `C:\`.
-    match canonical.to_str().and_then(|p| p.strip_prefix(r"\\?\")) {
-        Some(plain) => Ok(plain.into()),
-        None => Ok(canonical),
-    }
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -102,7 +91,7 @@ mod tests {
     fn file_systems_without_a_size_are_an_error() {
         for path in ["/proc/self/status", "/sys"] {
             let error = measure(Path::new(path)).unwrap_err();
-            assert_eq!(error.kind(), NO_SIZE, "{path}: {error}");
+            assert_eq!(error.to_string(), NO_SIZE, "{path}: {error}");
         }
     }
 
@@ -110,7 +99,7 @@ mod tests {
     fn a_missing_path_is_an_error() {
         for path in ["", "/no/such/path", "/etc/hostname/below-a-file", "a\0b"] {
             let error = measure(Path::new(path)).unwrap_err();
-            assert_ne!(error.kind(), NO_SIZE, "{path}: {error}");
+            assert_ne!(error.to_string(), NO_SIZE, "{path}: {error}");
         }
     }
 

@@ -19,9 +19,15 @@ use super::mountinfo::{self, MountInfo};
 /// while its flags still say that it is writable, and so does the root of a container on such a
 /// disk. So a temporary file without a name is created too, or a directory where the file system has
 /// no such files. If the service has no permission for that, the mount options may show the error.
+///
+/// A missing permission counts only if writes are `required`.
 #[cfg(unix)]
-pub(crate) fn write_error(path: &Path) -> Option<io::Error> {
-    if is_mounted_read_only(path) {
+#[cfg_attr(
+    not(target_os = "linux"),
+    expect(unused_variables, reason = "only Linux has the write test")
+)]
+pub(crate) fn write_error(path: &Path, required: bool) -> Option<io::Error> {
+    if statvfs(path).is_ok_and(|stat| stat.f_flag.contains(StatVfsMountFlags::RDONLY)) {
         return Some(Errno::ROFS.into());
     }
     #[cfg(target_os = "linux")]
@@ -32,29 +38,20 @@ pub(crate) fn write_error(path: &Path) -> Option<io::Error> {
             Err(Errno::OPNOTSUPP) => directory_error(path),
             file => file.err(),
         }?;
-        if refuses_writes(error) {
-            Some(error.into())
-        } else {
-            has_stopped_writes(path).then(|| Errno::ROFS.into())
+        // Reported as another error than "read-only", which would be accepted at the start.
+        if has_stopped_writes(path) {
+            return Some(io::Error::other("the kernel stopped them after an error"));
         }
+        let is_denied = [Errno::ACCESS, Errno::PERM].contains(&error);
+        (refuses_writes(error) || (required && is_denied)).then(|| error.into())
     }
     #[cfg(not(target_os = "linux"))]
     None
 }
 
-#[cfg(unix)]
-pub(crate) fn is_mounted_read_only(path: &Path) -> bool {
-    statvfs(path).is_ok_and(|stat| stat.f_flag.contains(StatVfsMountFlags::RDONLY))
-}
-
 #[cfg(not(unix))]
-pub(crate) fn write_error(_: &Path) -> Option<io::Error> {
+pub(crate) fn write_error(_: &Path, _: bool) -> Option<io::Error> {
     None
-}
-
-#[cfg(not(unix))]
-pub(crate) fn is_mounted_read_only(_: &Path) -> bool {
-    false
 }
 
 /// Why no directory can be created in `path` and removed again. NFS, FAT and some FUSE file systems
@@ -114,7 +111,7 @@ mod tests {
     #[test]
     fn a_writable_directory_stays_empty() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(write_error(directory.path()).is_none());
+        assert!(write_error(directory.path(), true).is_none());
         assert_eq!(directory_error(directory.path()), None);
         assert_eq!(directory.path().read_dir().unwrap().count(), 0);
     }
@@ -125,7 +122,7 @@ mod tests {
         let file = directory.path().join("file");
         std::fs::write(&file, "contents").unwrap();
         for path in [&file, &directory.path().join("missing")] {
-            assert!(write_error(path).is_none(), "{}", path.display());
+            assert!(write_error(path, false).is_none(), "{}", path.display());
         }
         assert_eq!(std::fs::read(&file).unwrap(), b"contents");
         for (error, refuses) in [

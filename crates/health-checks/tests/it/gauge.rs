@@ -19,7 +19,7 @@ async fn only_a_number_within_the_limits_is_healthy() {
         3 => Ok(None),
         _ => Ok(Some(2)),
     };
-    let check = Monitored::start(gauge("peers", read).at_least(3).critical());
+    let check = Monitored::start(gauge("peers", read).lower_limits(3, 3).unwrap().critical());
     for (status, cause, message) in [
         (CheckStatus::Healthy, Cause::Reported, "5 peers"),
         (
@@ -62,8 +62,12 @@ async fn a_value_that_blocks_is_a_timeout() {
 #[tokio::test]
 async fn an_async_closure_has_the_same_limits() {
     let lag = gauge_async("lag", || async { Ok(Duration::from_secs("12".parse()?)) });
-    let state = result(lag.at_most(Duration::from_secs(10))).await;
+    let state = result(
+        lag.limits(Duration::from_secs(5), Duration::from_secs(10))
+            .unwrap(),
+    )
+    .await;
     assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert_eq!(&*state.message, "lag is 12 s; at most 10 s is allowed");
+    assert_eq!(&*state.message, "lag is 12 s; less than 10 s is required");
     assert_eq!(state.details.as_ref().unwrap()["value_seconds"], 12.0);
 }

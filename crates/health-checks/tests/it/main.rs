@@ -16,7 +16,6 @@ mod distributed;
 mod gauge;
 mod net;
 mod passive;
-mod process;
 mod support;
 mod system;
 mod testing;

@@ -86,15 +86,15 @@ fn the_limit_of_a_real_cgroup_holds() {
 #[tokio::main(flavor = "current_thread")]
 async fn inside() {
     let group = Cgroup::for_process(std::os::unix::process::parent_id());
-    let memory = Monitored::start(MemoryCheck::of_cgroup(0.5).unwrap());
+    let memory = Monitored::start(MemoryCheck::new().limits(0.45, 0.5).unwrap());
     let outside = memory.run_now().await;
-    assert_ne!(detail(&outside, "limit_bytes"), LIMIT / 2, "{outside:?}");
+    assert_ne!(detail(&outside, "limit_bytes"), LIMIT, "{outside:?}");
 
     group.join();
     let moved = memory.run_now().await;
     assert_eq!(moved.status, CheckStatus::Healthy, "{moved:?}");
     assert_eq!(detail(&moved, "limit_of"), "cgroup");
-    assert_eq!(detail(&moved, "limit_bytes"), LIMIT / 2);
+    assert_eq!(detail(&moved, "limit_bytes"), LIMIT);
 
     // Cached files can be evicted from memory. Files in a tmpfs cannot.
     for (directory, status) in [
@@ -124,7 +124,7 @@ async fn inside() {
     // A changed limit applies at once.
     group.limit(2 * LIMIT).unwrap();
     let raised = memory.run_now().await;
-    assert_eq!(detail(&raised, "limit_bytes"), LIMIT);
+    assert_eq!(detail(&raised, "limit_bytes"), 2 * LIMIT);
     assert_eq!(raised.status, CheckStatus::Healthy, "{raised:?}");
     drop(taken);
     memory.stop().await;

@@ -29,7 +29,7 @@ async fn the_status_of_a_disk_follows_its_limits() {
 async fn a_missing_path_is_unhealthy() {
     let state = result(DiskCheck::new("no/such/path").unwrap()).await;
     assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert!(state.message.contains("path not found"), "{state:?}");
+    assert!(state.message.contains("(os error "), "{state:?}");
 }
 
 #[cfg(unix)]
@@ -64,7 +64,7 @@ mod mounted {
     use std::process::Command;
 
     use super::*;
-    use crate::harness::{alone_with_disks, alone_with_mounts};
+    use crate::harness::{alone_with_disks, alone_with_mounts, alone_without_file_privileges};
     use crate::support::block_on;
 
     fn mount(arguments: &[&str], point: &Path) {
@@ -153,8 +153,8 @@ mod mounted {
     }
 
     #[test]
-    fn a_read_only_disk_is_unhealthy() {
-        const TEST: &str = "system::disk::mounted::a_read_only_disk_is_unhealthy";
+    fn a_disk_that_becomes_read_only_is_unhealthy() {
+        const TEST: &str = "system::disk::mounted::a_disk_that_becomes_read_only_is_unhealthy";
         alone_with_mounts(TEST, || {
             block_on(async {
                 let directory = tempfile::tempdir().unwrap();
@@ -169,19 +169,74 @@ mod mounted {
                 // The view of a container with a read-only volume: the disk itself is writable.
                 mount(&["-o", "remount,bind,ro"], &bound);
                 let view = result(DiskCheck::new(&bound).unwrap()).await;
-                assert_eq!(view.status, CheckStatus::Unhealthy, "{view:?}");
+                assert_eq!(view.status, CheckStatus::Healthy, "{view:?}");
                 assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
 
                 mount(&["-t", "tmpfs", "-o", "remount,ro", "none"], &point);
                 let refused = disk.run_now().await;
                 assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
-                assert!(refused.message.contains("is read-only"), "{refused:?}");
-                let intended = result(DiskCheck::new(&point).unwrap().read_only()).await;
+                assert!(
+                    refused.message.contains("Read-only file system"),
+                    "{refused:?}"
+                );
+                let later = Monitored::start(DiskCheck::new(&point).unwrap());
+                let intended = later.run_now().await;
                 assert_eq!(intended.status, CheckStatus::Healthy, "{intended:?}");
 
                 mount(&["-t", "tmpfs", "-o", "remount,rw", "none"], &point);
                 assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+
+                // A disk that was read-only at the start, too, must stay writable once it is.
+                assert_eq!(later.run_now().await.status, CheckStatus::Healthy);
+                mount(&["-t", "tmpfs", "-o", "remount,ro", "none"], &point);
+                assert_eq!(later.run_now().await.status, CheckStatus::Unhealthy);
+                later.stop().await;
                 disk.stop().await;
+            });
+        });
+    }
+
+    #[test]
+    fn a_read_only_root_is_healthy_unless_writes_are_required() {
+        const TEST: &str =
+            "system::disk::mounted::a_read_only_root_is_healthy_unless_writes_are_required";
+        alone_with_mounts(TEST, || {
+            block_on(async {
+                mount(&["-o", "remount,bind,ro"], Path::new("/"));
+                // The disk is over these limits, but the service cannot fill it.
+                let root = DiskCheck::new("/").unwrap().limits(1e-9, 1e-9).unwrap();
+                let usual = result(root.clone()).await;
+                assert_eq!(usual.status, CheckStatus::Healthy, "{usual:?}");
+                let required = result(root.require_writable()).await;
+                assert_eq!(required.status, CheckStatus::Unhealthy, "{required:?}");
+                assert!(
+                    required.message.contains("Read-only file system"),
+                    "{required:?}"
+                );
+            });
+        });
+    }
+
+    #[test]
+    fn a_missing_permission_is_unhealthy_if_writes_are_required() {
+        const TEST: &str =
+            "system::disk::mounted::a_missing_permission_is_unhealthy_if_writes_are_required";
+        alone_without_file_privileges(TEST, || {
+            block_on(async {
+                let directory = tempfile::tempdir().unwrap();
+                shell("chmod a-w $1", &[directory.path()]).unwrap();
+                let disk = DiskCheck::new(directory.path())
+                    .unwrap()
+                    .limits(1.0, 1.0)
+                    .unwrap();
+                let usual = result(disk.clone().without_inodes()).await;
+                assert_eq!(usual.status, CheckStatus::Healthy, "{usual:?}");
+                let required = result(disk.require_writable()).await;
+                assert_eq!(required.status, CheckStatus::Unhealthy, "{required:?}");
+                assert!(
+                    required.message.contains("Permission denied"),
+                    "{required:?}"
+                );
             });
         });
     }
@@ -239,6 +294,9 @@ mod mounted {
                 if mounts.contains("emergency_ro") {
                     let refused = file.run_now().await;
                     assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
+                    // A restart of the service does not hide the error.
+                    let restarted = result(DiskCheck::new(&point).unwrap()).await;
+                    assert_eq!(restarted.status, CheckStatus::Unhealthy, "{restarted:?}");
                 }
                 directory.stop().await;
                 file.stop().await;
@@ -319,9 +377,13 @@ mod mounted {
                     eprintln!("skipped: no FUSE file system can be mounted here: {problem}");
                     return;
                 }
-                let refused = result(DiskCheck::new(directory.path()).unwrap()).await;
+                let refused =
+                    result(DiskCheck::new(directory.path()).unwrap().require_writable()).await;
                 assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
-                assert!(refused.message.contains("is read-only"), "{refused:?}");
+                assert!(
+                    refused.message.contains("Read-only file system"),
+                    "{refused:?}"
+                );
             });
         });
     }

@@ -1,32 +1,19 @@
-//! Many runs leak nothing.
+//! The checks leave the process as it is.
 
-use std::time::Duration;
-
-use health_checks::system::{
-    CpuLoadCheck, DescriptorCheck, DiskCheck, FileAgeCheck, MachineMemoryCheck, MemoryCheck,
-    PressureCheck,
-};
+use health_checks::system::{CpuLoadCheck, DescriptorCheck, DiskCheck, MemoryCheck};
 use health_core::Registration;
 
 use crate::harness::{alone, leaks_nothing};
 
 /// All checks, with limits that this machine never exceeds.
 fn all() -> Vec<Registration> {
-    let mut all = vec![
-        MemoryCheck::of_cgroup(1.0).unwrap().into(),
-        MachineMemoryCheck::new().limits(1.0, 1.0).unwrap().into(),
+    vec![
+        MemoryCheck::new().limits(1.0, 1.0).unwrap().into(),
+        MemoryCheck::of_process(u64::MAX).unwrap().into(),
         DiskCheck::new("/dev/shm").unwrap().into(),
         CpuLoadCheck::new().limits(1e5, 1e5).unwrap().into(),
         DescriptorCheck::new().into(),
-        FileAgeCheck::newest_in("/etc", Duration::from_secs(100_000 * 3_600))
-            .unwrap()
-            .into(),
-    ];
-    let pressure = PressureCheck::cpu().limits(1.0, 1.0).unwrap();
-    if pressure.available() {
-        all.push(pressure.into());
-    }
-    all
+    ]
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -41,4 +28,27 @@ fn checks_leak_nothing() {
             run(registration);
         }
     });
+}
+
+#[cfg(unix)]
+#[test]
+fn checks_leave_the_limit_of_open_files_alone() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+    use crate::harness::{block_on, result};
+
+    alone(
+        "system::leaks::checks_leave_the_limit_of_open_files_alone",
+        || {
+            let limit = Rlimit {
+                current: Some(200),
+                ..getrlimit(Resource::Nofile)
+            };
+            setrlimit(Resource::Nofile, limit).unwrap();
+            for registration in all() {
+                assert!(block_on(result(registration)).healthy());
+            }
+            assert_eq!(getrlimit(Resource::Nofile), limit);
+        },
+    );
 }

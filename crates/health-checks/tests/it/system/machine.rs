@@ -1,6 +1,6 @@
-//! The load, the memory and the pressure of the machine.
+//! The load and the memory of the machine.
 
-use health_checks::system::{CpuLoadCheck, MachineMemoryCheck, PressureCheck};
+use health_checks::system::{CpuLoadCheck, MemoryCheck};
 use health_core::CheckStatus;
 
 use crate::harness::{Monitored, result};
@@ -10,40 +10,45 @@ use crate::support::detail;
 async fn the_status_of_the_memory_follows_its_limits() {
     let low = 1e-9;
     for (unhealthy, status) in [(low, CheckStatus::Unhealthy), (1.0, CheckStatus::Degraded)] {
-        let check = MachineMemoryCheck::new().limits(low, unhealthy);
+        let check = MemoryCheck::of_machine().limits(low, unhealthy);
         let state = result(check.unwrap()).await;
         assert_eq!(state.status, status, "{state:?}");
     }
 }
 
-/// Reads the number in the column `index` of a file, such as `0.25` or `avg60=0.25`.
-fn kernel_value(file: &str, index: usize) -> f64 {
-    let text = std::fs::read_to_string(file).unwrap();
-    let column = text.split_whitespace().nth(index).unwrap();
-    column.rsplit('=').next().unwrap().parse().unwrap()
+/// Reads the number in the column `index` of `/proc/loadavg`.
+fn kernel_load(index: usize) -> f64 {
+    let text = std::fs::read_to_string("/proc/loadavg").unwrap();
+    text.split(' ').nth(index).unwrap().parse().unwrap()
 }
 
-/// The kernel may update a value between the two readings, so the checks run until they agree.
+/// The kernel may update a value between the two readings, so the check runs until they agree.
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
-async fn load_and_pressure_match_the_values_of_the_kernel() {
+async fn the_load_matches_the_values_of_the_kernel() {
     let load = Monitored::start(CpuLoadCheck::new());
     for (index, key) in ["load_1m", "load_5m", "load_15m"].into_iter().enumerate() {
-        load.run_until(key, |state| {
-            detail(state, key) == kernel_value("/proc/loadavg", index)
-        })
-        .await;
+        load.run_until(key, |state| detail(state, key) == kernel_load(index))
+            .await;
     }
     load.stop().await;
+}
 
-    if PressureCheck::cpu().available() {
-        let pressure = Monitored::start(PressureCheck::cpu());
-        let key = "some_60s_percent";
-        pressure
-            .run_until(key, |state| {
-                detail(state, key) == kernel_value("/proc/pressure/cpu", 2)
-            })
-            .await;
-        pressure.stop().await;
-    }
+#[cfg(target_os = "linux")]
+#[test]
+fn the_load_is_divided_among_all_cores_even_if_the_process_may_use_one() {
+    use crate::harness::{alone, block_on, run_command};
+
+    const TEST: &str =
+        "system::machine::the_load_is_divided_among_all_cores_even_if_the_process_may_use_one";
+    alone(TEST, || {
+        let cores = std::thread::available_parallelism().unwrap().get() as u64;
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let (_, allowed) = status.split_once("Cpus_allowed_list:\t").unwrap();
+        let first = allowed.split(['-', ',', '\n']).next().unwrap();
+        let pid = std::process::id().to_string();
+        run_command(std::process::Command::new("taskset").args(["-acp", first, &pid]));
+        let state = block_on(result(CpuLoadCheck::new()));
+        assert!(detail(&state, "cores").as_u64() >= Some(cores), "{state:?}");
+    });
 }

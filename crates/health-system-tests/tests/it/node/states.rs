@@ -33,7 +33,7 @@ fn a_critical_file_affects_readiness_but_not_liveness() {
     let body = node.wait_for("/ready", 503);
     assert!(body.contains("db"), "{body}");
     let report = node.wait_for("/health", 503);
-    assert!(report.contains("is missing; create it"), "{report}");
+    assert!(report.contains("is missing"), "{report}");
     assert_eq!(node.get("/live").0, 200);
     directory.write("db");
     node.wait_for("/ready", 200);

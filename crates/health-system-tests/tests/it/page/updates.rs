@@ -39,7 +39,7 @@ fn a_failing_check_moves_to_another_group() {
         browser.until("document.title === '✕ n7: unhealthy'").await;
         let groups = browser.text("#groups").await;
         assert!(groups.starts_with("Failing (1)"), "worst first: {groups}");
-        assert!(groups.contains("is missing; create it"), "{groups}");
+        assert!(groups.contains("is missing"), "{groups}");
         browser
             .until(
                 "document.getElementById('timeline').innerText.includes('healthy → ✕ unhealthy')",

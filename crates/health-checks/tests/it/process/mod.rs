@@ -1,6 +1,0 @@
-//! External commands: real plugins, and commands that misbehave.
-#![cfg(unix)]
-
-mod cleanup;
-mod outcomes;
-mod plugins;
