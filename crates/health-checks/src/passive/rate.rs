@@ -12,7 +12,7 @@ use super::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
 use crate::duration::{HumanDuration, millis};
 use crate::invalid::InvalidCheck;
-use crate::limits::{HumanNumber, StatusLimits, fine_percent, to_f64};
+use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent, to_f64};
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_secs(60);
@@ -34,16 +34,14 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// |---|---|---|
 /// | errors | from 1 % | from 5 % |
 /// | 95th percentile of the latency | from 1 s | from 5 s |
-/// | fewer than 20 samples | always | never |
+/// | fewer than 20 samples | if one is an error | never |
 ///
 /// For the requests of clients use [`attach`](Self::attach).
 ///
 /// # Without traffic
 ///
-/// Without traffic the check is degraded: nothing shows that the service works. It is not
-/// unhealthy, as a node that is out of service gets no traffic with which to recover. For a
-/// service that is often idle use [`idle_is_healthy`](Self::idle_is_healthy); too few samples
-/// with an error among them are degraded even then.
+/// An idle service is healthy. Errors expire with the window, so a node that this check took out of service
+/// returns to it without any traffic.
 ///
 /// Registered as `rate`, passive, every 15 s, with a timeout of 5 s. Its details are
 /// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the
@@ -57,8 +55,8 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// use health_core::Health;
 ///
 /// let check = RateCheck::with_window(Duration::from_secs(5 * 60))?
-///     .error_limits(0.02, 0.2)?
-///     .latency_limits(0.99, Duration::from_millis(250), Duration::from_secs(2))?;
+///     .limits(0.02, 0.2)?
+///     .response_time_limits(0.99, Duration::from_millis(250), Duration::from_secs(2))?;
 /// let health = Health::new();
 /// let requests = check.attach(&health)?;
 ///
@@ -75,7 +73,6 @@ pub struct RateCheck {
     errors: StatusLimits,
     quantile: f64,
     latency: StatusLimits,
-    idle: Status,
 }
 
 impl Default for RateCheck {
@@ -94,7 +91,6 @@ impl RateCheck {
             errors: ERROR_LIMITS,
             quantile: QUANTILE,
             latency: LATENCY_LIMITS,
-            idle: Status::Degraded,
         }
     }
 
@@ -141,25 +137,24 @@ impl RateCheck {
     /// # Errors
     ///
     /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn error_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        let range = f64::MIN_POSITIVE..=1.0;
-        self.errors = self.errors.set(NAME, degraded, unhealthy, range)?;
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
+        self.errors = self.errors.set(NAME, degraded, unhealthy, FRACTIONS)?;
         Ok(self)
     }
 
-    /// Sets the quantile of the latency, and the values from which it is degraded and unhealthy;
+    /// Sets the quantile of the response times, and the values from which it is degraded and unhealthy;
     /// 0.95, 1 s and 5 s by default. Latencies are accurate to 1 %, up to an hour.
     ///
     /// # Errors
     ///
     /// Fails unless 0 < `quantile` ≤ 1, and 0 < `degraded` ≤ `unhealthy` ≤ 1 h.
-    pub fn latency_limits(
+    pub fn response_time_limits(
         mut self,
         quantile: f64,
         degraded: Duration,
         unhealthy: Duration,
     ) -> Result<Self, InvalidCheck> {
-        if !(quantile > 0.0 && quantile <= 1.0) {
+        if !FRACTIONS.contains(&quantile) {
             return Err(InvalidCheck::new(
                 NAME,
                 format!(
@@ -173,12 +168,6 @@ impl RateCheck {
         self.latency = self.latency.set(NAME, degraded, unhealthy, range)?;
         self.quantile = quantile;
         Ok(self)
-    }
-
-    /// Makes too few samples healthy instead of degraded, unless there are errors among them.
-    pub fn idle_is_healthy(mut self) -> Self {
-        self.idle = Status::Healthy;
-        self
     }
 
     /// The handle through which the service records its work.
@@ -256,9 +245,9 @@ impl RateCheck {
 
     fn too_few(&self, samples: u64, errors: u64) -> (Status, String) {
         let status = if errors > 0 {
-            self.idle.max(Status::Degraded)
+            Status::Degraded
         } else {
-            self.idle
+            Status::Healthy
         };
         let window = HumanDuration(self.window);
         let message = match (samples, errors) {
@@ -381,7 +370,7 @@ mod tests {
         use Status::{Degraded, Healthy, Unhealthy};
         let usual = RateCheck::new();
         let any = RateCheck::new().minimum(1).unwrap();
-        let never = RateCheck::new().error_limits(1.0, 1.0).unwrap();
+        let never = RateCheck::new().limits(1.0, 1.0).unwrap();
         for (check, samples, errors, latency, status) in [
             (&usual, 1000, 0, 10, Healthy),
             (&usual, 1000, 9, 10, Healthy),
@@ -412,20 +401,13 @@ mod tests {
     }
 
     #[test]
-    fn too_few_samples_prove_nothing() {
+    fn too_few_samples_are_healthy_unless_one_is_an_error() {
         use Status::{Degraded, Healthy};
-        for (samples, errors, usual, idle, message) in [
-            (
-                0,
-                0,
-                Degraded,
-                Healthy,
-                "no traffic within 60 s, nothing to judge",
-            ),
+        for (samples, errors, status, message) in [
+            (0, 0, Healthy, "no traffic within 60 s, nothing to judge"),
             (
                 19,
                 0,
-                Degraded,
                 Healthy,
                 "19 samples within 60 s, too few to judge; 20 are enough",
             ),
@@ -433,17 +415,11 @@ mod tests {
                 19,
                 19,
                 Degraded,
-                Degraded,
                 "19 errors in 19 samples within 60 s, too few to judge; 20 are enough",
             ),
         ] {
-            for (check, status) in [
-                (RateCheck::new(), usual),
-                (RateCheck::new().idle_is_healthy(), idle),
-            ] {
-                let outcome = outcome(&check, samples, errors, 10);
-                assert_eq!((outcome.status(), outcome.message()), (status, message));
-            }
+            let outcome = outcome(&RateCheck::new(), samples, errors, 10);
+            assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
         let nothing = outcome(&RateCheck::new(), 0, 0, 0);
         for key in ["error_rate", "p50_ms", "p99_ms"] {
@@ -473,21 +449,21 @@ mod tests {
             RateCheck::with_window(ms(999)),
             RateCheck::with_window(Duration::MAX),
             check().minimum(0),
-            check().error_limits(0.0, 0.5),
-            check().error_limits(0.5, 0.4),
-            check().error_limits(f64::NAN, 0.4),
-            check().error_limits(0.5, 1.1),
-            check().latency_limits(0.0, secs(1), secs(2)),
-            check().latency_limits(1.1, secs(1), secs(2)),
-            check().latency_limits(f64::NAN, secs(1), secs(2)),
-            check().latency_limits(0.5, secs(2), secs(1)),
-            check().latency_limits(0.5, secs(0), secs(1)),
-            check().latency_limits(0.5, secs(1), secs(3601)),
+            check().limits(0.0, 0.5),
+            check().limits(0.5, 0.4),
+            check().limits(f64::NAN, 0.4),
+            check().limits(0.5, 1.1),
+            check().response_time_limits(0.0, secs(1), secs(2)),
+            check().response_time_limits(1.1, secs(1), secs(2)),
+            check().response_time_limits(f64::NAN, secs(1), secs(2)),
+            check().response_time_limits(0.5, secs(2), secs(1)),
+            check().response_time_limits(0.5, secs(0), secs(1)),
+            check().response_time_limits(0.5, secs(1), secs(3601)),
         ] {
             let refused = refused.unwrap_err().to_string();
             assert!(refused.starts_with("rate: "), "{refused}");
         }
         assert!(RateCheck::with_window(secs(1)).is_ok());
-        assert!(check().latency_limits(1.0, ms(1), ms(1)).is_ok());
+        assert!(check().response_time_limits(1.0, ms(1), ms(1)).is_ok());
     }
 }

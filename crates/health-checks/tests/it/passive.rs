@@ -11,17 +11,17 @@ use crate::support::{block_on, secs};
 
 #[tokio::test(start_paused = true)]
 async fn the_status_follows_the_recorded_results() {
-    use CheckStatus::{Degraded, Healthy, Unhealthy};
+    use CheckStatus::{Healthy, Unhealthy};
     let check = RateCheck::new();
     let requests = check.recorder();
     let check = Monitored::start(check);
     for (pause, good, bad, status) in [
-        (0, 0, 0, Degraded),
+        (0, 0, 0, Healthy),
         (1, 100, 0, Healthy),
         (10, 0, 100, Unhealthy),
         // First the successes expire, then the failures.
         (50, 0, 0, Unhealthy),
-        (10, 0, 0, Degraded),
+        (10, 0, 0, Healthy),
         (1, 100, 0, Healthy),
     ] {
         sleep(secs(pause)).await;
@@ -59,7 +59,7 @@ fn many_threads_record_at_once_and_nothing_is_lost() {
 #[test]
 fn neither_records_nor_runs_leak() {
     alone("passive::neither_records_nor_runs_leak", || {
-        let check = RateCheck::new().idle_is_healthy();
+        let check = RateCheck::new();
         let requests = check.recorder();
         for number in 0..100_000 {
             requests.record(true, Duration::from_micros(number));
