@@ -26,7 +26,7 @@ pub use crate::health::extensions::{
 };
 pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
-pub use crate::integration::requests::{RequestGuard, requests_finished};
+pub use crate::integration::requests::{HealthResponse, RequestGuard, requests_finished};
 pub use crate::integration::task::TaskOutput;
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use health_core::integration::{
-    extension_json, group_passes_without, passes_without, warn_if_unstarted,
+    HealthResponse, extension_json, group_passes_without, passes_without, warn_if_unstarted,
 };
 use health_core::{CheckStatus, Health, NodeStatus, Probe};
 use http::{Method, Request, Response, StatusCode};
@@ -97,7 +97,11 @@ impl HealthService {
     pub fn answer<B>(&self, request: &Request<B>) -> Response<Body> {
         let path = request.uri().path().strip_prefix(&self.inner.prefix);
         let route = path.and_then(route);
-        let response = self.inner.answer(request, route);
+        let mut response = self.inner.answer(request, route);
+        // A `HealthServer` has no middleware that could read the extension.
+        if !self.inner.has_own_server {
+            response.extensions_mut().insert(HealthResponse);
+        }
         #[cfg(feature = "prometheus")]
         if let Some(metrics) = &self.inner.metrics {
             metrics.count_request(route.map_or("other", Route::label), response.status());

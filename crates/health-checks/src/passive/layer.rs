@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use health_core::integration::HealthResponse;
 use http::Response;
 use tower_layer::Layer;
 use tower_service::Service;
@@ -24,6 +25,9 @@ impl<S> Layer<S> for RateRecorder {
 /// Records each HTTP request in a [`RateRecorder`], with the time until the head of its response.
 ///
 /// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency only.
+///
+/// The responses of `health-http` are not recorded. Otherwise the 503 of a readiness probe would be an error, and keep
+/// the node from becoming ready again.
 #[derive(Clone, Debug)]
 pub struct RateService<S> {
     inner: S,
@@ -47,6 +51,7 @@ where
             recorder: self.recorder.clone(),
             started: self.recorder.now(),
             is_ok: true,
+            is_probe: false,
         };
         let response = self.inner.call(request);
         Box::pin(async move {
@@ -55,6 +60,9 @@ where
             sample.is_ok = response
                 .as_ref()
                 .is_ok_and(|it| !it.status().is_server_error());
+            sample.is_probe = response
+                .as_ref()
+                .is_ok_and(|it| it.extensions().get::<HealthResponse>().is_some());
             drop(sample);
             response
         })
@@ -66,10 +74,14 @@ struct SampleGuard {
     recorder: RateRecorder,
     started: Duration,
     is_ok: bool,
+    is_probe: bool,
 }
 
 impl Drop for SampleGuard {
     fn drop(&mut self) {
+        if self.is_probe {
+            return;
+        }
         let latency = self.recorder.now().saturating_sub(self.started);
         self.recorder
             .record(self.is_ok && !std::thread::panicking(), latency);

@@ -23,6 +23,11 @@ impl RequestGuard {
     }
 }
 
+/// An HTTP response extension that marks the response of a health endpoint, so that a middleware can tell probes from
+/// the application's requests.
+#[derive(Clone, Copy, Debug)]
+pub struct HealthResponse;
+
 /// Waits until each counted [`RequestGuard`] is dropped. Cancel safe.
 pub async fn requests_finished(health: &Health) {
     health.shared().requests.closed().await;

@@ -18,5 +18,6 @@ mod node;
 mod operations;
 mod page;
 mod process;
+mod rate;
 mod recovery;
 mod streams;
