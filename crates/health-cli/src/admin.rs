@@ -12,7 +12,7 @@ use crate::http_client::{BoxError, Client, ClientOptions};
 use crate::target::ProbeTarget;
 
 /// Longer than the service lets a command run.
-const TIMEOUT: Duration = Duration::from_mins(5);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The options of the operators' commands.
 #[derive(Default, PartialEq)]

@@ -7,8 +7,6 @@ use lexopt::prelude::*;
 
 use crate::admin::{AdminOptions, AdminRequest};
 use crate::http_client::{BoxError, Client, ClientOptions};
-#[cfg(feature = "lint")]
-use crate::lint::{LintOptions, parse_rule};
 use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
@@ -16,7 +14,6 @@ use crate::watch::WatchedNode;
 pub(crate) const HELP: &str = "\
 Usage: health probe TARGET [--wait 60s] [OPTIONS]
        health watch TARGET... [OPTIONS]
-       health lint FILE...
        health members URL
        health maintenance on|off URL [--member ID] [--reason TEXT] [--for 30m]
                                      [--force]
@@ -33,11 +30,6 @@ Usage: health probe TARGET [--wait 60s] [OPTIONS]
             --wait TIME     retry for this long, until the service passes
   watch   shows nodes, and the checks that fail, until Ctrl-C; a line for each
           change if the output is not a terminal
-  lint    reviews the probes and the shutdown in Kubernetes manifests; FILE may
-          be - for standard input; exit code 0 without a finding, 1 with any
-            --ignore RULE       skip this rule; may be repeated
-            --deadline TIME     how long the program's shutdown may take
-            --drain-delay TIME  how long it keeps serving after SIGTERM
 
 URL is the admin service of any member: http://, https:// or unix:SOCKET. These
 commands take OPTIONS, wait for the effect, and print a table or --json. Exit
@@ -73,9 +65,6 @@ pub(crate) enum Command {
     Admin(AdminRequest),
     /// Show these nodes.
     Watch(Client, Vec<WatchedNode>),
-    /// Review these files.
-    #[cfg(feature = "lint")]
-    Lint(Vec<String>, LintOptions),
 }
 
 pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
@@ -84,8 +73,6 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let mut client = ClientOptions::default();
     let mut admin = AdminOptions::default();
     let mut wait = None;
-    #[cfg(feature = "lint")]
-    let mut lint = LintOptions::default();
     while let Some(argument) = parser.next()? {
         match argument {
             Long("help") | Short('h') => return Ok(Command::Print(HELP.to_owned())),
@@ -98,12 +85,6 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("ca-file") => client.ca_file = Some(parser.value()?.into()),
             Long("insecure") => client.insecure = true,
             Long("timeout") => client.timeout = Some(duration(&mut parser)?),
-            #[cfg(feature = "lint")]
-            Long("ignore") => lint.ignored.push(parser.value()?.parse_with(parse_rule)?),
-            #[cfg(feature = "lint")]
-            Long("deadline") => lint.deadline = Some(duration(&mut parser)?),
-            #[cfg(feature = "lint")]
-            Long("drain-delay") => lint.drain_delay = Some(duration(&mut parser)?),
             Long("wait") => wait = Some(duration(&mut parser)?),
             Long("json") => admin.json = true,
             Long("member") => admin.set("member", parser.value()?.string()?),
@@ -124,10 +105,6 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let Some(command) = command else {
         return Err("give a command".into());
     };
-    #[cfg(feature = "lint")]
-    if command != "lint" && lint != LintOptions::default() {
-        return Err("--ignore, --deadline and --drain-delay are for lint".into());
-    }
     match (command.as_str(), operands.as_slice()) {
         ("members" | "maintenance" | "step-down" | "retire-follower" | "config" | "audit", _)
             if wait.is_none() =>
@@ -135,7 +112,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             let request = AdminRequest::new(&command, &operands, admin, &client);
             request.map(Command::Admin).map_err(lexopt::Error::Custom)
         }
-        ("probe" | "watch" | "lint", _) if admin != AdminOptions::default() => {
+        ("probe" | "watch", _) if admin != AdminOptions::default() => {
             Err(format!("{command} takes no options of the operators' commands").into())
         }
         ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
@@ -145,9 +122,6 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         })),
         ("probe", _) => Err("probe needs one target".into()),
         _ if wait.is_some() => Err("--wait is for probe".into()),
-        ("lint", _) if client != ClientOptions::default() => {
-            Err("lint takes no options for requests".into())
-        }
         ("watch", [_, ..]) => {
             let nodes: Result<_, String> = operands.iter().map(|it| WatchedNode::new(it)).collect();
             Ok(Command::Watch(
@@ -155,11 +129,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
                 nodes?,
             ))
         }
-        #[cfg(feature = "lint")]
-        ("lint", [_, ..]) => Ok(Command::Lint(operands, lint)),
         ("watch", []) => Err("watch needs a target".into()),
-        #[cfg(feature = "lint")]
-        ("lint", []) => Err("lint needs a file, or - for standard input".into()),
         _ => Err(format!("there is no command `{command}`").into()),
     }
 }
@@ -176,7 +146,7 @@ fn duration(parser: &mut lexopt::Parser) -> Result<Duration, lexopt::Error> {
 }
 
 /// Parses a duration such as `5s`. A plain number means seconds.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, BoxError> {
+fn parse_duration(text: &str) -> Result<Duration, BoxError> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::try_from_secs_f64(seconds)?),
         Err(_) => Ok(humantime::parse_duration(text)?),

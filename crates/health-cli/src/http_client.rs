@@ -30,7 +30,7 @@ const REMEDIES: [(&str, &str); 4] = [
 ];
 
 /// The options of every command that sends requests.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Default)]
 pub(crate) struct ClientOptions {
     pub(crate) token_file: Option<PathBuf>,
     /// Each as `NAME: VALUE`.

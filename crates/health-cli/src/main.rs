@@ -6,8 +6,6 @@ mod clock;
 mod columns;
 mod grpc;
 mod http_client;
-#[cfg(feature = "lint")]
-mod lint;
 mod probe;
 mod probe_result;
 mod report;
@@ -50,15 +48,6 @@ fn run() -> Result<ExitCode, String> {
             // A closed output, as with `| head`, ends the command normally.
             let _ = block_on(watch::run(&client, &nodes))?;
             (true, String::new())
-        }
-        #[cfg(feature = "lint")]
-        Command::Lint(files, options) => {
-            let review = lint::run(&files, &options);
-            if !review.errors.is_empty() {
-                print(&review.text);
-                return Err(review.errors.join("; "));
-            }
-            (review.findings == 0, review.text)
         }
     };
     print(&text);

@@ -6,8 +6,6 @@
 )]
 
 mod admin;
-#[cfg(feature = "lint")]
-mod lint;
 mod probe;
 mod protected;
 mod watch;
