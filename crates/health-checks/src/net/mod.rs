@@ -1,9 +1,8 @@
-//! Checks of TCP ports, Unix sockets and names.
+//! Checks of TCP ports and names.
 //!
 //! | check | healthy if | every | timeout |
 //! |---|---|---|---|
 //! | [`TcpCheck`] | a port accepts connections | 5 s | 5 s |
-//! | [`UnixSocketCheck`] | a local socket accepts connections | 5 s | 5 s |
 //! | [`DnsCheck`] | this machine resolves a name | 60 s | 5 s |
 //!
 //! Each run opens a new connection. An old one would not prove that the next client can connect.
@@ -28,10 +27,6 @@
 pub(crate) mod connect;
 mod dns;
 mod tcp;
-#[cfg(unix)]
-mod unix_socket;
 
 pub use dns::DnsCheck;
 pub use tcp::TcpCheck;
-#[cfg(unix)]
-pub use unix_socket::UnixSocketCheck;

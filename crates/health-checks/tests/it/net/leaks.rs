@@ -1,7 +1,7 @@
 //! Many runs against a real server leak nothing.
 
 use health_checks::http::{CertificateCheck, HttpCheck, Tls};
-use health_checks::net::{DnsCheck, TcpCheck, UnixSocketCheck};
+use health_checks::net::{DnsCheck, TcpCheck};
 use health_core::Registration;
 
 use super::nginx;
@@ -19,14 +19,6 @@ fn tcp() {
     alone("net::leaks::tcp", || {
         let server = nginx::plain(OK);
         run(TcpCheck::new(&format!("localhost:{}", server.port)).unwrap());
-    });
-}
-
-#[test]
-fn unix_socket() {
-    alone("net::leaks::unix_socket", || {
-        let server = nginx::plain(OK);
-        run(UnixSocketCheck::new(server.directory().join("x.sock")).unwrap());
     });
 }
 

@@ -10,7 +10,6 @@ mod nginx;
 mod nonstandard;
 mod tcp;
 mod tls;
-mod unix_socket;
 mod zone;
 
 use std::sync::Arc;

@@ -6,17 +6,9 @@ use std::process::Command;
 use crate::authority::Identity;
 use crate::server::Server;
 
-/// Serves `locations` on the port, and on the socket `x.sock` in its directory.
+/// Serves `locations` without TLS.
 pub(crate) fn plain(locations: &'static str) -> Server {
-    start(move |directory, port| {
-        let socket = directory.join("x.sock");
-        // A killed nginx leaves its socket behind.
-        let _ = std::fs::remove_file(&socket);
-        format!(
-            "listen 127.0.0.1:{port}; listen unix:{}; {locations}",
-            socket.display()
-        )
-    })
+    start(move |_, port| format!("listen 127.0.0.1:{port}; {locations}"))
 }
 
 /// Serves `locations` over TLS.
