@@ -3,7 +3,8 @@
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use tokio_rustls::rustls;
+/// The version of rustls that [`Tls::with_config`] takes.
+pub use tokio_rustls::rustls;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -23,7 +24,8 @@ use crate::invalid::InvalidCheck;
     deprecated,
     reason = "the alternative, aws-lc-rs, takes much longer to build"
 )]
-static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| ring::default_provider().into());
+pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+    LazyLock::new(|| ring::default_provider().into());
 
 static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
     LazyLock::new(|| Roots::new(rustls_native_certs::load_native_certs().certs));
@@ -152,6 +154,48 @@ impl Tls {
     }
 }
 
+/// What the checks of HTTP and of certificates need.
+#[cfg(feature = "http")]
+impl Tls {
+    /// A configuration that never resumes a session, which would prove nothing about the certificate.
+    pub(crate) fn probe_config(&self) -> std::io::Result<ClientConfig> {
+        let mut config = self.client_config().map_err(std::io::Error::other)?;
+        config.resumption = rustls::client::Resumption::disabled();
+        config.alpn_protocols.clear();
+        Ok(config)
+    }
+
+    /// These settings without verification.
+    pub(crate) fn unverified(&self) -> Self {
+        Self {
+            trust: Trust::Any,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn is_verified(&self) -> bool {
+        !matches!(self.trust, Trust::Any)
+    }
+
+    /// The value of the detail `tls`.
+    pub(crate) fn detail(&self) -> &'static str {
+        match self.trust {
+            Trust::System | Trust::Roots(_) => "verified",
+            Trust::Any => "not verified",
+            Trust::Config(_) => "as configured",
+        }
+    }
+
+    /// The trusted certificates, if they are known.
+    pub(crate) fn roots(&self) -> Option<&[CertificateDer<'static>]> {
+        match &self.trust {
+            Trust::System => Some(&SYSTEM_ROOTS.certificates),
+            Trust::Roots(roots) => Some(&roots.certificates),
+            Trust::Any | Trust::Config(_) => None,
+        }
+    }
+}
+
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tls").finish_non_exhaustive()
@@ -273,5 +317,49 @@ fn is_untrusted(error: &Error) -> bool {
             Some(webpki::Error::CaUsedAsEndEntity)
         ),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_without_root_certificates_is_refused() {
+        let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        for bad in ["", "hunter2", broken, "-----BEGIN CERTIFICATE-----\n"] {
+            let error = Tls::with_roots_pem(bad).unwrap_err().to_string();
+            assert!(error.contains("root certificate") && !error.contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn a_clients_certificate_needs_its_key() {
+        let pair = || {
+            let key = rcgen::KeyPair::generate().unwrap();
+            let params = rcgen::CertificateParams::new(["client".to_owned()]).unwrap();
+            let certificate = params.self_signed(&key).unwrap().pem();
+            (certificate, key.serialize_pem())
+        };
+        let ((certificate, key), (_, other)) = (pair(), pair());
+        let both = format!("{certificate}{key}");
+        let with = |certificate: &str, key: &str| {
+            let tls = Tls::default().client_certificate_pem(certificate, key);
+            tls.map(|_| ()).map_err(|error| error.to_string())
+        };
+        assert_eq!(with(&certificate, &key), Ok(()));
+        assert_eq!(with(&both, &both), Ok(()));
+        for (certificate, key, problem) in [
+            ("hunter2", &key, "cannot read the client certificate"),
+            (&key, &key, "cannot read the client certificate"),
+            (&certificate, &certificate, "not an unencrypted private key"),
+            (&certificate, &other, "KeyMismatch"),
+        ] {
+            let error = with(certificate, key).unwrap_err();
+            assert!(
+                error.contains(problem) && !error.contains("hunter2"),
+                "{error}"
+            );
+        }
     }
 }

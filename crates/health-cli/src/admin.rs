@@ -2,14 +2,14 @@
 
 mod table;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
-use http::{Method, StatusCode, Uri};
+use reqwest::header::{CONTENT_TYPE, HeaderValue};
+use reqwest::{Method, Request, StatusCode};
 use serde_json::{Map, Value};
 
-use crate::http_client::{BoxError, Client, ClientOptions};
-use crate::target::ProbeTarget;
+use crate::http_client::{BoxError, Client, ClientOptions, read};
+use crate::target::{ProbeTarget, Transport};
 
 /// Longer than the service lets a command run.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -45,9 +45,8 @@ impl AdminOptions {
 #[derive(Debug)]
 pub(crate) struct AdminRequest {
     client: Client,
-    url: Uri,
-    socket: Option<PathBuf>,
-    arguments: Value,
+    request: Request,
+    transport: Transport,
     json: bool,
 }
 
@@ -81,13 +80,7 @@ impl AdminRequest {
                 options.set("name", *name);
                 match (*verb, rest) {
                     ("get" | "history", []) => {}
-                    ("set", [file]) => {
-                        let document = std::fs::read_to_string(file);
-                        options.set(
-                            "document",
-                            document.map_err(|error| format!("{file}: {error}"))?,
-                        );
-                    }
+                    ("set", [file]) => options.set("document", read(file.as_ref())?),
                     ("rollback", [version]) => {
                         let version = version.parse::<u64>();
                         options.set("version", version.map_err(|_| "VERSION must be a number")?);
@@ -98,53 +91,45 @@ impl AdminRequest {
             }
             _ => return Err(format!("wrong operands for {command}").into()),
         };
-        let ProbeTarget::Http { url, socket } = target.parse()? else {
+        let ProbeTarget { mut url, transport } = target.parse()?;
+        if transport == Transport::Grpc {
             return Err("the admin service needs http://, https:// or unix:".into());
-        };
-        let is_private = socket.is_some()
-            || url.scheme_str() == Some("https")
-            || url.host().is_some_and(is_loopback);
+        }
+        // The host of a Unix socket is `localhost`.
+        let is_private = url.scheme() == "https" || url.host_str().is_some_and(is_loopback);
         if !is_private && !client.insecure {
             return Err(
                 "http:// would send the token unencrypted; use https://, or --insecure".into(),
             );
         }
-        let mut url = url.into_parts();
-        url.path_and_query = Some(format!("/commands/{name}").try_into()?);
+        url.set_path(&format!("/commands/{name}"));
+        url.set_query(None);
+        let mut request = Request::new(Method::POST, url);
+        let json = HeaderValue::from_static("application/json");
+        request.headers_mut().insert(CONTENT_TYPE, json);
+        *request.body_mut() = Some(Value::from(options.arguments).to_string().into());
         Ok(Self {
             client: client.build(TIMEOUT)?,
-            url: url.try_into()?,
-            socket,
-            arguments: options.arguments.into(),
+            request,
+            transport,
             json: options.json,
         })
     }
 
     /// Returns the output, or the reason for the failure. Never retries, because the command may have run.
-    pub(crate) async fn send(&self) -> Result<String, String> {
-        let response = self.client.send(
-            Method::POST,
-            &self.url,
-            self.socket.as_deref(),
-            self.arguments.to_string(),
-        );
-        let response = response.await.map_err(|error| error.to_string())?;
-        match (
-            response.status,
-            serde_json::from_slice::<Value>(&response.body),
-        ) {
+    pub(crate) async fn send(self) -> Result<String, String> {
+        let response = self.client.send(self.request, &self.transport).await;
+        let response = response.map_err(|error| error.to_string())?;
+        let body = serde_json::from_slice::<Value>(&response.body);
+        match (response.status, body) {
             (StatusCode::OK, Ok(result)) if self.json => Ok(format!("{result:#}\n")),
             (StatusCode::OK, Ok(result)) => Ok(table::render(&result)),
-            (StatusCode::UNAUTHORIZED, _) => {
-                Err("the token is missing or wrong; check --token-file".to_owned())
-            }
+            (StatusCode::UNAUTHORIZED, _) => Err("the token is missing or wrong".to_owned()),
             (status, body) => Err(match body.unwrap_or_default().get("error") {
                 Some(Value::String(reason)) if status != StatusCode::METHOD_NOT_ALLOWED => {
                     reason.clone()
                 }
-                _ => {
-                    format!("unexpected response ({status}); give the address of the admin service")
-                }
+                _ => format!("the response ({status}) is not that of an admin service"),
             }),
         }
     }

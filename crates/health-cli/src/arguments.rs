@@ -6,7 +6,7 @@ use std::time::Duration;
 use lexopt::prelude::*;
 
 use crate::admin::{AdminOptions, AdminRequest};
-use crate::http_client::{BoxError, Client, ClientOptions};
+use crate::http_client::{BoxError, ClientOptions};
 use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
@@ -64,7 +64,7 @@ pub(crate) enum Command {
     Probe(ProbeOptions),
     Admin(AdminRequest),
     /// Show these nodes.
-    Watch(Client, Vec<WatchedNode>),
+    Watch(Vec<WatchedNode>),
 }
 
 pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
@@ -123,14 +123,15 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         ("probe", _) => Err("probe needs one target".into()),
         _ if wait.is_some() => Err("--wait is for probe".into()),
         ("watch", [_, ..]) => {
-            let nodes: Result<_, String> = operands.iter().map(|it| WatchedNode::new(it)).collect();
-            Ok(Command::Watch(
-                client.build(Duration::from_secs(2))?,
-                nodes?,
-            ))
+            let client = client.build(Duration::from_secs(2))?;
+            let nodes = operands
+                .iter()
+                .map(|it| WatchedNode::new(it, client.clone()));
+            Ok(Command::Watch(nodes.collect::<Result<_, _>>()?))
         }
         ("watch", []) => Err("watch needs a target".into()),
-        _ => Err(format!("there is no command `{command}`").into()),
+        // The message omits the word, which may be a URL with credentials.
+        _ => Err("unknown command".into()),
     }
 }
 

@@ -1,51 +1,39 @@
 //! A client of the protocol `grpc.health.v1`.
 
-use http::{Request, StatusCode, Uri};
-use http_body_util::Full;
-use hyper::body::Bytes;
+use std::io;
+
+use health_checks::http::client::BufferedResponse;
 use percent_encoding::percent_decode;
 use prost::Message;
+use reqwest::header::{CONTENT_TYPE, HeaderValue, TE};
+use reqwest::{Method, Request, StatusCode, Url, Version};
 
-use crate::http_client::{BoxError, BufferedResponse, Client};
+use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
+use crate::target::Transport;
 
 /// Each gRPC message starts with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;
 const SERVING: i32 = 1;
 
-pub(crate) async fn check(
-    client: &Client,
-    url: &Uri,
-    service: &str,
-) -> Result<ProbeResult, BoxError> {
+/// Checks the service that the path of `url` names.
+pub(crate) async fn check(client: &Client, url: &Url) -> io::Result<ProbeResult> {
     // The request and the response have one field each. prost encodes a plain `String` or `i32` as such a message.
+    let service = url.path().trim_start_matches('/');
     let message = service.to_owned().encode_to_vec();
-    let mut body = vec![0];
-    body.extend(u32::try_from(message.len())?.to_be_bytes());
-    body.extend(message);
-    let authority = url.authority().map_or("", |it| it.as_str());
-    let scheme = url.scheme_str().unwrap_or_default();
-    let request = Request::post(format!(
-        "{scheme}://{authority}/grpc.health.v1.Health/Check"
-    ))
-    .header("content-type", "application/grpc")
-    .header("te", "trailers")
-    .body(Full::new(Bytes::from(body)))?;
-    match client.send_http2(request).await {
+    let length = u32::try_from(message.len()).map_err(io::Error::other)?;
+    let mut request = Request::new(Method::POST, url.clone());
+    request.url_mut().set_path("/grpc.health.v1.Health/Check");
+    request.url_mut().set_query(None);
+    *request.version_mut() = Version::HTTP_2;
+    *request.body_mut() = Some([&[0][..], &length.to_be_bytes(), &message].concat().into());
+    request.headers_mut().extend([
+        (CONTENT_TYPE, HeaderValue::from_static("application/grpc")),
+        (TE, HeaderValue::from_static("trailers")),
+    ]);
+    match client.send(request, &Transport::Grpc).await {
         Ok(response) => Ok(judge(&response)),
-        // hyper reports a server with TLS or HTTP/1 as `frame with invalid size`, which alone does not help.
-        Err(error) if error.is::<hyper::Error>() => {
-            let advice = if scheme == "https" {
-                ""
-            } else {
-                "; if the server uses TLS, write grpcs:HOST:PORT"
-            };
-            let cause = error
-                .source()
-                .map_or_else(|| error.to_string(), ToString::to_string);
-            Err(format!("no gRPC response ({cause}){advice}").into())
-        }
-        Err(error) => Err(error),
+        Err(error) => Err(io::Error::other(format!("no gRPC response: {error}"))),
     }
 }
 
@@ -53,7 +41,7 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
     if response.status != StatusCode::OK {
         return ProbeResult::failing(format!("{}, not gRPC", response.status));
     }
-    let field = |name| response.headers.get(name);
+    let field = |name| response.trailers.get(name).or(response.headers.get(name));
     let status = field("grpc-status").and_then(|it| it.to_str().ok()?.parse().ok());
     match status {
         Some(0) => {}
@@ -80,8 +68,6 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
 
 #[cfg(test)]
 mod tests {
-    use http::{HeaderMap, HeaderValue};
-
     use super::*;
 
     #[test]
@@ -90,16 +76,13 @@ mod tests {
             (Some("db%20is down"), "gRPC status 14: db is down"),
             (None, "gRPC status 14"),
         ] {
-            let mut trailers = HeaderMap::new();
+            let mut response = BufferedResponse::default();
+            let trailers = &mut response.trailers;
             trailers.insert("grpc-status", HeaderValue::from_static("14"));
             if let Some(message) = message {
                 trailers.insert("grpc-message", HeaderValue::from_static(message));
             }
-            let result = judge(&BufferedResponse {
-                status: StatusCode::OK,
-                headers: trailers,
-                body: Vec::new(),
-            });
+            let result = judge(&response);
             assert_eq!(result, ProbeResult::failing(reason));
         }
     }

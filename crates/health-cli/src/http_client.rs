@@ -1,33 +1,25 @@
 //! Sends requests with the operator's credentials, through the client of `HttpCheck`.
 
 use std::error::Error;
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use std::{fs, io};
 
-use health_checks::http::{Tls, integration};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Bytes;
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::task::JoinSet;
-use tokio::time::timeout_at;
+use health_checks::http::client::{self, BufferedResponse};
+use health_checks::tls::Tls;
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use reqwest::{ClientBuilder, Method, Request, Url};
 
 use crate::clock;
+use crate::target::Transport;
 
 pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
 
 const AGENT: &str = concat!("health/", env!("CARGO_PKG_VERSION"));
-const MAX_HTTP2_BODY_BYTES: usize = 64 << 10;
-/// Remedies that are written for users of `HttpCheck`, and their wording for this command.
-const REMEDIES: [(&str, &str); 4] = [
-    ("`Tls::with_roots_pem`", "--ca-file"),
-    ("; give one by `Tls::client_certificate_pem`", ""),
-    ("; check the log for the reason", ""),
-    (", or raise `redirects`", ""),
-];
+/// Enough for the report of a node with thousands of checks.
+const MAX_BODY_BYTES: usize = 4 << 20;
+/// The limit of the kubelet.
+const MAX_REDIRECTS: u8 = 10;
 
 /// The options of every command that sends requests.
 #[derive(Default)]
@@ -43,8 +35,12 @@ pub(crate) struct ClientOptions {
 impl ClientOptions {
     /// Reads the token and the CA file.
     pub(crate) fn build(&self, default_timeout: Duration) -> Result<Client, String> {
+        let mut inner = client::Client::default();
+        inner.tls = self.tls()?;
+        inner.max_redirects = MAX_REDIRECTS;
+        inner.same_host_only = true;
         Ok(Client {
-            tls: self.tls()?,
+            inner,
             headers: self.header_map()?,
             timeout: self.timeout.unwrap_or(default_timeout),
         })
@@ -76,14 +72,11 @@ impl ClientOptions {
                 return Err("give either --token-file or an Authorization header".into());
             }
         }
-        headers
-            .entry(USER_AGENT)
-            .or_insert(HeaderValue::from_static(AGENT));
         Ok(headers)
     }
 }
 
-fn read(file: &Path) -> Result<String, String> {
+pub(crate) fn read(file: &Path) -> Result<String, String> {
     fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
 }
 
@@ -102,100 +95,47 @@ fn sensitive(text: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-pub(crate) struct BufferedResponse {
-    pub(crate) status: StatusCode,
-    /// With HTTP/2, also the trailers.
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Vec<u8>,
-}
-
 /// Sends each request on a new connection, with a timeout.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Client {
+    inner: client::Client,
     headers: HeaderMap,
-    tls: Tls,
     timeout: Duration,
 }
 
 impl Client {
     pub(crate) async fn get(
         &self,
-        url: &Uri,
-        socket: Option<&Path>,
-    ) -> Result<BufferedResponse, BoxError> {
-        self.send(Method::GET, url, socket, String::new()).await
+        url: &Url,
+        transport: &Transport,
+    ) -> io::Result<BufferedResponse> {
+        self.send(Request::new(Method::GET, url.clone()), transport)
+            .await
     }
 
-    /// Sends a request with the body `json`, which may be empty. A `POST` follows no redirects.
+    /// Sends `request` with the operator's headers. A `POST` follows no redirects.
     pub(crate) async fn send(
         &self,
-        method: Method,
-        url: &Uri,
-        socket: Option<&Path>,
-        json: String,
-    ) -> Result<BufferedResponse, BoxError> {
-        let mut request = Request::builder().method(method).uri(url);
-        if !json.is_empty() {
-            request = request.header(CONTENT_TYPE, "application/json");
-        }
-        let mut request = request.body(json)?;
+        mut request: Request,
+        transport: &Transport,
+    ) -> io::Result<BufferedResponse> {
         request.headers_mut().extend(self.headers.clone());
-        let exchange = |deadline| integration::send(request, socket, &self.tls, deadline);
-        let (head, body) = self.run(exchange).await?.into_parts();
-        Ok(BufferedResponse {
-            status: head.status,
-            headers: head.headers,
-            body,
-        })
-    }
-
-    pub(crate) async fn send_http2(
-        &self,
-        mut request: Request<Full<Bytes>>,
-    ) -> Result<BufferedResponse, BoxError> {
-        let url = request.uri().clone();
-        request.headers_mut().extend(self.headers.clone());
-        // HTTP/2 sends the host as a part of the URL.
-        if let Some(host) = request.headers_mut().remove(HOST) {
-            let mut parts = url.clone().into_parts();
-            parts.authority = Some(host.as_bytes().try_into()?);
-            *request.uri_mut() = parts.try_into()?;
-        }
-        self.run(async |deadline| {
-            let stream = TokioIo::new(integration::connect_http2(&url, &self.tls, deadline).await?);
-            let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
-            // Dropping the set aborts the connection task.
-            let mut tasks = JoinSet::new();
-            tasks.spawn(connection);
-            let (mut head, body) = sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, MAX_HTTP2_BODY_BYTES).collect().await?;
-            head.headers
-                .extend(body.trailers().cloned().unwrap_or_default());
-            Ok(BufferedResponse {
-                status: head.status,
-                headers: head.headers,
-                body: body.to_bytes().into(),
-            })
-        })
-        .await
-    }
-
-    /// Runs `exchange` with the timeout, and words its error for the operator.
-    async fn run<T>(
-        &self,
-        exchange: impl AsyncFnOnce(Instant) -> Result<T, BoxError>,
-    ) -> Result<T, BoxError> {
-        let deadline = clock::now()
-            .checked_add(self.timeout)
-            .ok_or("--timeout is too long")?;
-        match timeout_at(deadline.into(), exchange(deadline)).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is::<hyper::Error>() => Err(error),
-            Ok(Err(error)) if clock::now() < deadline => {
-                let reword = |text: String, (from, to)| text.replace(from, to);
-                Err(REMEDIES.into_iter().fold(error.to_string(), reword).into())
+        let configure = |builder: ClientBuilder| match transport {
+            Transport::Tcp => builder.user_agent(AGENT),
+            Transport::Grpc => builder.user_agent(AGENT).http2_prior_knowledge(),
+            #[cfg(unix)]
+            Transport::Unix(socket) => builder.user_agent(AGENT).unix_socket(socket.as_path()),
+        };
+        let deadline = clock::now().checked_add(self.timeout);
+        let deadline = deadline.ok_or_else(|| io::Error::other("--timeout is too long"))?;
+        let response = self
+            .inner
+            .fetch(request, configure, MAX_BODY_BYTES, deadline);
+        response.await.map_err(|error| match error.kind() {
+            io::ErrorKind::TimedOut => {
+                io::Error::other(format!("no answer within {:?}", self.timeout))
             }
-            _ => Err(format!("no answer within {:?}", self.timeout).into()),
-        }
+            _ => error,
+        })
     }
 }

@@ -44,9 +44,9 @@ fn run() -> Result<ExitCode, String> {
             let line = format!("{}: {}", probe.target, result.reason);
             (result.passing, one_line(&line, usize::MAX) + "\n")
         }
-        Command::Watch(client, nodes) => {
+        Command::Watch(nodes) => {
             // A closed output, as with `| head`, ends the command normally.
-            let _ = block_on(watch::run(&client, &nodes))?;
+            let _ = block_on(watch::run(&nodes))?;
             (true, String::new())
         }
     };
@@ -68,8 +68,5 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start: {error}"))?;
-    let output = runtime.block_on(future);
-    // Does not wait for a resolver that hangs.
-    runtime.shutdown_background();
-    Ok(output)
+    Ok(runtime.block_on(future))
 }

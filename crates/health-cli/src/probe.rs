@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
-use crate::target::ProbeTarget;
+use crate::target::{ProbeTarget, Transport};
 use crate::{clock, grpc};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -31,12 +31,11 @@ pub(crate) async fn run(probe: &ProbeOptions) -> ProbeResult {
 }
 
 async fn attempt(client: &Client, target: &ProbeTarget) -> ProbeResult {
-    let result = match target {
-        ProbeTarget::Http { url, socket } => {
-            let response = client.get(url, socket.as_deref()).await;
-            response.map(|it| ProbeResult::from_http(it.status, &it.body))
-        }
-        ProbeTarget::Grpc { url, service } => grpc::check(client, url, service).await,
+    let result = if target.transport == Transport::Grpc {
+        grpc::check(client, &target.url).await
+    } else {
+        let response = client.get(&target.url, &target.transport).await;
+        response.map(|it| ProbeResult::from_http(it.status, &it.body))
     };
-    result.unwrap_or_else(|error| ProbeResult::from_error(&*error))
+    result.unwrap_or_else(|error| ProbeResult::failing(error.to_string()))
 }

@@ -1,8 +1,6 @@
 //! Decides whether a response passes, and gives the reason in one line.
 
-use std::error::Error;
-
-use http::StatusCode;
+use reqwest::StatusCode;
 
 use crate::report::RemoteReport;
 
@@ -30,12 +28,6 @@ impl ProbeResult {
             passing: false,
             ..Self::passing(reason)
         }
-    }
-
-    pub(crate) fn from_error(error: &(dyn Error + 'static)) -> Self {
-        let causes = std::iter::successors(Some(error), |error| (**error).source());
-        let causes: Vec<_> = causes.map(ToString::to_string).collect();
-        Self::failing(causes.join(": "))
     }
 
     /// Statuses from 200 to 399 pass, as in Kubernetes.

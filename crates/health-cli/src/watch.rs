@@ -6,7 +6,8 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
-use http::Uri;
+use health_checks::http::client::BufferedResponse;
+use reqwest::Url;
 use serde_json::Value;
 use terminal_size::{Height, Width, terminal_size_of};
 #[cfg(unix)]
@@ -15,10 +16,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::signal::windows::{ctrl_break, ctrl_c};
 use tokio::time::sleep;
 
-use crate::http_client::{BoxError, BufferedResponse, Client};
+use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
 use crate::report::RemoteReport;
-use crate::target::{ProbeTarget, without_secrets};
+use crate::target::{ProbeTarget, Transport};
 use crate::{clock, grpc};
 use table::{Table, WatchRow};
 
@@ -30,24 +31,30 @@ const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 /// A node to watch.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct WatchedNode {
     /// The target as the user wrote it, without `http://` and the query, which may contain secrets.
     label: String,
     target: ProbeTarget,
+    /// Each node has its own client, so that a name lookup that hangs delays no other node.
+    client: Client,
 }
 
 impl WatchedNode {
-    pub(crate) fn new(text: &str) -> Result<Self, String> {
+    pub(crate) fn new(text: &str, client: Client) -> Result<Self, String> {
         let target = text.parse()?;
-        let text = without_secrets(text);
+        let text = text.split('?').next().unwrap_or_default();
         let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
-        Ok(Self { label, target })
+        Ok(Self {
+            label,
+            target,
+            client,
+        })
     }
 }
 
 /// Shows the nodes until a signal arrives or the output is closed.
-pub(crate) async fn run(client: &Client, nodes: &[WatchedNode]) -> io::Result<()> {
+pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
     #[cfg(unix)]
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,
@@ -60,7 +67,7 @@ pub(crate) async fn run(client: &Client, nodes: &[WatchedNode]) -> io::Result<()
         print(ENTER_SCREEN)?;
     }
     let ended = tokio::select! {
-        ended = show(client, nodes, is_terminal) => ended,
+        ended = show(nodes, is_terminal) => ended,
         _ = interrupt.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
     };
@@ -70,16 +77,19 @@ pub(crate) async fn run(client: &Client, nodes: &[WatchedNode]) -> io::Result<()
     ended
 }
 
-async fn show(client: &Client, nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
+async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
     let has_colors = std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
     let mut table = Table::new(nodes.len());
     // Each node is polled independently, so one that hangs does not delay the others.
     let mut updates = stream::select_all(nodes.iter().enumerate().map(|(index, node)| {
         Box::pin(stream::unfold(Duration::ZERO, move |pause| async move {
             sleep(pause).await;
-            let rows = fetch_rows(client, node).await.unwrap_or_else(|error| {
-                let reason = ProbeResult::from_error(&*error).reason;
-                vec![WatchRow::for_node(&node.label, "unreachable", &reason)]
+            let rows = fetch_rows(node).await.unwrap_or_else(|error| {
+                vec![WatchRow::for_node(
+                    &node.label,
+                    "unreachable",
+                    &error.to_string(),
+                )]
             });
             Some(((index, rows), POLL_INTERVAL))
         }))
@@ -113,18 +123,16 @@ fn print(text: &str) -> io::Result<()> {
 }
 
 /// The rows of a node: its own, one for each check, and one for its shutdown.
-async fn fetch_rows(client: &Client, node: &WatchedNode) -> Result<Vec<WatchRow>, BoxError> {
-    let (url, socket) = match &node.target {
-        ProbeTarget::Http { url, socket } => (url, socket.as_deref()),
-        ProbeTarget::Grpc { url, service } => {
-            let result = grpc::check(client, url, service).await?;
-            return Ok(vec![plain_row(&node.label, &result)]);
-        }
-    };
-    let mut rows = rows(&node.label, &client.get(url, socket).await?);
+async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
+    let (client, ProbeTarget { url, transport }) = (&node.client, &node.target);
+    if *transport == Transport::Grpc {
+        let result = grpc::check(client, url).await?;
+        return Ok(vec![plain_row(&node.label, &result)]);
+    }
+    let mut rows = rows(&node.label, &client.get(url, transport).await?);
     if rows.first().is_some_and(|row| row.status == "stopping") {
         // The row is left out if the node serves no report of its shutdown.
-        let report = client.get(&shutdown_url(url)?, socket).await;
+        let report = client.get(&shutdown_url(url), transport).await;
         rows.extend(report.ok().and_then(|it| phase(&node.label, &it.body)));
     }
     Ok(rows)
@@ -152,11 +160,12 @@ fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
 }
 
 /// The URL at which `health-http` serves the report of a shutdown.
-fn shutdown_url(url: &Uri) -> Result<Uri, BoxError> {
-    let mut parts = url.clone().into_parts();
+fn shutdown_url(url: &Url) -> Url {
+    let mut url = url.clone();
     let path = format!("{}/extensions/shutdown", url.path().trim_end_matches('/'));
-    parts.path_and_query = Some(path.parse()?);
-    Ok(Uri::from_parts(parts)?)
+    url.set_path(&path);
+    url.set_query(None);
+    url
 }
 
 /// Reads the phase and the reason from the report of `health-shutdown`.
@@ -171,10 +180,12 @@ fn phase(node: &str, report: &[u8]) -> Option<WatchRow> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http_client::ClientOptions;
 
     #[test]
     fn the_label_omits_the_query() {
-        let node = WatchedNode::new("http://a:80/health?token=hunter2").unwrap();
+        let client = ClientOptions::default().build(POLL_INTERVAL).unwrap();
+        let node = WatchedNode::new("http://a:80/health?token=hunter2", client).unwrap();
         assert_eq!(node.label, "a:80/health");
     }
 }

@@ -31,9 +31,14 @@ impl Certificate {
         })
     }
 
-    pub(super) fn is_self_signed(&self) -> bool {
-        self.issuer == self.subject
+    pub(super) fn is_valid_at(&self, now: SystemTime) -> bool {
+        (self.not_before..=self.not_after).contains(&unix_time(now))
     }
+}
+
+pub(super) fn unix_time(time: SystemTime) -> Duration {
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default()
 }
 
 /// Formats a Unix time as in RFC 3339.
@@ -42,13 +47,9 @@ pub(super) fn date(unix_time: Duration) -> Option<String> {
     Some(Time::try_from(time).ok()?.to_string())
 }
 
-/// The days from `now` until a Unix time, rounded down to a tenth.
-pub(super) fn days_between(now: SystemTime, unix_time: Duration) -> f64 {
-    let now = match now.duration_since(SystemTime::UNIX_EPOCH) {
-        Ok(after) => after.as_secs_f64(),
-        Err(before) => -before.duration().as_secs_f64(),
-    };
-    let days = (unix_time.as_secs_f64() - now) / DAY;
+/// The days from `now` until the Unix time `end`, rounded down to a tenth.
+pub(super) fn days_between(now: SystemTime, end: Duration) -> f64 {
+    let days = (end.as_secs_f64() - unix_time(now).as_secs_f64()) / DAY;
     (days * 10.0).floor() / 10.0
 }
 
@@ -78,7 +79,7 @@ mod tests {
         params.not_after = rcgen::date_time_ymd(2031, 2, 3);
         let own = params.self_signed(&key).unwrap();
         let read = Certificate::parse(own.der()).unwrap();
-        assert!(read.is_self_signed());
+        assert_eq!(read.issuer, read.subject);
         assert_eq!(read.subject, "CN=rcgen self signed cert");
         assert_eq!(date(read.not_after).unwrap(), "2031-02-03T00:00:00Z");
         for length in [0, 1, own.der().len() - 1] {

@@ -1,21 +1,27 @@
 //! The check of a server's certificate.
 
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
-use super::certificate::{date, days_between};
-use super::chain::ChainCertificate;
-use super::tls::{Session, Tls, Verification};
+use super::certificate::{date, days_between, unix_time};
+use super::chain::{self, ChainCertificate};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
 use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
-use crate::net::connect::{connect, deadline};
+use crate::net::connect::{connect, deadline, failed, timed_out};
 use crate::resolver::Resolver;
+use crate::tls::Tls;
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
@@ -46,7 +52,7 @@ const MAX_DAYS: f64 = 3650.0;
 /// ```
 /// use health_checks::http::CertificateCheck;
 ///
-/// let check = CertificateCheck::new("example.com:443")?.limits(14.0, 7.0)?;
+/// let check = CertificateCheck::new("example.com:443")?.lower_limits(14.0, 7.0)?;
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[derive(Debug)]
@@ -101,7 +107,7 @@ impl CertificateCheck {
     /// # Errors
     ///
     /// Fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
+    pub fn lower_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
         self.limits = self.limits.set(NAME, degraded, unhealthy, 0.0..=MAX_DAYS)?;
         Ok(self)
     }
@@ -114,14 +120,35 @@ impl CertificateCheck {
         }
     }
 
-    async fn session(&self, deadline: Instant) -> Result<Session, Outcome> {
-        let stream = connect(&self.resolver, &self.endpoint, |_| false, deadline).await;
-        let stream = stream.map_err(|error| error.outcome(&self.label()))?;
-        let session = self
-            .tls
-            .handshake(&self.server_name, stream, &[], deadline)
-            .await;
-        session.map_err(|failure| failure.outcome(&self.label()))
+    /// The certificates that the server presents, its own first, and its address.
+    async fn handshake(
+        &self,
+        tls: &Tls,
+        deadline: Instant,
+    ) -> io::Result<(Vec<CertificateDer<'static>>, SocketAddr)> {
+        let connector = TlsConnector::from(Arc::new(tls.probe_config()?));
+        let name = ServerName::try_from(self.server_name.clone()).map_err(io::Error::other)?;
+        let (stream, remote) = connect(&self.resolver, &self.endpoint, |_| {}, deadline).await?;
+        let mut session = timeout_at(deadline.into(), connector.connect(name, stream))
+            .await
+            .map_err(|_| timed_out("does not complete the TLS handshake in time"))??;
+        // Some servers log connections that are closed without `close_notify`.
+        let _ = timeout_at(deadline.into(), session.shutdown()).await;
+        let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
+        Ok((presented.to_vec(), remote))
+    }
+
+    /// The outcome of a failed handshake. rustls does not say which certificate has invalid dates, so
+    /// the chain is then read again without verification.
+    async fn failure(&self, error: &io::Error, deadline: Instant) -> Outcome {
+        if is_about_dates(error)
+            && let Ok((presented, _)) = self.handshake(&self.tls.unverified(), deadline).await
+            && let now = clock::wall()
+            && let Some(invalid) = chain::first_invalid(&presented, now)
+        {
+            return self.outcome(&invalid, now);
+        }
+        failed(&self.label(), error)
     }
 
     /// `first` is the certificate that expires first.
@@ -131,35 +158,42 @@ impl CertificateCheck {
         let subject = &certificate.subject;
         let days = days_between(now, certificate.not_after);
         let (mut status, threshold) = self.limits.judge(days);
-        let mut message = if days_between(now, certificate.not_before) > 0.0 {
+        let validity = if unix_time(now) < certificate.not_before {
             status = Status::Unhealthy;
             let begin = date(certificate.not_before).unwrap_or_default();
-            format!("{label} is not valid before {begin}; check the clocks of both machines")
+            format!("is not valid before {begin}")
+        } else if days < 0.0 {
+            format!("expired {} days ago", -days)
+        } else if status == Status::Healthy {
+            format!("is valid for {days} days")
         } else {
-            let expiry = match (first.is_leaf, days < 0.0) {
-                (true, true) => format!("expired {} days ago", -days),
-                (true, false) => format!("is valid for {days} days"),
-                (false, true) => {
-                    format!("depends on `{subject}`, which expired {} days ago", -days)
-                }
-                (false, false) => format!("depends on `{subject}`, which is valid for {days} days"),
-            };
-            match status {
-                Status::Healthy => format!("{label} {expiry}"),
-                _ if days < 0.0 => format!("{label} {expiry}; renew it"),
-                _ => format!("{label} {expiry}, limit {threshold}; renew it"),
-            }
+            format!("is valid for {days} days, limit {threshold}")
         };
-        if self.tls.verification() == Verification::NotVerified {
+        let mut message = if first.is_leaf {
+            format!("{label} {validity}")
+        } else {
+            format!("{label} depends on `{subject}`, which {validity}")
+        };
+        if !self.tls.is_verified() {
             status = status.max(Status::Degraded);
-            message += ", and is not verified; give its root by `Tls::with_roots_pem`";
+            message += ", and is not verified";
         }
         Outcome::new(status, message)
             .detail("days_left", days)
             .detail_if_known("not_after", date(certificate.not_after))
             .detail("expires_first", subject.clone())
-            .detail("tls", self.tls.verification().as_str())
+            .detail("tls", self.tls.detail())
     }
+}
+
+fn is_about_dates(error: &io::Error) -> bool {
+    use CertificateError::{ExpiredContext, NotValidYetContext};
+    matches!(
+        error.get_ref().and_then(|error| error.downcast_ref()),
+        Some(TlsError::InvalidCertificate(
+            ExpiredContext { .. } | NotValidYetContext { .. }
+        ))
+    )
 }
 
 #[async_trait]
@@ -167,23 +201,23 @@ impl Check for CertificateCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
         let deadline = deadline(cx);
-        let mut session = match self.session(deadline).await {
-            Ok(session) => session.stream,
-            Err(outcome) => return outcome,
+        let (presented, remote) = match self.handshake(&self.tls, deadline).await {
+            Ok(handshake) => handshake,
+            Err(error) => return self.failure(&error, deadline).await,
         };
         let latency = clock::since_ms(begin);
-        let remote = session.get_ref().0.peer_addr().ok();
-        // Some servers log connections that are closed without `close_notify`.
-        let _ = timeout_at(deadline.into(), session.shutdown()).await;
-        let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
         let now = clock::wall();
-        let outcome = match self.tls.first_to_expire(presented, now) {
+        let first = match self.tls.roots() {
+            Some(roots) => chain::first_to_expire(&presented, roots, now),
+            None => chain::first_to_expire_unverified(&presented),
+        };
+        let outcome = match first {
             Some(first) => self.outcome(&first, now),
-            None => Outcome::unhealthy(format!("{} cannot be read; replace it", self.label())),
+            None => Outcome::unhealthy(format!("{} cannot be parsed", self.label())),
         };
         outcome
             .detail("latency_ms", latency)
-            .detail_if_known("remote_address", remote.map(|address| address.to_string()))
+            .detail("remote_address", remote.to_string())
     }
 }
 
@@ -224,7 +258,7 @@ mod tests {
         let strict = strict
             .server_name("x.example")
             .unwrap()
-            .limits(90.0, 30.0)
+            .lower_limits(90.0, 30.0)
             .unwrap();
         let loose = CertificateCheck::new("x.example:443")
             .unwrap()
@@ -246,25 +280,25 @@ mod tests {
                 &check,
                 20,
                 Degraded,
-                "certificate x.example:443 is valid for 20 days, limit 21; renew it",
+                "certificate x.example:443 is valid for 20 days, limit 21",
             ),
             (
                 &check,
                 2,
                 Unhealthy,
-                "certificate x.example:443 is valid for 2 days, limit 3; renew it",
+                "certificate x.example:443 is valid for 2 days, limit 3",
             ),
             (
                 &strict,
                 20,
                 Unhealthy,
-                "certificate of x.example at 10.0.0.1:443 is valid for 20 days, limit 30; renew it",
+                "certificate of x.example at 10.0.0.1:443 is valid for 20 days, limit 30",
             ),
             (
                 &loose,
                 60,
                 Degraded,
-                "certificate x.example:443 is valid for 60 days, and is not verified; give its root by `Tls::with_roots_pem`",
+                "certificate x.example:443 is valid for 60 days, and is not verified",
             ),
         ] {
             let (certificate, now) = certificate_for(days);
@@ -276,7 +310,7 @@ mod tests {
         let outcome = check.outcome(&certificate, now + Duration::from_secs(36 * 3_600));
         assert_eq!(
             outcome.message(),
-            "certificate x.example:443 expired 1.5 days ago; renew it"
+            "certificate x.example:443 expired 1.5 days ago"
         );
         assert_eq!(outcome.details()["days_left"], -1.5);
     }
@@ -293,7 +327,7 @@ mod tests {
             (
                 2,
                 Status::Unhealthy,
-                "depends on `CN=R3`, which is valid for 2 days, limit 3; renew it",
+                "depends on `CN=R3`, which is valid for 2 days, limit 3",
             ),
         ] {
             let (mut first, now) = certificate_for(days);
@@ -308,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_certificate_of_the_future_is_unhealthy() {
-        let (certificate, now) = certificate_for(101);
+        let (certificate, now) = certificate_for(100);
+        let now = now - Duration::from_secs(1);
         let outcome = CertificateCheck::new("x.example:443")
             .unwrap()
             .outcome(&certificate, now);
@@ -326,7 +361,7 @@ mod tests {
         assert!(CertificateCheck::new("https://user:hunter2@x").is_err());
         assert!(check().server_name("").is_err());
         for (degraded, unhealthy) in [(3.0, 21.0), (f64::NAN, 1.0), (1.0, -1.0), (1e9, 1.0)] {
-            assert!(check().limits(degraded, unhealthy).is_err());
+            assert!(check().lower_limits(degraded, unhealthy).is_err());
         }
     }
 }

@@ -3,12 +3,11 @@
 use std::cell::RefCell;
 use std::time::{Duration, SystemTime};
 
-use tokio_rustls::rustls::pki_types::{
-    CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
-};
+use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
-use super::certificate::Certificate;
+use super::certificate::{Certificate, unix_time};
+use crate::tls::PROVIDER;
 
 /// A certificate and its place in the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +34,6 @@ impl ChainCertificate {
 pub(super) fn first_to_expire(
     presented: &[CertificateDer<'_>],
     roots: &[CertificateDer<'_>],
-    algorithms: &[&dyn SignatureVerificationAlgorithm],
     now: SystemTime,
 ) -> Option<ChainCertificate> {
     let (leaf, others) = presented.split_first()?;
@@ -67,15 +65,12 @@ pub(super) fn first_to_expire(
         // An error makes webpki try the next path.
         Err(webpki::Error::UnknownIssuer)
     };
-    let now = now
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
     // Always fails, because `visit` rejects every path.
     let _ = EndEntityCert::try_from(leaf).ok()?.verify_for_usage(
-        algorithms,
+        PROVIDER.signature_verification_algorithms.all,
         &trusted,
         others,
-        UnixTime::since_unix_epoch(now),
+        UnixTime::since_unix_epoch(unix_time(now)),
         KeyUsage::server_auth(),
         None,
         Some(&visit),
@@ -97,6 +92,17 @@ pub(super) fn first_to_expire_unverified(
         .filter(|parsed| parsed.certificate.subject == leaf.certificate.issuer)
         .max_by_key(expiry);
     std::iter::once(leaf).chain(issuer).min_by_key(expiry)
+}
+
+/// The first of `presented` that has expired or is not valid yet.
+pub(super) fn first_invalid(
+    presented: &[CertificateDer<'_>],
+    now: SystemTime,
+) -> Option<ChainCertificate> {
+    let parse =
+        |(index, der): (usize, &CertificateDer<'_>)| ChainCertificate::parse(der, index == 0);
+    let mut parsed = presented.iter().enumerate().filter_map(parse);
+    parsed.find(|parsed| !parsed.certificate.is_valid_at(now))
 }
 
 fn expiry(parsed: &ChainCertificate) -> Duration {

@@ -3,20 +3,16 @@
 use std::collections::BTreeSet;
 
 use health_core::{Outcome, Status};
-use http::{HeaderMap, HeaderName};
 use memchr::memmem;
+use reqwest::header::{HeaderMap, HeaderName};
 
-use super::exchange::{BodyPrefix, FetchedResponse};
-use super::request::header_name;
-use super::tls::Verification;
-use super::tls_failure::ClientCertificate;
-use crate::invalid::InvalidCheck;
+use super::client::BufferedResponse;
 
 /// The expected status, headers and body of a response.
 #[derive(Clone)]
 pub(super) struct Expectation {
     pub(super) statuses: BTreeSet<u16>,
-    headers: Vec<(HeaderName, String)>,
+    pub(super) headers: Vec<(HeaderName, String)>,
     pub(super) body: Vec<Vec<u8>>,
 }
 
@@ -31,71 +27,38 @@ impl Default for Expectation {
 }
 
 impl Expectation {
-    pub(super) fn expect_header(&mut self, name: &str, part: &str) -> Result<(), InvalidCheck> {
-        self.headers.push((header_name(name)?, part.to_owned()));
-        Ok(())
-    }
-
-    /// `subject` names the request in the message, such as `GET http://host/`.
-    pub(super) fn outcome(&self, subject: &str, response: &FetchedResponse) -> Outcome {
-        let code = response.status.as_u16();
-        let message = match &response.redirected {
-            Some(url) => format!("{subject} answers {code} at {url}"),
-            None => format!("{subject} answers {code}"),
-        };
+    /// `message` says what was requested and received, as in `GET http://host/ answers 200`.
+    pub(super) fn outcome(
+        &self,
+        message: &str,
+        response: &BufferedResponse,
+        is_verified: bool,
+    ) -> Outcome {
         let outcome = match self.mismatch(response) {
             Some(mismatch) => Outcome::unhealthy(format!("{message}, {mismatch}")),
-            None if response.tls == Verification::NotVerified => Outcome::degraded(format!(
-                "{message}, but its certificate is not verified; give its root by `Tls::with_roots_pem`"
-            )),
-            None => Outcome::new(Status::Healthy, message),
+            None if is_verified => Outcome::new(Status::Healthy, message.to_owned()),
+            None => Outcome::degraded(format!("{message}, but its certificate is not verified")),
         };
-        let mut outcome = outcome
-            .detail("status_code", code)
-            .detail_if_known("remote_address", response.remote.map(|a| a.to_string()))
-            .detail("tls", response.tls.as_str())
-            .detail("body_bytes", response.body.bytes.len());
-        if !response.body.complete {
-            outcome = outcome.detail("body_truncated", true);
-        }
-        if response.redirects > 0 {
-            outcome = outcome.detail("redirects", response.redirects);
-        }
         outcome
+            .detail("status_code", response.status.as_u16())
+            .detail("body_bytes", response.body.len())
+            .detail_if_known("body_truncated", response.is_truncated.then_some(true))
     }
 
-    fn mismatch(&self, response: &FetchedResponse) -> Option<String> {
-        let status = response.status;
-        if !self.statuses.contains(&status.as_u16()) {
-            let expected = ranges(&self.statuses);
-            // nginx refuses a client without a certificate with one of these.
-            let refused = matches!(status.as_u16(), 400 | 401 | 403);
-            return Some(
-                if refused && response.client_certificate == ClientCertificate::Missing {
-                    format!(
-                        "expected {expected}; the server asks for a certificate of the client, give one by `Tls::client_certificate_pem`"
-                    )
-                } else if status.is_redirection() && response.redirects == 0 {
-                    format!(
-                        "expected {expected}; give the URL it leads to, or follow it by `redirects`"
-                    )
-                } else {
-                    format!("expected {expected}; check the server's log")
-                },
-            );
+    fn mismatch(&self, response: &BufferedResponse) -> Option<String> {
+        if !self.statuses.contains(&response.status.as_u16()) {
+            return Some(format!("expected {}", ranges(&self.statuses)));
         }
         let missing = self
             .headers
             .iter()
             .find(|(name, part)| !has_header(&response.headers, name, part));
         if let Some((name, _)) = missing {
-            return Some(format!(
-                "without the expected header `{name}`; check the server"
-            ));
+            return Some(format!("without the expected header `{name}`"));
         }
         self.body
             .iter()
-            .find_map(|text| body_mismatch(&response.body, text))
+            .find_map(|text| body_mismatch(response, text))
     }
 }
 
@@ -120,138 +83,84 @@ fn has_header(headers: &HeaderMap, name: &HeaderName, part: &str) -> bool {
     values.any(|value| memmem::find(value.as_bytes(), part.as_bytes()).is_some())
 }
 
-fn body_mismatch(body: &BodyPrefix, expected: &[u8]) -> Option<String> {
-    let length = body.bytes.len();
-    match memmem::find(&body.bytes, expected) {
+fn body_mismatch(response: &BufferedResponse, expected: &[u8]) -> Option<String> {
+    let length = response.body.len();
+    match memmem::find(&response.body, expected) {
         Some(_) => None,
-        None if body.complete => {
-            Some("without the expected text in its body; check the server".into())
-        }
-        None => Some(format!(
-            "without the expected text in the first {length} bytes of its body, the rest is not read; raise `max_body_bytes`"
+        None if response.is_truncated => Some(format!(
+            "without the expected text in the first {length} bytes of its body, the rest is not read"
         )),
+        None => Some("without the expected text in its body".into()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use http::StatusCode;
+    use reqwest::header::{CONTENT_TYPE, ETAG};
 
-    use super::super::url::Url;
     use super::*;
 
-    fn response(status: u16, body: &str) -> FetchedResponse {
-        let mut headers = HeaderMap::new();
-        headers.insert(
-            "content-type",
-            "application/json; charset=utf-8".parse().unwrap(),
-        );
-        FetchedResponse {
-            status: StatusCode::from_u16(status).unwrap(),
-            headers,
-            body: BodyPrefix {
-                bytes: body.into(),
-                complete: true,
-            },
-            remote: "10.0.0.1:80".parse().ok(),
-            tls: Verification::None,
-            client_certificate: ClientCertificate::NotRequested,
-            redirects: 0,
-            redirected: None,
+    fn response(status: u16, body: &str) -> BufferedResponse {
+        let json = "application/json; charset=utf-8".parse().unwrap();
+        BufferedResponse {
+            status: status.try_into().unwrap(),
+            headers: HeaderMap::from_iter([(CONTENT_TYPE, json)]),
+            body: body.into(),
+            ..BufferedResponse::default()
         }
-    }
-
-    fn with(change: impl FnOnce(&mut FetchedResponse)) -> FetchedResponse {
-        let mut response = response(200, "all ok");
-        change(&mut response);
-        response
     }
 
     #[test]
     fn messages() {
-        use Status::{Degraded, Healthy, Unhealthy};
         let any = Expectation::default();
         let ok = Expectation {
             body: vec![b"ok".to_vec(), b"o".to_vec()],
             ..any.clone()
         };
-        let mut json = any.clone();
-        json.expect_header("Content-Type", "application/json")
-            .unwrap();
-        let mut absent = any.clone();
-        absent.expect_header("x-version", "").unwrap();
-        let cut = |body: &str| {
-            let mut response = response(200, body);
-            response.body.complete = false;
-            response
+        let header = |name, part: &str| Expectation {
+            headers: vec![(name, part.to_owned())],
+            ..any.clone()
         };
-        for (expectation, response, status, message) in [
-            (&any, response(200, ""), Healthy, "GET u answers 200"),
-            (
-                &any,
-                response(500, ""),
-                Unhealthy,
-                "GET u answers 500, expected 200 to 299; check the server's log",
-            ),
-            (
-                &any,
-                response(302, ""),
-                Unhealthy,
-                "GET u answers 302, expected 200 to 299; give the URL it leads to, or follow it by `redirects`",
-            ),
-            (&ok, response(200, "all ok"), Healthy, "GET u answers 200"),
+        let (json, absent) = (header(CONTENT_TYPE, "application/json"), header(ETAG, ""));
+        let cut = |body| BufferedResponse {
+            is_truncated: true,
+            ..response(200, body)
+        };
+        for (expectation, response, mismatch) in [
+            (&any, response(200, ""), ""),
+            (&any, response(500, ""), ", expected 200 to 299"),
+            (&any, response(302, ""), ", expected 200 to 299"),
+            (&ok, response(200, "all ok"), ""),
             (
                 &ok,
                 response(200, "failing"),
-                Unhealthy,
-                "GET u answers 200, without the expected text in its body; check the server",
+                ", without the expected text in its body",
             ),
-            (&ok, cut("all ok"), Healthy, "GET u answers 200"),
+            (&ok, cut("all ok"), ""),
             (
                 &ok,
                 cut("abc"),
-                Unhealthy,
-                "GET u answers 200, without the expected text in the first 3 bytes of its body, the rest is not read; raise `max_body_bytes`",
+                ", without the expected text in the first 3 bytes of its body, the rest is not read",
             ),
-            (&any, cut("abc"), Healthy, "GET u answers 200"),
-            (&json, response(200, ""), Healthy, "GET u answers 200"),
+            (&any, cut("abc"), ""),
+            (&json, response(200, ""), ""),
             (
                 &absent,
                 response(200, ""),
-                Unhealthy,
-                "GET u answers 200, without the expected header `x-version`; check the server",
-            ),
-            (
-                &any,
-                with(|response| {
-                    response.status = StatusCode::BAD_REQUEST;
-                    response.client_certificate = ClientCertificate::Missing;
-                }),
-                Unhealthy,
-                "GET u answers 400, expected 200 to 299; the server asks for a certificate of the client, give one by `Tls::client_certificate_pem`",
-            ),
-            (
-                &any,
-                with(|response| response.tls = Verification::NotVerified),
-                Degraded,
-                "GET u answers 200, but its certificate is not verified; give its root by `Tls::with_roots_pem`",
-            ),
-            (
-                &any,
-                with(|response| {
-                    response.redirects = 1;
-                    response.redirected = Some(Url::parse("http://b/?q=hunter2").unwrap().0);
-                }),
-                Healthy,
-                "GET u answers 200 at http://b/",
+                ", without the expected header `etag`",
             ),
         ] {
-            let outcome = expectation.outcome("GET u", &response);
-            assert_eq!((outcome.status(), outcome.message()), (status, message));
+            let outcome = expectation.outcome("GET", &response, true);
+            assert_eq!(outcome.message(), format!("GET{mismatch}"));
+            let status = match mismatch {
+                "" => Status::Healthy,
+                _ => Status::Unhealthy,
+            };
+            assert_eq!(outcome.status(), status, "{mismatch}");
             assert_eq!(outcome.details()["status_code"], response.status.as_u16());
-            assert_eq!(outcome.details()["body_bytes"], response.body.bytes.len());
+            assert_eq!(outcome.details()["body_bytes"], response.body.len());
             let truncated = outcome.details().contains_key("body_truncated");
-            assert_eq!(truncated, !response.body.complete);
+            assert_eq!(truncated, response.is_truncated);
         }
     }
 

@@ -1,38 +1,47 @@
 //! The HTTP check.
 
-use std::fmt;
+use std::time::Instant;
+use std::{fmt, io};
 
 use async_trait::async_trait;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+use reqwest::header::{self, HeaderName, HeaderValue};
+use reqwest::{Method, Request, Url};
 
-use super::exchange::Client;
+use super::client::{self, BufferedResponse, Client, shown};
 use super::expectation::Expectation;
-use super::request::{NAME, RequestTemplate};
-use super::tls::Tls;
-use super::url::Url;
 use crate::clock;
+use crate::endpoint::is_name;
 use crate::invalid::InvalidCheck;
-use crate::net::connect::deadline;
+use crate::net::connect::{deadline, failed};
+use crate::tls::Tls;
 
+const NAME: &str = "http";
+/// The headers that the client sets itself.
+const FRAMING: [HeaderName; 6] = [
+    header::CONNECTION,
+    header::CONTENT_LENGTH,
+    header::TE,
+    header::TRAILER,
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+];
 const MAX_REDIRECTS: u8 = 20;
+const DEFAULT_BODY_BYTES: usize = 64 << 10;
 /// Limits `max_body_bytes`, so that a mistake does not fill the memory.
 const MAX_BODY_BYTES: usize = 64 << 20;
 
-/// Sends an HTTP/1.1 request, and judges the response.
+/// Sends an HTTP request, and judges the response.
 ///
 /// Healthy if the response has an expected status (200 to 299 by default), header and body,
 /// otherwise unhealthy. If its certificate was not verified ([`Tls::not_verified`]), it is at best
 /// degraded.
 ///
-/// - **Connections**: each run opens a new one.
-/// - **Responses** must be HTTP/1.0 or HTTP/1.1. Malformed headers are ignored, and the server may
-///   respond before it reads the request.
-/// - **Server certificates** need a subject alternative name.
-/// - **Client certificates**: see [`Tls::client_certificate_pem`].
-/// - **Redirects** are not followed by default. If they are, it is never from HTTPS to HTTP, and
-///   credentials and headers are not sent to another origin.
-/// - **Link-local addresses** and those of cloud metadata services are refused, also behind a name
-///   or a redirect; see [`allow_link_local`](Self::allow_link_local).
+/// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no proxy.
+///   [`with_client`](Self::with_client) uses the service's client instead.
+/// - **Redirects** are not followed by the default client; see [`redirects`](Self::redirects).
+/// - **Certificates** of servers need a subject alternative name. For a client certificate, see
+///   [`Tls::client_certificate_pem`].
 /// - **Bodies** are read up to 64 KiB.
 /// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
 ///   nowhere. The path is shown, so put secrets into a header.
@@ -55,10 +64,16 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// ```
 #[must_use = "a check does nothing until it is registered"]
 pub struct HttpCheck {
-    url: Url,
-    request: RequestTemplate,
+    request: Request,
     expectation: Expectation,
-    client: Client,
+    max_body_bytes: usize,
+    client: HttpClient,
+}
+
+enum HttpClient {
+    Own(Client),
+    /// The service's client.
+    Lent(reqwest::Client),
 }
 
 impl HttpCheck {
@@ -68,15 +83,50 @@ impl HttpCheck {
     ///
     /// Fails if the URL is malformed, or has another scheme.
     pub fn new(url: &str) -> Result<Self, InvalidCheck> {
-        let (url, credentials) =
-            Url::parse(url).map_err(|error| InvalidCheck::new(NAME, error.to_string()))?;
-        let mut request = RequestTemplate::default();
-        request.authorize(credentials);
+        // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the host.
+        let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
+        // The errors omit the URL, which may contain a password.
+        let url = Url::parse(url).map_err(|error| invalid(format!("invalid URL: {error}")))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return Err(invalid("the URL is neither `http` nor `https`"));
+        }
+        if !has_host || !url.domain().is_none_or(is_name) || url.port() == Some(0) {
+            return Err(invalid("the URL has no valid host and port"));
+        }
         Ok(Self {
-            url,
-            request,
+            request: Request::new(Method::GET, url),
             expectation: Expectation::default(),
-            client: Client::default(),
+            max_body_bytes: DEFAULT_BODY_BYTES,
+            client: HttpClient::Own(Client::default()),
+        })
+    }
+
+    /// Sends a `GET` request to `url` with the service's client, from reqwest 0.13.
+    ///
+    /// The client keeps its settings: proxy, certificates, default headers, redirects, name resolver,
+    /// connection pool and HTTP/2. The check's timeout and its limit on the body apply as well.
+    /// If the client follows redirects, it also sends custom headers and the body to other origins.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL is malformed, or has another scheme than `http` or `https`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use health_checks::http::HttpCheck;
+    /// use health_core::{BoxError, CheckExt, Health};
+    ///
+    /// fn watch_api(health: &Health, client: &reqwest::Client) -> Result<(), BoxError> {
+    ///     let check = HttpCheck::with_client(client.clone(), "https://api.example.com/health")?;
+    ///     health.register(check.named("api"))?;
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn with_client(client: reqwest::Client, url: &str) -> Result<Self, InvalidCheck> {
+        Ok(Self {
+            client: HttpClient::Lent(client),
+            ..Self::new(url)?
         })
     }
 
@@ -86,7 +136,9 @@ impl HttpCheck {
     ///
     /// Fails if the method is malformed or not allowed.
     pub fn method(mut self, method: &str) -> Result<Self, InvalidCheck> {
-        self.request.set_method(method)?;
+        let method = method.parse().ok().filter(|it| *it != Method::CONNECT);
+        *self.request.method_mut() =
+            method.ok_or_else(|| invalid("the method is invalid or CONNECT"))?;
         Ok(self)
     }
 
@@ -97,13 +149,22 @@ impl HttpCheck {
     ///
     /// Fails if the header is malformed or not allowed.
     pub fn header(mut self, name: &str, value: &str) -> Result<Self, InvalidCheck> {
-        self.request.set_header(name, value)?;
+        let name = header_name(name)?;
+        if FRAMING.contains(&name) {
+            return Err(invalid(format!(
+                "the client sets the header `{name}` itself"
+            )));
+        }
+        let mut value = HeaderValue::from_bytes(value.as_bytes())
+            .map_err(|_| invalid(format!("the header `{name}` has a control character")))?;
+        value.set_sensitive(true);
+        self.request.headers_mut().insert(name, value);
         Ok(self)
     }
 
     /// Sends a body with the request. It is shown nowhere.
     pub fn body(mut self, body: impl Into<String>) -> Self {
-        self.request.body = body.into();
+        *self.request.body_mut() = Some(body.into().into());
         self
     }
 
@@ -133,7 +194,8 @@ impl HttpCheck {
     ///
     /// Fails if the name is malformed.
     pub fn header_contains(mut self, name: &str, part: &str) -> Result<Self, InvalidCheck> {
-        self.expectation.expect_header(name, part)?;
+        let header = (header_name(name)?, part.to_owned());
+        self.expectation.headers.push(header);
         Ok(self)
     }
 
@@ -153,66 +215,105 @@ impl HttpCheck {
         if bytes > MAX_BODY_BYTES {
             let problem =
                 format!("cannot read bodies of {bytes} bytes; give at most {MAX_BODY_BYTES}");
-            return Err(InvalidCheck::new(NAME, problem));
+            return Err(invalid(problem));
         }
-        self.client.max_body_bytes = bytes;
+        self.max_body_bytes = bytes;
         Ok(self)
     }
 
-    /// Follows up to `max` redirects, instead of none; at most 20.
+    /// Follows up to `max` redirects, instead of none; at most 20. A redirect from HTTPS to HTTP
+    /// fails. Credentials, headers and the body are not sent to another origin.
     ///
     /// # Errors
     ///
-    /// Fails above that maximum.
+    /// Fails above that maximum, or with the service's client, which has its own policy.
     pub fn redirects(mut self, max: u8) -> Result<Self, InvalidCheck> {
         if max > MAX_REDIRECTS {
             let problem = format!("cannot follow {max} redirects; give at most {MAX_REDIRECTS}");
-            return Err(InvalidCheck::new(NAME, problem));
+            return Err(invalid(problem));
         }
-        self.client.max_redirects = max;
+        self.own_client("redirects")?.max_redirects = max;
         Ok(self)
-    }
-
-    /// Allows link-local addresses and cloud metadata services. Do not follow redirects of servers
-    /// that you do not trust then: they could lead to the credentials of this machine.
-    pub fn allow_link_local(mut self) -> Self {
-        self.client.allow_link_local = true;
-        self
     }
 
     /// Trusts the certificates that `tls` trusts, instead of those of the system.
     ///
     /// # Errors
     ///
-    /// The URL is not `https`, so the request would be sent unencrypted.
+    /// Fails if the URL is not `https`, or with the service's client, which has its own settings.
     pub fn tls(mut self, tls: Tls) -> Result<Self, InvalidCheck> {
-        if !self.url.is_secure() {
-            let problem = "TLS is configured, but its URL is `http`; give an `https` URL";
-            return Err(InvalidCheck::new(NAME, problem));
+        if self.request.url().scheme() != "https" {
+            return Err(invalid("TLS is configured, but the URL is not `https`"));
         }
-        self.client.tls = tls;
+        self.own_client("tls")?.tls = tls;
         Ok(self)
     }
 
-    fn subject(&self) -> String {
-        format!("{} {}", self.request.method, self.url)
+    fn own_client(&mut self, option: &str) -> Result<&mut Client, InvalidCheck> {
+        match &mut self.client {
+            HttpClient::Own(client) => Ok(client),
+            HttpClient::Lent(_) => Err(invalid(format!(
+                "`{option}` does not apply to the service's client; set it when building the client"
+            ))),
+        }
     }
+
+    fn subject(&self) -> String {
+        format!("{} {}", self.request.method(), shown(self.request.url()))
+    }
+
+    async fn fetch(&self, deadline: Instant) -> io::Result<BufferedResponse> {
+        match &self.client {
+            HttpClient::Own(client) => {
+                let request = self.request.try_clone();
+                let request = request.ok_or_else(|| io::Error::other("the body is a stream"))?;
+                client
+                    .fetch(request, |builder| builder, self.max_body_bytes, deadline)
+                    .await
+            }
+            HttpClient::Lent(client) => {
+                let response = client::send(client, &self.request, deadline).await?;
+                client::read(response, self.max_body_bytes, deadline).await
+            }
+        }
+    }
+
+    fn outcome(&self, response: &BufferedResponse) -> Outcome {
+        let mut message = format!("{} answers {}", self.subject(), response.status.as_u16());
+        if response.url != shown(self.request.url()) {
+            message = format!("{message} at {}", response.url);
+        }
+        let (tls, is_verified) = match &self.client {
+            _ if !response.url.starts_with("https:") => ("none", true),
+            HttpClient::Own(client) => (client.tls.detail(), client.tls.is_verified()),
+            HttpClient::Lent(_) => ("as configured", true),
+        };
+        self.expectation
+            .outcome(&message, response, is_verified)
+            .detail("tls", tls)
+            .detail_if_known("remote_address", response.remote.map(|it| it.to_string()))
+            .detail_if_known("redirects", Some(response.redirects).filter(|&it| it > 0))
+    }
+}
+
+fn invalid(problem: impl Into<String>) -> InvalidCheck {
+    InvalidCheck::new(NAME, problem)
+}
+
+/// The error omits `name`, which may be a value by mistake.
+fn header_name(name: &str) -> Result<HeaderName, InvalidCheck> {
+    name.parse().map_err(|_| invalid("invalid header name"))
 }
 
 #[async_trait]
 impl Check for HttpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
-        match self
-            .client
-            .fetch(&self.url, &self.request, deadline(cx))
-            .await
-        {
+        match self.fetch(deadline(cx)).await {
             Ok(response) => self
-                .expectation
-                .outcome(&self.subject(), &response)
+                .outcome(&response)
                 .detail("latency_ms", clock::since_ms(begin)),
-            Err(failure) => failure.outcome(&self.subject()),
+            Err(error) => failed(&self.subject(), &error),
         }
     }
 }
@@ -238,6 +339,15 @@ mod tests {
     fn errors_of_invalid_options_show_no_secrets() {
         let check = || HttpCheck::new("http://localhost/").unwrap();
         for refused in [
+            HttpCheck::new(""),
+            HttpCheck::new("http:///health"),
+            HttpCheck::new("user:hunter2@host"),
+            HttpCheck::new("ftp://user:hunter2@host/"),
+            HttpCheck::new("http://user:hunter2@/"),
+            HttpCheck::new("http://user:hunter2/@host/"),
+            HttpCheck::new("http://host:0/?hunter2"),
+            HttpCheck::new("http://host:80800/?hunter2"),
+            HttpCheck::new("http://{host}/?hunter2"),
             check().method("hunter2 "),
             check().method("CONNECT"),
             check().method(""),

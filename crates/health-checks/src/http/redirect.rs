@@ -1,67 +1,48 @@
-//! Decides whether and where a redirect is followed.
+//! Decides where a redirect leads, and what is sent there.
 
-use http::{HeaderMap, Method, StatusCode, header::LOCATION};
-use thiserror::Error;
+use std::io;
 
-use super::request::RequestTemplate;
-use super::url::{Url, UrlError};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
+use reqwest::{Method, Request, StatusCode, Url};
 
-/// Each message is shown after the method and URL of the request.
-#[derive(Debug, Error, PartialEq, Eq)]
-pub(super) enum RedirectError {
-    #[error("is redirected more than {0} times; remove the loop, or raise `redirects`")]
-    TooMany(u8),
-    #[error(
-        "is redirected from HTTPS to HTTP, which is not followed; let the server stay with HTTPS"
-    )]
-    Downgrade,
-    #[error("is redirected to an invalid URL; check the header `location`")]
-    Location(#[source] UrlError),
-}
-
-/// The URL and the request to send next; `None` if the response is not a redirect.
-pub(super) fn next(
+/// The URL to which a response for `url` redirects; `None` if the response is not a redirect.
+pub(super) fn target(
     url: &Url,
-    request: &RequestTemplate,
     status: StatusCode,
     headers: &HeaderMap,
-) -> Result<Option<(Url, RequestTemplate)>, RedirectError> {
-    let Some(location) = headers.get(LOCATION).filter(|_| is_redirect(status)) else {
-        return Ok(None);
-    };
-    let target = url
-        .redirected(location.as_bytes())
-        .map_err(RedirectError::Location)?;
-    if url.is_secure() && !target.is_secure() {
-        return Err(RedirectError::Downgrade);
+) -> Option<io::Result<Url>> {
+    let is_redirect = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308);
+    let location = headers.get(LOCATION).filter(|_| is_redirect)?;
+    let target = url.join(&String::from_utf8_lossy(location.as_bytes())).ok();
+    let target = target.filter(|target| matches!(target.scheme(), "http" | "https"));
+    Some(target.ok_or_else(|| io::Error::other("is redirected to an invalid URL")))
+}
+
+/// The request for `target`. Credentials, headers and the body stay within the origin.
+pub(super) fn follow(
+    mut request: Request,
+    status: StatusCode,
+    mut target: Url,
+) -> io::Result<Request> {
+    if request.url().scheme() == "https" && target.scheme() == "http" {
+        let message = "is redirected from HTTPS to HTTP, which is not followed";
+        return Err(io::Error::other(message));
     }
-    let request = if target.has_origin_of(url) {
-        request.clone()
+    // These fail only for a URL without a host.
+    let _ = (target.set_username(""), target.set_password(None));
+    if target.origin() == request.url().origin() {
+        let _ = target.set_username(request.url().username());
+        let _ = target.set_password(request.url().password());
+        *request.url_mut() = target;
     } else {
-        request.for_other_origin()
-    };
-    let request = if becomes_get(status, &request.method) {
-        request.into_get()
-    } else {
-        request
-    };
-    Ok(Some((target, request)))
-}
-
-/// Whether the header `location` names another host than that of `url`.
-pub(super) fn leaves_host(url: &Url, headers: &HeaderMap) -> bool {
-    let target = headers
-        .get(LOCATION)
-        .and_then(|it| url.redirected(it.as_bytes()).ok());
-    target.is_some_and(|it| {
-        !it.endpoint()
-            .host()
-            .eq_ignore_ascii_case(url.endpoint().host())
-    })
-}
-
-fn is_redirect(status: StatusCode) -> bool {
-    matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308)
+        request = Request::new(request.method().clone(), target);
+    }
+    if becomes_get(status, request.method()) {
+        *request.method_mut() = Method::GET;
+        *request.body_mut() = None;
+        request.headers_mut().remove(CONTENT_TYPE);
+    }
+    Ok(request)
 }
 
 /// Whether the next request is a `GET`, as in browsers (RFC 9110 section 15.4).
@@ -77,116 +58,65 @@ fn becomes_get(status: StatusCode, method: &Method) -> bool {
 mod tests {
     use super::*;
 
-    fn follow(
-        url: &str,
-        method: &str,
-        status: u16,
-        location: Option<&str>,
-    ) -> Result<Option<(String, Method, bool)>, RedirectError> {
-        let mut request = RequestTemplate::default();
-        request.set_method(method).unwrap();
-        request.set_header("x-key", "1").unwrap();
-        let mut headers = HeaderMap::new();
-        if let Some(location) = location {
-            headers.insert(LOCATION, location.parse().unwrap());
-        }
+    /// Describes the request that follows a response, or the error.
+    fn next(method: &str, url: &str, status: u16, location: &str) -> Option<String> {
+        let mut request = Request::new(method.parse().unwrap(), url.parse().unwrap());
+        request.headers_mut().insert("x-key", 1.into());
+        *request.body_mut() = Some("x".into());
+        let headers = HeaderMap::from_iter([(LOCATION, location.parse().unwrap())]);
         let status = StatusCode::from_u16(status).unwrap();
-        let next = next(&Url::parse(url).unwrap().0, &request, status, &headers)?;
-        Ok(next.map(|(url, request)| {
-            let sent = request.message(&url).unwrap();
-            let has_key = sent.headers().contains_key("x-key");
-            (url.to_string(), request.method, has_key)
-        }))
+        let target = target(request.url(), status, &headers)?;
+        Some(match target.and_then(|it| follow(request, status, it)) {
+            Ok(next) => {
+                let key = next.headers().get("x-key").map_or("", |_| " key");
+                let body = next.body().map_or("", |_| " body");
+                format!("{} {}{key}{body}", next.method(), next.url())
+            }
+            Err(error) => error.to_string(),
+        })
     }
 
     #[test]
-    fn only_valid_redirects_are_followed() {
-        let leads = |url: &str, method, key| Ok(Some((url.to_owned(), method, key)));
-        for (url, method, status, location, expected) in [
-            ("http://a/", "GET", 200, Some("/x"), Ok(None)),
-            ("http://a/", "GET", 300, Some("/x"), Ok(None)),
-            ("http://a/", "GET", 304, Some("/x"), Ok(None)),
-            ("http://a/", "GET", 302, None, Ok(None)),
-            (
-                "http://a/",
-                "GET",
-                301,
-                Some("/x"),
-                leads("http://a/x", Method::GET, true),
-            ),
-            (
-                "http://a/",
-                "HEAD",
-                303,
-                Some("/x"),
-                leads("http://a/x", Method::HEAD, true),
-            ),
-            (
-                "http://a/",
-                "PUT",
-                303,
-                Some("/x"),
-                leads("http://a/x", Method::GET, true),
-            ),
-            (
-                "http://a/",
-                "POST",
-                302,
-                Some("/x"),
-                leads("http://a/x", Method::GET, true),
-            ),
-            (
-                "http://a/",
-                "PUT",
-                302,
-                Some("/x"),
-                leads("http://a/x", Method::PUT, true),
-            ),
-            (
-                "http://a/",
-                "POST",
-                307,
-                Some("/x"),
-                leads("http://a/x", Method::POST, true),
-            ),
-            (
-                "http://a/",
-                "POST",
-                308,
-                Some("//b/x"),
-                leads("http://b/x", Method::POST, false),
-            ),
-            (
-                "http://a/",
-                "GET",
-                301,
-                Some("https://a/"),
-                leads("https://a/", Method::GET, false),
-            ),
-            (
-                "https://a/",
-                "GET",
-                301,
-                Some("http://a/"),
-                Err(RedirectError::Downgrade),
-            ),
-            (
-                "https://a/",
-                "GET",
-                301,
-                Some("gopher://a/"),
-                Err(RedirectError::Location(UrlError::Scheme)),
-            ),
-            (
-                "https://a/",
-                "GET",
-                301,
-                Some("%"),
-                Err(RedirectError::Location(UrlError::Unreadable)),
-            ),
-        ] {
-            let result = follow(url, method, status, location);
-            assert_eq!(result, expected, "{url} {method} {status} {location:?}");
+    fn other_responses_are_final() {
+        for status in [200, 300, 304] {
+            assert_eq!(next("GET", "http://a/", status, "/x"), None);
         }
+        let url = "http://a/".parse().unwrap();
+        assert!(target(&url, StatusCode::FOUND, &HeaderMap::new()).is_none());
+    }
+
+    #[test]
+    fn methods_change_as_in_browsers() {
+        for (method, status, expected) in [
+            ("GET", 301, "GET http://a/x key body"),
+            ("HEAD", 303, "HEAD http://a/x key body"),
+            ("PUT", 303, "GET http://a/x key"),
+            ("POST", 302, "GET http://a/x key"),
+            ("PUT", 302, "PUT http://a/x key body"),
+            ("POST", 307, "POST http://a/x key body"),
+        ] {
+            assert_eq!(next(method, "http://a/", status, "/x").unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn secrets_stay_within_the_origin() {
+        let downgrade = "is redirected from HTTPS to HTTP, which is not followed";
+        let invalid = "is redirected to an invalid URL";
+        for (location, expected) in [
+            ("/x", "PUT https://u:p%40@a/x key body"),
+            ("https://v:w@A:443/x", "PUT https://u:p%40@a/x key body"),
+            ("//b/x", "PUT https://b/x"),
+            ("//v:w@b/x", "PUT https://b/x"),
+            ("//a:1/x", "PUT https://a:1/x"),
+            ("http://a/", downgrade),
+            ("gopher://a/", invalid),
+            ("//[", invalid),
+        ] {
+            let next = next("PUT", "https://u:p%40@a/?q", 308, location);
+            assert_eq!(next.unwrap(), expected);
+        }
+        let upgrade = next("GET", "http://u:p@a/", 301, "https://a/");
+        assert_eq!(upgrade.unwrap(), "GET https://a/");
     }
 }

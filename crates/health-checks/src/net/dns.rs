@@ -4,13 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
-use tokio::time::timeout_at;
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
-use super::connect::deadline;
+use super::connect::{deadline, failed, resolve};
 use crate::clock;
 use crate::endpoint::{Quoted, is_name};
 use crate::invalid::InvalidCheck;
+use crate::limits::{StatusLimits, to_f64};
 use crate::resolver::Resolver;
 
 const NAME: &str = "dns";
@@ -22,7 +22,7 @@ const MAX_SHOWN: usize = 10;
 /// Resolves a name as other programs on this machine do: by the system's resolver, with its hosts
 /// file, DNS servers and caches.
 ///
-/// Healthy if there are enough addresses (one, or as many as [`at_least`](Self::at_least) says),
+/// Healthy if there are enough addresses (one by default; see [`lower_limits`](Self::lower_limits)),
 /// and all [expected](Self::expects) ones.
 ///
 /// Registered as `dns`, every 60 s, with a timeout of 5 s. Its details are
@@ -33,14 +33,14 @@ const MAX_SHOWN: usize = 10;
 /// ```
 /// use health_checks::net::DnsCheck;
 ///
-/// let check = DnsCheck::new("db.internal")?.at_least(2);
+/// let check = DnsCheck::new("db.internal")?.lower_limits(3, 2)?;
 /// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct DnsCheck {
     name: String,
-    at_least: usize,
+    limits: StatusLimits,
     expected: Vec<IpAddr>,
     resolver: Resolver,
 }
@@ -58,16 +58,24 @@ impl DnsCheck {
         }
         Ok(Self {
             name: name.to_owned(),
-            at_least: 1,
+            limits: StatusLimits::falling(1.0, 1.0),
             expected: Vec::new(),
             resolver: Resolver::default(),
         })
     }
 
-    /// Unhealthy with fewer than `count` addresses, instead of 1.
-    pub fn at_least(mut self, count: usize) -> Self {
-        self.at_least = count.max(1);
-        self
+    /// Sets the numbers of addresses below which the check is degraded and unhealthy; both are 1 by
+    /// default.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `unhealthy` ≤ `degraded`.
+    pub fn lower_limits(mut self, degraded: u16, unhealthy: u16) -> Result<Self, InvalidCheck> {
+        let range = 0.0..=u16::MAX.into();
+        self.limits = self
+            .limits
+            .set(NAME, degraded.into(), unhealthy.into(), range)?;
+        Ok(self)
     }
 
     /// Unhealthy if `address` is not among the answers. May be called several times.
@@ -82,17 +90,16 @@ impl DnsCheck {
             .expected
             .iter()
             .find(|address| !answers.contains(address));
-        let outcome = if count < self.at_least {
-            let min = self.at_least;
+        let (status, limit) = self.limits.judge(to_f64(count as u64));
+        let outcome = if let Some(missing) = missing {
             Outcome::unhealthy(format!(
-                "{name} has {count} addresses; at least {min} are required"
+                "{missing} is not among the {count} addresses of {name}"
             ))
-        } else if let Some(missing) = missing {
-            Outcome::unhealthy(format!(
-                "{missing} is not among the {count} addresses of {name}; correct its DNS entry"
-            ))
-        } else {
+        } else if status == Status::Healthy {
             Outcome::healthy().with_message(format!("{name} is resolved"))
+        } else {
+            let message = format!("{name} has {count} addresses; at least {limit} are required");
+            Outcome::new(status, message)
         };
         let shown = answers.iter().take(MAX_SHOWN).map(ToString::to_string);
         outcome
@@ -105,22 +112,13 @@ impl DnsCheck {
 impl Check for DnsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
-        let addresses = self.resolver.addresses(&self.name, ANY_PORT);
-        match timeout_at(deadline(cx).into(), addresses).await {
-            Ok(Ok(addresses)) => {
+        match resolve(&self.resolver, &self.name, ANY_PORT, deadline(cx)).await {
+            Ok(addresses) => {
                 let addresses: Vec<IpAddr> = addresses.iter().map(SocketAddr::ip).collect();
                 self.outcome(&addresses)
                     .detail("latency_ms", clock::since_ms(begin))
             }
-            Ok(Err(error)) => Outcome::unhealthy(format!(
-                "{} cannot be resolved; correct it, or check the DNS servers of this machine",
-                self.name
-            ))
-            .with_error(error),
-            Err(_) => Outcome::timeout(format!(
-                "{} is not resolved in time; check the DNS servers of this machine",
-                self.name
-            )),
+            Err(error) => failed(&self.name, &error),
         }
     }
 }
@@ -136,18 +134,21 @@ impl From<DnsCheck> for Registration {
 
 #[cfg(test)]
 mod tests {
-    use health_core::Status;
-
     use super::*;
 
     #[test]
     fn addresses_are_counted_and_compared() {
-        use Status::{Healthy, Unhealthy};
+        use Status::{Degraded, Healthy, Unhealthy};
         let address = |last: u8| IpAddr::from([10, 0, 0, last]);
         let check = DnsCheck::new("db.internal").unwrap();
-        let check = check.at_least(2).expects(address(1));
+        let check = check.lower_limits(3, 2).unwrap().expects(address(1));
         for (answers, status, message) in [
-            (&[1, 2][..], Healthy, "db.internal is resolved"),
+            (&[1, 2, 3][..], Healthy, "db.internal is resolved"),
+            (
+                &[1, 2],
+                Degraded,
+                "db.internal has 2 addresses; at least 3 are required",
+            ),
             (
                 &[1],
                 Unhealthy,
@@ -156,13 +157,14 @@ mod tests {
             (
                 &[2, 3],
                 Unhealthy,
-                "10.0.0.1 is not among the 2 addresses of db.internal; correct its DNS entry",
+                "10.0.0.1 is not among the 2 addresses of db.internal",
             ),
         ] {
             let answers: Vec<IpAddr> = answers.iter().map(|last| address(*last)).collect();
             let outcome = check.outcome(&answers);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
+        assert!(DnsCheck::new("db").unwrap().lower_limits(1, 2).is_err());
         for name in ["", "a b", "10.0.0.1", "::1", "dns://me:hunter2@host"] {
             let refused = DnsCheck::new(name).unwrap_err().to_string();
             assert!(!refused.contains("hunter2"), "{refused}");

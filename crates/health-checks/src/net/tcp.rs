@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+use tokio::net::TcpSocket;
 
-use super::connect::{deadline, probe};
+use super::connect::{connect, deadline, failed};
 use crate::clock;
 use crate::endpoint::Endpoint;
 use crate::invalid::InvalidCheck;
@@ -64,15 +65,41 @@ impl Check for TcpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
         let subject = format!("tcp {}", self.endpoint);
-        match probe(&self.resolver, &self.endpoint, deadline(cx)).await {
-            Ok(address) => Outcome::healthy()
+        match connect(
+            &self.resolver,
+            &self.endpoint,
+            close_with_reset,
+            deadline(cx),
+        )
+        .await
+        {
+            Ok((_, address)) => Outcome::healthy()
                 .with_message(format!("{subject} accepts connections"))
                 .detail("latency_ms", clock::since_ms(begin))
                 .detail("remote_address", address.to_string()),
-            Err(error) => error.outcome(&subject),
+            Err(error) => failed(&subject, &error),
         }
     }
 }
+
+/// Delays the last packet of the handshake, and closes with a reset. So the server's kernel drops
+/// the connection before the server can accept it.
+///
+/// Otherwise the server would accept a connection on which nothing is sent. MySQL and MariaDB count
+/// that as a failed login, and lock out hosts that have too many.
+#[cfg(target_os = "linux")]
+fn close_with_reset(socket: &TcpSocket) {
+    // If the delay cannot be set, the server may accept the connection. It would log a reset.
+    if socket2::SockRef::from(socket)
+        .set_tcp_quickack(false)
+        .is_ok()
+    {
+        let _ = socket2::SockRef::from(socket).set_linger(Some(Duration::ZERO));
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn close_with_reset(_: &TcpSocket) {}
 
 impl From<TcpCheck> for Registration {
     fn from(check: TcpCheck) -> Self {

@@ -1,6 +1,6 @@
 //! `health probe`.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use health_http::HealthServer;
 use health_testkit::authority::self_signed;
 use health_testkit::raw;
 use health_testkit::server::free_port;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -89,10 +89,7 @@ fn a_server_without_grpc_has_its_own_reason() {
     let port = raw::serve_text(OK);
     let (code, line) = probe(&[&format!("grpc:localhost:{port}")]);
     assert_eq!(code, 1);
-    assert!(
-        line.contains("no gRPC response") && line.contains("grpcs:"),
-        "{line}"
-    );
+    assert!(line.contains("no gRPC response: "), "{line}");
 }
 
 #[test]
@@ -119,11 +116,7 @@ fn redirects_are_followed_as_by_kubernetes() {
     for (path, code, reason) in [
         ("/old/health", 0, "200 OK: /new?full is here"),
         ("/away", 0, "302 Found"),
-        (
-            "/loop",
-            1,
-            "is redirected more than 10 times; remove the loop",
-        ),
+        ("/loop", 1, "is redirected more than 10 times"),
     ] {
         let url = format!("http://localhost:{port}{path}");
         assert_eq!(probe(&[&url]), (code, format!("{url}: {reason}")));
@@ -150,6 +143,7 @@ async fn any_certificate_is_accepted() {
         let acceptor = TlsAcceptor::from(Arc::new(config));
         while let Ok((stream, _)) = listener.accept().await {
             let mut stream = acceptor.accept(stream).await.unwrap();
+            let _ = stream.read(&mut [0; 4096]).await;
             stream.write_all(OK.as_bytes()).await.unwrap();
             let _ = stream.shutdown().await;
         }
@@ -168,8 +162,8 @@ fn localhost_is_found_by_either_address_family() {
         };
         let port = listener.local_addr().unwrap().port();
         let server = std::thread::spawn(move || {
-            // Like a loop around `nc`, this server does not read the request.
             let (mut stream, _) = listener.accept().unwrap();
+            let _ = stream.read(&mut [0; 4096]);
             stream.write_all(OK.as_bytes()).unwrap();
         });
         let url = format!("http://localhost:{port}/");
@@ -196,7 +190,7 @@ fn a_service_that_comes_up_is_waited_for() {
     let (code, line) = probe(&[&url, "--wait", "200ms"]);
     assert_eq!(code, 1);
     assert!(
-        line.contains("refuses connections"),
+        line.contains("Connection refused"),
         "the last reason: {line}"
     );
 
@@ -205,10 +199,35 @@ fn a_service_that_comes_up_is_waited_for() {
         let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
         for status in ["503 Service Unavailable", "200 OK"] {
             let (mut stream, _) = listener.accept().unwrap();
+            let _ = stream.read(&mut [0; 4096]);
             write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").unwrap();
         }
         assert_eq!(waiting.join().unwrap(), (0, format!("{url}: 200 OK")));
     });
+}
+
+#[test]
+fn neither_a_proxy_nor_root_certificates_are_used_for_http() {
+    let url = format!("http://127.0.0.1:{}/", raw::serve_text(OK));
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_health"))
+        .args(["probe", &url, "--timeout=1m", "--header=x-key: 1"])
+        .env_clear()
+        .env("HTTP_PROXY", "http://127.0.0.1:1")
+        .env("SSL_CERT_FILE", "/dev/null")
+        .output();
+    assert!(output.unwrap().status.success());
+}
+
+#[test]
+fn errors_omit_the_query() {
+    let cut_off = raw::serve_text("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\na");
+    for port in [free_port(), raw::serve(drop), cut_off] {
+        for scheme in ["http", "https", "grpc"] {
+            let url = format!("{scheme}://127.0.0.1:{port}/?key=hunter2");
+            let (code, line) = probe(&[&url, "--timeout=1s"]);
+            assert!(code == 1 && !line.contains("hunter2"), "{line}");
+        }
+    }
 }
 
 #[test]
@@ -238,6 +257,7 @@ fn wrong_usage_exits_with_code_2() {
         &["probe", "http://localhost/", "--retries", "3"],
         &["watch", "http://localhost/", "--wait", "1s"],
         &["other"],
+        &["lint", "deployment.yaml"],
         &[],
     ] {
         let output = health(arguments);

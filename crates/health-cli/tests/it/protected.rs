@@ -100,10 +100,14 @@ async fn credentials_are_sent_only_to_a_verified_server() {
         let wrong_name = target.replace("localhost", "127.0.0.1");
         for (arguments, code, reason) in [
             (&[target.as_str()][..], 1, "Unauthorized"),
-            (&[&target, &token], 1, "--ca-file"),
-            (&[&target, &header], 1, "--ca-file"),
-            (&[&target, &other_ca], 1, "--ca-file"),
-            (&[&wrong_name, &token, &ca], 1, "is not for 127.0.0.1"),
+            (&[&target, &token], 1, "invalid peer certificate"),
+            (&[&target, &header], 1, "invalid peer certificate"),
+            (&[&target, &other_ca], 1, "invalid peer certificate"),
+            (
+                &[&wrong_name, &token, &ca],
+                1,
+                "not valid for name \"127.0.0.1\"",
+            ),
             (&[&target, &token, &ca], 0, ""),
             (&[&target, &header, &ca], 0, ""),
             (&[&target, &token, "--insecure"], 0, ""),
@@ -126,6 +130,10 @@ async fn credentials_are_sent_only_to_a_verified_server() {
         });
         interrupt(child);
     }
+    // With gRPC, the header `host` names the server, and the target gives its address.
+    let target = format!("grpcs:127.0.0.1:{grpc}");
+    let (code, line) = probe(&[&target, &token, &ca, "--header=host: localhost"]);
+    assert_eq!(code, 0, "{line}");
 }
 
 #[test]

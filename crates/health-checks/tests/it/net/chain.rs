@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use health_checks::http::{CertificateCheck, Tls};
+use health_checks::http::CertificateCheck;
+use health_checks::tls::Tls;
 use health_core::{CheckState, CheckStatus};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
@@ -171,22 +172,21 @@ async fn a_certificate_that_fails_the_handshake_is_named() {
     for (chain, words) in [
         (
             [&own, &sub.signed_by(&root, -2)],
-            "the certificate `CN=Sub` in its chain expired ",
+            "depends on `CN=Sub`, which expired ",
         ),
         (
             [&own, &sub.between(&root, 2, 9)],
-            "the certificate `CN=Sub` in its chain is not valid before ",
+            "depends on `CN=Sub`, which is not valid before ",
         ),
         (
             [&server.between(&sub, 2, 9), &good],
-            "its certificate is not valid before ",
+            " is not valid before ",
         ),
-        (
-            [&server.signed_by(&sub, -2), &good],
-            "its certificate expired ",
-        ),
+        ([&server.signed_by(&sub, -2), &good], " expired "),
     ] {
-        assert_unhealthy(&run(&server, &chain, &trusted).await, words);
+        let state = run(&server, &chain, &trusted).await;
+        assert_unhealthy(&state, words);
+        assert_eq!(state.message.contains("CN="), words.contains("CN="));
     }
     let future = server.between(&sub, 2, 9);
     let state = run(&server, &[&future], &Tls::not_verified()).await;

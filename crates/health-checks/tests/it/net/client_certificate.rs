@@ -2,13 +2,12 @@
 
 use std::process::Command;
 
-use health_checks::http::{HttpCheck, Tls};
+use health_checks::http::HttpCheck;
+use health_checks::tls::Tls;
 
 use super::{assert_healthy, assert_unhealthy, nginx, run_once};
 use crate::authority::{Authority, Identity};
 use crate::server::Server;
-
-const MISSING: &str = "certificate of the client";
 
 /// `openssl s_server`, which refuses a client without a certificate during the TLS handshake.
 fn strict(authority: &Authority, version: &'static str) -> Server {
@@ -47,22 +46,25 @@ fn with(tls: &Tls, identity: &Identity) -> Tls {
 }
 
 #[tokio::test]
-async fn a_missing_client_certificate_is_named_as_the_reason() {
+async fn the_alert_of_a_server_that_refuses_the_client_is_quoted() {
     let (authority, untrusted) = (Authority::new(), Authority::named("Another Root"));
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let known = with(&tls, &authority.issue("client", 60));
     let unknown = with(&tls, &untrusted.issue("client", 60));
-    for version in ["-tls1_2", "-tls1_3"] {
+    for (version, alert) in [
+        ("-tls1_2", "HandshakeFailure"),
+        ("-tls1_3", "CertificateRequired"),
+    ] {
         let server = strict(&authority, version);
-        assert_unhealthy(&run_once(check(server.port, &tls)).await, MISSING);
+        assert_unhealthy(&run_once(check(server.port, &tls)).await, alert);
         assert_healthy(&run_once(check(server.port, &known)).await);
         let state = run_once(check(server.port, &unknown)).await;
-        assert_unhealthy(&state, "refuses the client's certificate (");
+        assert_unhealthy(&state, "received fatal alert: UnknownCA");
     }
 }
 
 #[tokio::test]
-async fn a_refusal_by_http_is_named_as_well() {
+async fn a_refusal_by_http_shows_its_status() {
     let authority = Authority::new();
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let known = with(&tls, &authority.issue("client", 60));
@@ -76,6 +78,5 @@ async fn a_refusal_by_http_is_named_as_well() {
     );
     let state = run_once(check(server.port, &tls)).await;
     assert_unhealthy(&state, "answers 400");
-    assert_unhealthy(&state, MISSING);
     assert_healthy(&run_once(check(server.port, &known)).await);
 }

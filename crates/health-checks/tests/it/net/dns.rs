@@ -12,7 +12,7 @@ async fn this_machine_resolves_names() {
     let state = run_once(localhost().expects(Ipv4Addr::LOCALHOST)).await;
     assert_healthy(&state);
     assert!(detail(&state, "answer_count").as_u64() >= Some(1));
-    let state = run_once(localhost().at_least(50)).await;
+    let state = run_once(localhost().lower_limits(50, 50).unwrap()).await;
     assert_unhealthy(&state, "at least 50 are required");
     let state = run_once(DnsCheck::new("no-such-host.invalid").unwrap()).await;
     assert_unhealthy(&state, "cannot be resolved");

@@ -5,9 +5,9 @@ use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
 use health_checks::http::HttpCheck;
-use health_core::CheckExt;
 
 use super::{assert_healthy, assert_times_out, assert_unhealthy, detail, raw, run_once};
+use crate::harness::until_async;
 
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\n\r\n";
 
@@ -16,7 +16,7 @@ fn http(port: u16) -> HttpCheck {
 }
 
 /// Writes `part` repeatedly until the client closes the connection.
-fn flood(mut stream: TcpStream, part: &[u8]) {
+pub(super) fn flood(mut stream: TcpStream, part: &[u8]) {
     while stream.write_all(part).is_ok() {}
 }
 
@@ -24,28 +24,35 @@ fn flood(mut stream: TcpStream, part: &[u8]) {
 async fn a_silent_server_is_a_timeout() {
     assert_times_out(
         http(raw::serve(|stream| raw::hang(&stream))),
-        "does not answer in time",
+        "no response in time",
     )
     .await;
     let begun = raw::serve_http(|mut stream, _| {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nx: ");
         raw::hang(&stream);
     });
-    assert_times_out(http(begun), "does not answer in time").await;
+    assert_times_out(http(begun), "no response in time").await;
     let slow = raw::serve_http(|mut stream, _| {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\na");
         raw::hang(&stream);
     });
-    assert_times_out(http(slow), "begins to answer, but does not end in time").await;
+    assert_times_out(http(slow), "the response does not end in time").await;
     // Without a body to check, the check does not wait for its end.
     assert_healthy(&run_once(http(slow).max_body_bytes(0).unwrap()).await);
 }
 
 #[tokio::test]
 async fn endless_interim_responses_and_chunks_are_not_read_to_their_end() {
-    let interim = raw::serve_http(|stream, _| flood(stream, b"HTTP/1.1 100 Continue\r\n\r\n"));
-    let state = run_once(http(interim)).await;
-    assert_unhealthy(&state, "sends far too much for a response");
+    let (closed, is_closed) = tokio::sync::watch::channel(false);
+    let interim = raw::serve_http(move |mut stream, _| {
+        while stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").is_ok() {
+            // hyper yields only after 128 reads. Unoptimized, it needs a minute for as many full buffers.
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        closed.send_replace(true);
+    });
+    assert_times_out(http(interim), "no response in time").await;
+    until_async("the connection to be closed", || *is_closed.borrow()).await;
     let chunks = raw::serve_http(|mut stream, _| {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n");
         flood(stream, b"1\r\nx\r\n");
@@ -89,39 +96,36 @@ async fn an_invalid_response_is_unhealthy() {
     let headers = "x: y\r\n".repeat(2000);
     let long = "x".repeat(1 << 20);
     for (text, words) in [
-        (String::new(), "breaks before the answer is complete"),
+        (String::new(), "connection closed before message completed"),
         (
             "HTTP/1.1 200 OK\r\ncontent".into(),
-            "breaks before the answer is complete",
+            "connection closed before message completed",
         ),
         (
             "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nabc".into(),
-            "breaks before the answer is complete",
+            "end of file before message length reached",
         ),
         (
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n".into(),
-            "breaks before the answer is complete",
+            "unexpected EOF during chunk size line",
         ),
-        (
-            "SSH-2.0-OpenSSH_9.2\r\n".into(),
-            "does not answer with HTTP/1",
-        ),
-        ("\0\u{1}\u{2}\r\n\r\n".into(), "does not answer with HTTP/1"),
+        ("SSH-2.0-OpenSSH_9.2\r\n".into(), "invalid HTTP version"),
+        ("\0\u{1}\u{2}\r\n\r\n".into(), "invalid HTTP version"),
         (
             "HTTP/1.1 99999 x\r\n\r\n".into(),
-            "does not answer with HTTP/1",
+            "invalid HTTP status-code",
         ),
         (
             "HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab".into(),
-            "does not answer with HTTP/1",
+            "invalid content-length",
         ),
         (
             format!("HTTP/1.1 200 OK\r\n{headers}\r\n"),
-            "more than 1000 headers",
+            "message head is too large",
         ),
         (
             format!("HTTP/1.1 200 OK\r\nx: {long}\r\n\r\n"),
-            "or 300 KiB of them",
+            "message head is too large",
         ),
     ] {
         let state = run_once(http(raw::serve_text(text))).await;
@@ -133,38 +137,7 @@ async fn an_invalid_response_is_unhealthy() {
 async fn a_redirect_loop_ends() {
     let port = raw::serve_text("HTTP/1.1 302 x\r\nlocation: /\r\ncontent-length: 0\r\n\r\n");
     let state = run_once(http(port).redirects(20).unwrap()).await;
-    assert_unhealthy(&state, "redirected more than 20 times; remove the loop");
-}
-
-#[tokio::test]
-async fn link_local_addresses_are_refused() {
-    for url in [
-        "http://169.254.169.254/latest/meta-data/",
-        "http://[fe80::1]/",
-        "http://[::ffff:169.254.169.254]/",
-        "http://[fd00:ec2::254]/",
-        "http://100.100.100.200/",
-        // The resolver of the system reads these as addresses.
-        "http://2852039166/",
-        "http://0xa9fea9fe/",
-        "http://0251.0376.0251.0376/",
-        "https://169.254.169.254/",
-    ] {
-        let state = run_once(HttpCheck::new(url).unwrap()).await;
-        assert_unhealthy(&state, "link-local or a metadata service's");
-        let redirect = format!("HTTP/1.1 302 x\r\nlocation: {url}\r\ncontent-length: 0\r\n\r\n");
-        let state = run_once(http(raw::serve_text(redirect)).redirects(5).unwrap()).await;
-        assert_unhealthy(&state, "link-local or a metadata service's");
-    }
-}
-
-#[tokio::test]
-async fn link_local_addresses_can_be_allowed() {
-    let check = HttpCheck::new("http://169.254.169.254/")
-        .unwrap()
-        .allow_link_local();
-    let state = crate::harness::result(check.timeout(super::SHORT)).await;
-    assert!(!state.message.contains("link-local"), "{state:?}");
+    assert_unhealthy(&state, "redirected more than 20 times");
 }
 
 #[tokio::test]

@@ -1,14 +1,12 @@
 //! HTTP checks against nginx.
 
-use std::process::Command;
-
-use health_checks::http::HttpCheck;
+use health_checks::http::{CertificateCheck, HttpCheck};
+use health_checks::net::{DnsCheck, TcpCheck};
+use health_checks::tls::Tls;
 use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 
-use super::{
-    SHORT, assert_healthy, assert_times_out, assert_unhealthy, detail, nginx, raw, run_once,
-};
-use crate::harness::{Monitored, WAIT_LIMIT, alone_with_mounts};
+use super::{SHORT, assert_healthy, assert_unhealthy, detail, nginx, raw, run_once};
+use crate::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::log::Log;
 
 const LOCATIONS: &str = r#"
@@ -118,7 +116,7 @@ async fn a_server_that_is_killed_and_restarted() {
     let monitored = Monitored::start(check.timeout(WAIT_LIMIT));
     assert_healthy(&monitored.run_now().await);
     server.kill();
-    assert_unhealthy(&monitored.run_now().await, "refuses connections");
+    assert_unhealthy(&monitored.run_now().await, "Connection refused");
     server.restart();
     assert_healthy(&monitored.run_now().await);
     monitored.stop().await;
@@ -170,22 +168,18 @@ async fn credentials_are_sent_and_not_shown() {
 }
 
 #[test]
-fn a_name_server_that_hangs_delays_nothing() {
-    let test = "net::http::a_name_server_that_hangs_delays_nothing";
-    alone_with_mounts(test, || {
-        // The resolver of the system reads this file first, and waits for a writer.
-        let directory = tempfile::tempdir().unwrap();
-        let pipe = directory.path().join("hosts");
-        for command in [
-            Command::new("mkfifo").arg(&pipe),
-            Command::new("mount").args(["--bind", pipe.to_str().unwrap(), "/etc/hosts"]),
-        ] {
-            assert!(command.status().unwrap().success(), "{command:?}");
-        }
-        // Dropping the runtime would hang if the lookup ran in its blocking pool.
-        crate::support::block_on(async {
-            let check = HttpCheck::new("http://api.hangs/").unwrap();
-            assert_times_out(check, "its name is not resolved in time").await;
-        });
+fn a_name_server_that_hangs_takes_one_thread_per_check() {
+    let test = "net::http::a_name_server_that_hangs_takes_one_thread_per_check";
+    health_testkit::resolver::hangs(test, |host| {
+        let endpoint = format!("{host}:443");
+        vec![
+            HttpCheck::new(&format!("http://{host}/")).unwrap().into(),
+            CertificateCheck::new(&endpoint)
+                .unwrap()
+                .tls(Tls::not_verified())
+                .into(),
+            TcpCheck::new(&endpoint).unwrap().into(),
+            DnsCheck::new(host).unwrap().into(),
+        ]
     });
 }

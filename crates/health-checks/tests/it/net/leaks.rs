@@ -1,7 +1,8 @@
 //! Many runs against a real server leak nothing.
 
-use health_checks::http::{CertificateCheck, HttpCheck, Tls};
+use health_checks::http::{CertificateCheck, HttpCheck};
 use health_checks::net::{DnsCheck, TcpCheck};
+use health_checks::tls::Tls;
 use health_core::Registration;
 
 use super::nginx;

@@ -6,6 +6,7 @@ mod dns;
 mod hostile;
 mod http;
 mod leaks;
+mod lent_client;
 mod nginx;
 mod nonstandard;
 mod tcp;

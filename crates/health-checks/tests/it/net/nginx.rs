@@ -14,13 +14,19 @@ pub(crate) fn plain(locations: &'static str) -> Server {
 /// Serves `locations` over TLS.
 pub(crate) fn secure(identity: &Identity, locations: &'static str) -> Server {
     let pem = pem(identity);
-    start_secure(locations, move |_| pem.clone())
+    start_secure("", locations, move |_| pem.clone())
+}
+
+/// Like [`secure`], and offers HTTP/2.
+pub(crate) fn http2(identity: &Identity, locations: &'static str) -> Server {
+    let pem = pem(identity);
+    start_secure("http2", locations, move |_| pem.clone())
 }
 
 /// Like [`secure`], but a restart replaces the certificate.
 pub(crate) fn renewed(before: &Identity, after: &Identity, locations: &'static str) -> Server {
     let (before, after) = (pem(before), pem(after));
-    start_secure(locations, move |directory| {
+    start_secure("", locations, move |directory| {
         // The file exists if nginx has run before.
         let ran = directory.join("nginx.conf").exists();
         if ran { after.clone() } else { before.clone() }
@@ -31,13 +37,17 @@ fn pem(identity: &Identity) -> String {
     format!("{}{}", identity.certificate, identity.key)
 }
 
-fn start_secure(locations: &'static str, pem: impl Fn(&Path) -> String + Send + 'static) -> Server {
+fn start_secure(
+    options: &'static str,
+    locations: &'static str,
+    pem: impl Fn(&Path) -> String + Send + 'static,
+) -> Server {
     start(move |directory, port| {
         let path = directory.join("identity.pem");
         std::fs::write(&path, pem(directory)).unwrap();
         let path = path.display();
         format!(
-            "listen 127.0.0.1:{port} ssl; ssl_certificate {path}; ssl_certificate_key {path}; {locations}"
+            "listen 127.0.0.1:{port} ssl {options}; ssl_certificate {path}; ssl_certificate_key {path}; {locations}"
         )
     })
 }

@@ -3,7 +3,8 @@
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
-use health_checks::http::{HttpCheck, Tls, rustls};
+use health_checks::http::HttpCheck;
+use health_checks::tls::{Tls, rustls};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use socket2::SockRef;
@@ -74,24 +75,6 @@ async fn nonstandard_responses_are_accepted() {
         answers.push(format!("{OK}Transfer-Encoding: {encoding}\r\n\r\n{chunks}").into_bytes());
     }
     assert_eq!(first_refused(answers).await, None);
-}
-
-#[tokio::test]
-async fn a_response_before_the_end_of_the_request_counts() {
-    let answer = format!("{OK}content-length: 2\r\n\r\nok");
-    let closes = raw::serve(move |mut stream| {
-        let _ = stream.write_all(answer.as_bytes());
-    });
-    let refuses = raw::serve(|mut stream| {
-        let _ = stream.write_all(b"HTTP/1.1 413 x\r\ncontent-length: 2\r\n\r\nok");
-    });
-    let long = "x".repeat(8 << 20);
-    for _ in 0..50 {
-        assert!(accepts(closes).await);
-        let check = HttpCheck::new(&format!("http://127.0.0.1:{refuses}/")).unwrap();
-        let check = check.method("POST").unwrap().body(long.clone());
-        assert_healthy(&run_once(check.expect_status(413)).await);
-    }
 }
 
 #[tokio::test]

@@ -121,7 +121,7 @@ async fn a_server_that_is_killed_and_restarted() {
     let monitored = Monitored::start(tcp(server.port).timeout(WAIT_LIMIT));
     assert_healthy(&monitored.run_now().await);
     server.kill();
-    assert_unhealthy(&monitored.run_now().await, "refuses connections");
+    assert_unhealthy(&monitored.run_now().await, "Connection refused");
     server.restart();
     assert_healthy(&monitored.run_now().await);
     monitored.stop().await;

@@ -3,7 +3,8 @@
 use std::process::Command;
 use std::sync::Arc;
 
-use health_checks::http::{CertificateCheck, HttpCheck, Tls, rustls};
+use health_checks::http::{CertificateCheck, HttpCheck};
+use health_checks::tls::{Tls, rustls};
 use health_core::{CheckExt, CheckStatus, Registration};
 use rustls::pki_types::pem::PemObject as _;
 
@@ -71,26 +72,17 @@ async fn each_invalid_certificate_has_its_own_message() {
     let authority = Authority::new();
     let tls = trusting(&authority);
     for (identity, words) in [
-        (
-            authority.issue("localhost", -4),
-            "its certificate expired 4",
-        ),
+        (authority.issue("localhost", -4), "expired"),
         (
             authority.issue("other.example", 60),
-            "its certificate is not for localhost, but for other.example; correct",
+            "certificate not valid for name \"localhost\"",
         ),
-        (
-            self_signed("localhost"),
-            "its certificate is self-signed; give it as a root",
-        ),
+        (self_signed("localhost"), "UnknownIssuer"),
         (
             Authority::named("Another Root").issue("localhost", 60),
-            "from an authority that is not trusted here",
+            "UnknownIssuer",
         ),
-        (
-            Authority::new().issue("localhost", 60),
-            "is not signed by the trusted root of that name",
-        ),
+        (Authority::new().issue("localhost", 60), "BadSignature"),
     ] {
         let server = nginx::secure(&identity, OK);
         for check in both(server.port, &tls) {
@@ -121,8 +113,8 @@ async fn an_unknown_authority_is_not_trusted_by_default() {
     let server = nginx::secure(&Authority::new().issue("localhost", 60), OK);
     for check in both(server.port, &Tls::default()) {
         let state = run_once(check).await;
-        let untrusted = state.message.contains("not trusted here");
-        let rootless = state.message.contains("install `ca-certificates`");
+        let untrusted = state.message.contains("UnknownIssuer");
+        let rootless = state.message.contains("has no root certificates");
         assert!(untrusted || rootless, "{state:?}");
         assert_eq!(state.status, CheckStatus::Unhealthy);
     }
@@ -183,11 +175,11 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
         assert_healthy(&run_once(check).await);
     }
     for check in both(server.port, &trusting(&Authority::new())) {
-        assert_unhealthy(&run_once(check).await, "is self-signed; give it as a root");
+        assert_unhealthy(&run_once(check).await, "CaUsedAsEndEntity");
     }
     let other_name = certificate(server.port, &own).server_name("shop.example");
     let state = run_once(other_name.unwrap()).await;
-    assert_unhealthy(&state, "is not for shop.example, but for localhost");
+    assert_unhealthy(&state, "not valid for name \"shop.example\"");
 }
 
 #[tokio::test]
@@ -230,10 +222,16 @@ async fn a_server_without_tls_is_unhealthy() {
     for (port, words) in [
         (
             raw::serve_text("SSH-2.0-OpenSSH_9.2\r\n\r\n\r\n"),
-            "does not answer with TLS",
+            "received corrupt message",
         ),
-        (raw::serve(drop), "check that the port speaks TLS"),
-        (free_port(), "refuses connections"),
+        (
+            raw::serve(|stream| {
+                let _ = stream.shutdown(std::net::Shutdown::Write);
+                raw::hang(&stream);
+            }),
+            "tls handshake eof",
+        ),
+        (free_port(), "Connection refused"),
     ] {
         for check in both(port, &tls) {
             let state = crate::harness::result(check.timeout(SHORT)).await;
@@ -242,12 +240,15 @@ async fn a_server_without_tls_is_unhealthy() {
     }
     let server = nginx::plain(OK);
     for check in both(server.port, &tls) {
-        assert_unhealthy(&run_once(check).await, "does not answer with TLS");
+        assert_unhealthy(&run_once(check).await, "received corrupt message");
     }
     let silent = raw::serve(|stream| raw::hang(&stream));
-    for check in both(silent, &tls) {
-        assert_times_out(check, "does not complete the TLS handshake in time").await;
-    }
+    assert_times_out(https(silent, &tls), " in time").await;
+    assert_times_out(
+        certificate(silent, &tls),
+        "does not complete the TLS handshake in time",
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -274,7 +275,9 @@ async fn a_renewed_certificate_shows_at_the_next_run() {
     let mut server = nginx::renewed(&old, &new, OK);
     let check: Registration = certificate(server.port, &trusting(&authority)).into();
     let monitored = Monitored::start(check.timeout(WAIT_LIMIT));
-    assert_unhealthy(&monitored.run_now().await, "expired 4");
+    let state = monitored.run_now().await;
+    assert_unhealthy(&state, "expired 4");
+    assert!(detail(&state, "days_left").as_f64().unwrap() <= -4.0);
     server.kill();
     server.restart();
     assert_healthy(&monitored.run_now().await);

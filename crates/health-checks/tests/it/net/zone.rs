@@ -1,5 +1,4 @@
-//! Names with several addresses, resolved by a real name server. Some addresses do not answer, and
-//! some are refused.
+//! Names with several addresses, resolved by a real name server. Some addresses do not answer.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::process::{Child, Command};
@@ -15,17 +14,12 @@ use crate::support::secs;
 
 /// Names and their addresses. The resolver sorts them by their longest common prefix with the
 /// source address 127.0.0.1 (RFC 6724, section 5, rule 9).
-const ZONE: [&str; 10] = [
+const ZONE: [&str; 5] = [
     "refused.x.test,127.0.0.2",
     "refused.x.test,127.9.9.9",
     "dropped.x.test,127.0.0.3",
     "dropped.x.test,127.9.9.9",
     "dead.x.test,127.0.0.2",
-    "meta.x.test,169.254.169.254",
-    "mixed.x.test,169.254.169.254",
-    "mixed.x.test,127.9.9.9",
-    "mapped.x.test,::ffff:169.254.169.254",
-    "link.x.test,fe80::1",
 ];
 
 /// The name server of the zone, the only one that this process uses.
@@ -140,30 +134,5 @@ async fn dead_first() {
     let state = run_once(tcp("dead.x.test", port)).await;
     assert_unhealthy(&state, "127.0.0.2");
     let state = run_once(http("dead.x.test", port)).await;
-    assert_unhealthy(&state, "refuses connections");
-}
-
-#[test]
-fn a_name_cannot_hide_a_link_local_address() {
-    alone_with_network(
-        "net::zone::a_name_cannot_hide_a_link_local_address",
-        guarded,
-    );
-}
-
-#[tokio::main(flavor = "current_thread")]
-async fn guarded() {
-    let _zone = Zone::serve();
-    let port = server();
-    for name in ["meta.x.test", "mapped.x.test", "link.x.test"] {
-        assert_unhealthy(&run_once(http(name, port)).await, "link-local");
-        // If it is allowed, the check connects, which fails in a network that has only loopback.
-        let state = run_once(http(name, port).allow_link_local()).await;
-        assert_unhealthy(&state, name);
-        assert!(!state.message.contains("link-local"), "{state:?}");
-    }
-    // Other addresses of the same name are used.
-    let state = run_once(http("mixed.x.test", port)).await;
-    assert_healthy(&state);
-    assert_eq!(detail(&state, "remote_address"), format!("{ALIVE}:{port}"));
+    assert_unhealthy(&state, "Connection refused");
 }
