@@ -116,7 +116,7 @@ pub trait CheckExt: Into<Registration> {
     /// unhealthy. With `Duration::MAX` for `unhealthy`, only the [`timeout`](Self::timeout) fails a slow run.
     fn latency_limits(self, degraded: Duration, unhealthy: Duration) -> Registration {
         edit(self, |spec| {
-            spec.latency_limits = Some((degraded, unhealthy))
+            spec.latency_limits = Some((degraded, unhealthy));
         })
     }
 
