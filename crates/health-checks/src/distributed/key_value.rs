@@ -8,7 +8,7 @@ use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration
 use tokio::time::sleep;
 
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
-use super::token::{self, Comparison, compare};
+use super::token;
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
@@ -177,23 +177,7 @@ impl KeyValueCheck {
             ),
             Ok(latency) => Outcome::healthy()
                 .with_message(format!("the value took {}", HumanDuration(*latency))),
-            Err(RoundTripError::Timeout(RoundTripStep::Wait, duration)) => Outcome::timeout(
-                format!("the value did not show within {}", HumanDuration(*duration)),
-            ),
-            Err(RoundTripError::Timeout(step, duration)) => Outcome::timeout(format!(
-                "{step} was not done after {}",
-                HumanDuration(*duration)
-            )),
-            Err(RoundTripError::Failed(RoundTripStep::Delete, _)) => Outcome::unhealthy(format!(
-                "{} failed; check whether the store is up, and whether \
-                 the service may delete its keys",
-                RoundTripStep::Delete
-            )),
-            Err(RoundTripError::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
-            // `Ended` occurs only for subscriptions.
-            Err(RoundTripError::Changed | RoundTripError::Ended) => {
-                Outcome::unhealthy("integrity violation: the value came back changed")
-            }
+            Err(error) => error.outcome("value"),
         }
         .detail(
             "result",
@@ -296,8 +280,10 @@ impl KeyValueRunner {
             *reads += 1;
             let value = deadline.limit(RoundTripStep::Get, store.get(&key)).await?;
             let now = clock::instant();
-            match value.map(|value| compare(token.as_bytes(), &value)) {
-                Some(Comparison::Same) => return Ok(now.saturating_duration_since(sent)),
+            match value {
+                Some(value) if value == token.as_bytes() => {
+                    return Ok(now.saturating_duration_since(sent));
+                }
                 // Only this run uses the key.
                 Some(_) => return Err(RoundTripError::Changed),
                 None => {}

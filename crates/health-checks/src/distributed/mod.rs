@@ -8,8 +8,8 @@
 //! | [`PubSubCheck`] | Does a message come back through [`PubSub`]? | 60 s / 15 s |
 //! | [`KeyValueCheck`] | Does a value come back from [`KeyValue`]? | 90 s / 20 s |
 //!
-//! Both have the detail `latency_ms` if the round trip was completed. Errors of a trait are only in
-//! the log. The [history](health_core::Health::history) of a check has its success rate.
+//! Both have the detail `latency_ms` if the round trip was completed. The message quotes the error of
+//! the trait, with credentials redacted. The [history](health_core::Health::history) of a check has its success rate.
 //!
 //! For numbers that the service already has, such as connections, replication lag or the length of
 //! a queue, see [`gauge`](crate::gauge()).

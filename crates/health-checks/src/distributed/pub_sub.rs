@@ -1,17 +1,16 @@
 //! Message brokers, and their check: publishes a message, and waits until it arrives.
 
-use std::future::{Future, poll_fn};
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::FutureExt;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
 use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
-use super::token::{self, Comparison, compare};
+use super::token;
 use crate::clock;
 use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
@@ -60,12 +59,14 @@ pub trait Messages: Send {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Ends the subscription, and waits until the server has removed it. Dropping it must end it too, as
-    /// far as possible.
+    /// far as possible. By default, it is only dropped.
     ///
     /// # Errors
     ///
     /// The client's error.
-    async fn close(self: Box<Self>) -> Result<(), BoxError>;
+    async fn close(self: Box<Self>) -> Result<(), BoxError> {
+        Ok(())
+    }
 }
 
 #[async_trait]
@@ -191,23 +192,7 @@ impl PubSubCheck {
             Ok(_) if !is_unsubscribed => Outcome::degraded("the subscription could not be ended"),
             Ok(Arrival { latency, .. }) => Outcome::healthy()
                 .with_message(format!("the message took {}", HumanDuration(*latency))),
-            Err(RoundTripError::Timeout(RoundTripStep::Wait, duration)) => {
-                Outcome::timeout(format!(
-                    "the message did not come within {}",
-                    HumanDuration(*duration)
-                ))
-            }
-            Err(RoundTripError::Timeout(step, duration)) => Outcome::timeout(format!(
-                "{step} was not done after {}",
-                HumanDuration(*duration)
-            )),
-            Err(RoundTripError::Changed) => {
-                Outcome::unhealthy("integrity violation, the message came back changed")
-            }
-            Err(RoundTripError::Ended) => {
-                Outcome::unhealthy("the subscription ended before the message came")
-            }
-            Err(RoundTripError::Failed(step, _)) => Outcome::unhealthy(format!("{step} failed")),
+            Err(error) => error.outcome("message"),
         };
         let result = match result {
             Ok(arrival) if arrival.is_duplicate => "duplicate",
@@ -292,7 +277,7 @@ impl PubSubCheck {
         let again = listen(messages, token.as_bytes(), others);
         let again = if self.linger.is_zero() {
             // A timer with a duration of zero would still wait for its next tick.
-            now_or_never(again).await
+            again.now_or_never()
         } else {
             let end = now.checked_add(self.linger);
             let end = end.map_or(deadline.at, |end| end.min(deadline.at));
@@ -319,26 +304,14 @@ async fn listen(
         let message = messages.next().await;
         let message =
             message.map_err(|error| RoundTripError::Failed(RoundTripStep::Wait, error))?;
-        match compare(sent, &message.ok_or(RoundTripError::Ended)?) {
-            Comparison::Same => return Ok(()),
-            Comparison::Changed => return Err(RoundTripError::Changed),
-            Comparison::Other | Comparison::NoToken => *others = others.saturating_add(1),
+        match message.ok_or(RoundTripError::Ended)? {
+            message if message == sent => return Ok(()),
+            message if token::resembles(sent, &message) => return Err(RoundTripError::Changed),
+            _ => *others = others.saturating_add(1),
         }
         // Without this, a flood of messages would delay the deadline and other tasks.
         if others.is_multiple_of(YIELD_AFTER) {
             yield_now().await;
         }
     }
-}
-
-/// The output of `future` if it is ready.
-async fn now_or_never<F: Future>(future: F) -> Option<F::Output> {
-    let mut future = std::pin::pin!(future);
-    poll_fn(|task| {
-        Poll::Ready(match future.as_mut().poll(task) {
-            Poll::Ready(output) => Some(output),
-            Poll::Pending => None,
-        })
-    })
-    .await
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use health_core::{BoxError, Outcome};
 use tokio::time::timeout_at;
 
-use crate::duration::millis;
+use crate::duration::{HumanDuration, millis};
 
 /// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +48,25 @@ pub(super) enum RoundTripError {
 }
 
 impl RoundTripError {
+    /// Describes the failure. `what` names the thing that was sent.
+    pub(super) fn outcome(&self, what: &str) -> Outcome {
+        match self {
+            Self::Timeout(RoundTripStep::Wait, waited) => Outcome::timeout(format!(
+                "the {what} did not come within {}",
+                HumanDuration(*waited)
+            )),
+            Self::Timeout(step, waited) => Outcome::timeout(format!(
+                "{step} was not done after {}",
+                HumanDuration(*waited)
+            )),
+            Self::Failed(step, error) => Outcome::unhealthy(format!("{step} failed: {error}")),
+            Self::Changed => {
+                Outcome::unhealthy(format!("integrity violation: the {what} came back changed"))
+            }
+            Self::Ended => Outcome::unhealthy("the subscription ended before the message came"),
+        }
+    }
+
     /// The value of the detail `result`.
     pub(super) fn result(&self) -> &'static str {
         match self {

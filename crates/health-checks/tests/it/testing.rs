@@ -1,7 +1,7 @@
 //! With every fault of the test doubles, the checks leave nothing behind.
 
 use health_checks::distributed::{KeyValue, KeyValueCheck, Messages, PubSub, PubSubCheck};
-use health_checks::testing::{Fault, MemoryKeyValue, MemoryPubSub};
+use health_testkit::faults::{Fault, FaultyKeyValue, FaultyPubSub};
 use tokio::time::{Instant, timeout};
 
 use crate::harness::Monitored;
@@ -29,7 +29,7 @@ fn shuffled(seed: u64, faults: &[Fault]) -> Vec<Fault> {
 
 #[tokio::test(start_paused = true)]
 async fn no_order_of_faults_leaves_a_subscription() {
-    let broker = MemoryPubSub::default();
+    let broker = FaultyPubSub::default();
     broker.on_subscribe().script(shuffled(1, &ANY), Fault::None);
     broker.on_publish().script(shuffled(2, &ANY), Fault::None);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
@@ -45,7 +45,7 @@ async fn no_order_of_faults_leaves_a_subscription() {
 
 #[tokio::test(start_paused = true)]
 async fn no_order_of_faults_leaves_more_than_a_key() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     store.on_put().script(shuffled(1, &ANY), Fault::None);
     store.on_get().script(shuffled(2, &ANY), Fault::None);
     // A check cannot notice a deletion that is lost without an error.
@@ -75,7 +75,7 @@ async fn received(messages: &mut dyn Messages) -> Option<Vec<u8>> {
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_message_is_not_lost_if_a_wait_is_cancelled() {
-    let broker = MemoryPubSub::default();
+    let broker = FaultyPubSub::default();
     broker
         .on_publish()
         .script([Fault::Delay(ms(2500))], Fault::None);
@@ -92,7 +92,7 @@ async fn a_delayed_message_is_not_lost_if_a_wait_is_cancelled() {
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_value_shows_when_it_is_due() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     store
         .on_put()
         .script([Fault::None, Fault::Delay(ms(100))], Fault::None);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use health_checks::distributed::KeyValueCheck;
-use health_checks::testing::{Fault, MemoryKeyValue};
 use health_core::{CheckStatus, Registration, model::Cause};
+use health_testkit::faults::{Fault, FaultyKeyValue};
 
 use crate::harness::result;
 use crate::support::{detail, ms, secs};
@@ -23,7 +23,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not show within 100 ms",
+            "did not come within 100 ms",
         ),
         (
             Fault::Delay(ms(95)),
@@ -39,7 +39,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not show within 100 ms",
+            "did not come within 100 ms",
         ),
         (
             Fault::Corrupt,
@@ -79,7 +79,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not show within 100 ms",
+            "did not come within 100 ms",
         ),
         (
             none,
@@ -131,7 +131,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
         ),
         (Fault::Panic, none, Unhealthy, Panic, "", "check panicked"),
     ] {
-        let store = MemoryKeyValue::default();
+        let store = FaultyKeyValue::default();
         store.on_put().always(put);
         store.on_get().always(get);
         let state = result(KeyValueCheck::new(store.clone())).await;
@@ -156,7 +156,7 @@ async fn a_slow_value_is_healthy_within_the_limit() {
         (Duration::ZERO, ms(1), 1, false),
         (Duration::MAX, secs(10), 11, false),
     ] {
-        let store = MemoryKeyValue::default();
+        let store = FaultyKeyValue::default();
         store.on_put().always(Fault::Delay(delay));
         let check = KeyValueCheck::new(store.clone()).propagation(propagation);
         let state = result(check).await;
@@ -168,7 +168,7 @@ async fn a_slow_value_is_healthy_within_the_limit() {
 
 #[test]
 fn constructors_validate_and_default() {
-    let check = || KeyValueCheck::new(MemoryKeyValue::default());
+    let check = || KeyValueCheck::new(FaultyKeyValue::default());
     for prefix in ["", "two words", "ümlaut", "line\nbreak", &"p".repeat(129)] {
         let refused = check().prefix(prefix).err().unwrap().to_string();
         assert!(refused.starts_with("key-value: "), "{refused}");

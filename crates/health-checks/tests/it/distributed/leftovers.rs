@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_checks::distributed::KeyValueCheck;
-use health_checks::testing::{Fault, MemoryKeyValue};
 use health_core::{Check, CheckContext, CheckStatus, Outcome, Registration, model::Cause};
+use health_testkit::faults::{Fault, FaultyKeyValue};
 use tokio::time::timeout;
 
 use crate::harness::{Monitored, result};
@@ -25,7 +25,7 @@ impl Check for DropsRuns {
 
 #[tokio::test(start_paused = true)]
 async fn the_key_of_a_dropped_run_is_deleted_by_the_next_run() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     let registration: Registration = KeyValueCheck::new(store.clone()).into();
     let check = Monitored::start(registration.wrap(DropsRuns));
     for faults in [store.on_put(), store.on_get(), store.on_delete()] {
@@ -47,7 +47,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
         (
             Fault::Fail,
             Cause::Reported,
-            "deleting the key of an earlier run failed; check whether the store is up",
+            "deleting the key of an earlier run failed: deleting failed: injected by the test",
         ),
         (
             Fault::Hang,
@@ -55,7 +55,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
             "deleting the key of an earlier run was not done after 15 s",
         ),
     ] {
-        let store = MemoryKeyValue::default();
+        let store = FaultyKeyValue::default();
         store.on_delete().always(fault);
         let check = Monitored::start(KeyValueCheck::new(store.clone()));
         for (status, cause, message) in [
@@ -77,7 +77,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
 
 #[tokio::test(start_paused = true)]
 async fn a_store_that_hangs_is_a_timeout_in_each_run() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     for operation in [store.on_put(), store.on_delete()] {
         operation.always(Fault::Hang);
     }
@@ -104,7 +104,7 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_put_without_an_answer_is_deleted_twice() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     store.on_put().script([Fault::Fail], Fault::None);
     store.on_get().always(Fault::Drop);
     let deletes = store.on_delete();
@@ -121,7 +121,7 @@ async fn a_put_without_an_answer_is_deleted_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_has_the_prefix_the_time_and_an_id() {
-    let store = MemoryKeyValue::default();
+    let store = FaultyKeyValue::default();
     store.on_delete().always(Fault::Drop);
     let check = KeyValueCheck::new(store.clone())
         .prefix("orders-probe")

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use health_checks::distributed::PubSubCheck;
-use health_checks::testing::{Fault, MemoryPubSub};
 use health_core::{CheckStatus, Registration, model::Cause};
+use health_testkit::faults::{Fault, FaultyPubSub};
 use tokio::time::sleep;
 
 use crate::harness::{Monitored, result};
@@ -149,7 +149,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
         ),
         (Fault::Panic, none, Unhealthy, Panic, "", "check panicked"),
     ] {
-        let broker = MemoryPubSub::default();
+        let broker = FaultyPubSub::default();
         broker.on_subscribe().always(subscribe);
         broker.on_publish().always(publish);
         let state = result(PubSubCheck::new(broker.clone())).await;
@@ -167,7 +167,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_that_is_dropped_leaves_nothing() {
-    let broker = MemoryPubSub::default();
+    let broker = FaultyPubSub::default();
     broker.on_publish().always(Fault::Hang);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
     sleep(secs(1)).await;
@@ -178,7 +178,7 @@ async fn a_run_that_is_dropped_leaves_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn it_recovers_and_keeps_a_history() {
-    let broker = MemoryPubSub::default();
+    let broker = FaultyPubSub::default();
     let faults = [Fault::None, Fault::Drop, Fault::Corrupt];
     broker.on_publish().script(faults, Fault::None);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
@@ -194,7 +194,7 @@ async fn it_recovers_and_keeps_a_history() {
 
 #[tokio::test(start_paused = true)]
 async fn replicas_share_the_topic() {
-    let events = MemoryPubSub::default();
+    let events = FaultyPubSub::default();
     let checks = [(); 10].map(|()| Monitored::start(PubSubCheck::new(events.clone())));
     for check in &checks {
         let state = check.run_now().await;
@@ -208,7 +208,7 @@ async fn replicas_share_the_topic() {
 
 #[test]
 fn constructors_validate_and_default() {
-    let check = || PubSubCheck::new(MemoryPubSub::default());
+    let check = || PubSubCheck::new(FaultyPubSub::default());
     for refused in [
         check().topic(""),
         check().topic("t".repeat(257)),

@@ -2,16 +2,15 @@
 
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
+use health_checks::distributed::{Messages, PubSub};
 use health_core::BoxError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
-use super::fault::{Fault, Faults, corrupt, failure};
-use crate::clock;
-use crate::distributed::{Messages, PubSub};
+use super::{Fault, Faults, corrupt, failure};
 
 /// A message broker in memory, with faults. Clones share all state.
 ///
@@ -24,7 +23,7 @@ use crate::distributed::{Messages, PubSub};
 /// | `Fail`, `Hang`, `Panic` | the call does that | the call does that |
 /// | `HangAfter` | the message arrives, but the call never returns | as `Hang` |
 #[derive(Clone, Debug, Default)]
-pub struct MemoryPubSub {
+pub struct FaultyPubSub {
     subscribers: Arc<Mutex<Vec<Subscriber>>>,
     on_publish: Faults,
     on_subscribe: Faults,
@@ -42,7 +41,7 @@ struct QueuedMessage {
     due: Option<Instant>,
 }
 
-impl MemoryPubSub {
+impl FaultyPubSub {
     /// The faults of [`publish`](PubSub::publish).
     pub fn on_publish(&self) -> &Faults {
         &self.on_publish
@@ -67,7 +66,7 @@ impl MemoryPubSub {
     }
 
     fn send(&self, topic: &str, bytes: &[u8], delay: Option<Duration>) {
-        let due = delay.and_then(|delay| clock::instant().checked_add(delay));
+        let due = delay.and_then(|delay| Instant::now().checked_add(delay));
         let bytes = bytes.to_vec();
         let sent = QueuedMessage { bytes, due };
         for subscriber in self.subscribers().iter() {
@@ -79,9 +78,8 @@ impl MemoryPubSub {
     }
 }
 
-#[expect(clippy::panic, reason = "an injected fault")]
 #[async_trait]
-impl PubSub for MemoryPubSub {
+impl PubSub for FaultyPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let fault = self.on_subscribe.next();
         match fault {
@@ -147,7 +145,7 @@ impl Messages for Subscription {
                 return Ok(None);
             };
             if let Some(due) = sent.due {
-                sleep_until(due.into()).await;
+                sleep_until(due).await;
             }
             let bytes = sent.bytes.clone();
             self.waiting = None;
@@ -161,9 +159,5 @@ impl Messages for Subscription {
                 _ => return Ok(Some(bytes)),
             }
         }
-    }
-
-    async fn close(self: Box<Self>) -> Result<(), BoxError> {
-        Ok(())
     }
 }

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
+use health_checks::distributed::KeyValue;
 use health_core::BoxError;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::fault::{Fault, Faults, corrupt, failure};
-use crate::clock;
-use crate::distributed::KeyValue;
+use super::{Fault, Faults, corrupt, failure};
 
 /// A key-value store in memory, with faults. Clones share all state.
 ///
@@ -24,7 +23,7 @@ use crate::distributed::KeyValue;
 /// | `Fail`, `Hang`, `Panic` | the call does that | the call does that | the call does that |
 /// | `HangAfter` | the value is stored, and the call never returns | as `Hang` | the key is deleted, and the call never returns |
 #[derive(Clone, Debug, Default)]
-pub struct MemoryKeyValue {
+pub struct FaultyKeyValue {
     values: Arc<Mutex<BTreeMap<String, StoredValue>>>,
     on_put: Faults,
     on_get: Faults,
@@ -38,7 +37,7 @@ struct StoredValue {
     delayed: Option<(Instant, Vec<u8>)>,
 }
 
-impl MemoryKeyValue {
+impl FaultyKeyValue {
     /// The faults of [`put`](KeyValue::put).
     pub fn on_put(&self) -> &Faults {
         &self.on_put
@@ -64,7 +63,7 @@ impl MemoryKeyValue {
     }
 
     fn store(&self, key: &str, value: Vec<u8>, delay: Option<Duration>) {
-        let due = delay.and_then(|delay| clock::instant().checked_add(delay));
+        let due = delay.and_then(|delay| Instant::now().checked_add(delay));
         let mut values = self.values();
         let stored = values.entry(key.to_owned()).or_default();
         match due {
@@ -79,7 +78,7 @@ impl MemoryKeyValue {
     }
 
     fn visible(&self, key: &str) -> Option<Vec<u8>> {
-        let now = clock::instant();
+        let now = Instant::now();
         let mut values = self.values();
         let stored = values.get_mut(key)?;
         if let Some((_, value)) = stored.delayed.take_if(|(due, _)| *due <= now) {
@@ -89,9 +88,8 @@ impl MemoryKeyValue {
     }
 }
 
-#[expect(clippy::panic, reason = "an injected fault")]
 #[async_trait]
-impl KeyValue for MemoryKeyValue {
+impl KeyValue for FaultyKeyValue {
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         match self.on_put.next() {
             Fault::None | Fault::Duplicate => self.store(key, value.to_vec(), None),

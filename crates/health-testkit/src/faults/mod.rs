@@ -1,13 +1,19 @@
-//! The faults that a test injects.
+//! A message broker and a key-value store in memory, with the faults that a test injects.
 
-use health_core::BoxError;
+mod key_value;
+mod pub_sub;
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use health_core::BoxError;
+
+pub use key_value::FaultyKeyValue;
+pub use pub_sub::FaultyPubSub;
+
 /// A fault of one call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Fault {
     /// The call works normally.
     #[default]
@@ -55,7 +61,7 @@ impl Faults {
         };
     }
 
-    pub(super) fn next(&self) -> Fault {
+    fn next(&self) -> Fault {
         let mut plan = self.plan();
         let next = plan.script.pop_front();
         next.unwrap_or(plan.then)
@@ -67,12 +73,12 @@ impl Faults {
 }
 
 /// The error of a call that fails.
-pub(super) fn failure(call: &str) -> BoxError {
+fn failure(call: &str) -> BoxError {
     format!("{call} failed: injected by the test").into()
 }
 
 /// `bytes` with one bit in the middle changed. Empty input becomes one byte.
-pub(super) fn corrupt(bytes: &[u8]) -> Vec<u8> {
+fn corrupt(bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     let middle = bytes.len() / 2;
     match bytes.get_mut(middle) {
