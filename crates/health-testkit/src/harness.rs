@@ -203,7 +203,7 @@ pub fn alone_with_network_as_root(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--mount", "--net"], test, body);
 }
 
-fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
+pub(crate) fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
     if std::env::var_os(ALONE).is_some() {
         return body();
     }

@@ -21,6 +21,8 @@ pub mod authority;
 pub mod cluster;
 #[cfg(unix)]
 pub mod conformance;
+#[cfg(feature = "faults")]
+pub mod faults;
 pub mod harness;
 #[cfg(feature = "lag")]
 pub mod lag;
@@ -37,3 +39,5 @@ pub mod resolver;
 pub mod server;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod template;
+#[cfg(unix)]
+pub mod tls;

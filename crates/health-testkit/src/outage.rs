@@ -106,7 +106,7 @@ pub async fn suspend_until_timeout(dependency: &impl Dependency, check: &Monitor
 }
 
 /// Asserts that a check times out while the dependency hangs, and recovers afterwards.
-pub(crate) async fn recovers_from_hang(dependency: &impl Dependency, check: Registration) {
+pub async fn recovers_from_hang(dependency: &impl Dependency, check: Registration) {
     let check = Monitored::start(check.thresholds(1, 1).timeout(HANG_TIMEOUT));
     suspend_until_timeout(dependency, &check, "in time").await;
     dependency.resume();
