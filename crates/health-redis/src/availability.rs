@@ -48,10 +48,7 @@ impl Availability {
     pub(crate) fn problem(&self, needs_writes: bool) -> Option<Assessment> {
         let slots = |name| self.cluster.get::<u64>(name);
         let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
-            (
-                Status::Unhealthy,
-                "cluster is down (CLUSTERDOWN); restore its failed nodes, or assign all slots",
-            )
+            (Status::Unhealthy, "cluster is down (CLUSTERDOWN)")
         } else if let Some(reason) = self.write_refusal() {
             let status = if needs_writes {
                 Status::Unhealthy
@@ -62,14 +59,11 @@ impl Availability {
         } else if slots("cluster_slots_fail").is_some_and(|failed| failed > 0)
             || slots("cluster_slots_assigned").is_some_and(|assigned| assigned < SLOTS)
         {
-            (
-                Status::Degraded,
-                "cluster serves only some keys; restore its failed nodes, or assign all slots",
-            )
+            (Status::Degraded, "cluster serves only some keys")
         } else if has(&self.info, "master_link_status", "down") {
             (
                 Status::Degraded,
-                "replica has no link to its primary, so its data is stale; check the primary and the network",
+                "replica has no link to its primary, so its data is stale",
             )
         } else {
             return None;
@@ -77,18 +71,18 @@ impl Availability {
         Some((status, format!("redis {text}")))
     }
 
-    /// Why a primary refuses writes, and the remedy.
+    /// Why a primary refuses writes.
     fn write_refusal(&self) -> Option<&'static str> {
         // The field exists only if the minimum is at least 1.
         let replicas = self.info.get::<u64>("min_slaves_good_slaves");
         if !has(&self.info, "role", "master") {
             None
         } else if replicas.is_some_and(|replicas| replicas < self.min_replicas.unwrap_or(1)) {
-            Some("it has fewer working replicas than min-replicas-to-write; restore them")
+            Some("it has fewer working replicas than min-replicas-to-write")
         } else if self.is_over_maxmemory() && !self.can_evict() {
-            Some("it is out of memory and cannot evict; raise maxmemory, or delete keys")
+            Some("it is over maxmemory and cannot evict")
         } else if has(&self.info, "master_failover_state", "waiting-for-sync") {
-            Some("a failover waits for a replica; check the replica, or run FAILOVER ABORT")
+            Some("a failover waits for a replica")
         } else {
             None
         }
@@ -122,7 +116,7 @@ pub(crate) fn unless_refused<T>(
     response: Result<T, ServerError>,
 ) -> Result<Option<T>, ServerError> {
     match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission(_) | ErrorKind::Other) => Ok(None),
+        Err(ErrorKind::Permission(_) | ErrorKind::Code(_)) => Ok(None),
         _ => response.map(Some),
     }
 }

@@ -65,8 +65,8 @@ impl RedisCheck {
         }
     }
 
-    /// Connects to `redis://[[user]:password@]host[:port][/database]` in the first run, and keeps one
-    /// connection.
+    /// Connects to a `redis://` or `rediss://` URL in the first run, and keeps one connection: see
+    /// [`ConnectionSource::connect`].
     ///
     /// # Errors
     ///
@@ -199,19 +199,19 @@ fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
         (Replica, Replication::Replica(LinkStatus::Up)) => (Status::Healthy, "is a replica"),
         (Primary, Replication::Replica(_)) => (
             Status::Unhealthy,
-            "redis is a replica where a primary is expected; check whether it failed over, or correct the address",
+            "redis is a replica where a primary is expected",
         ),
         (Replica, Replication::Primary { .. }) => (
             Status::Unhealthy,
-            "redis is a primary where a replica is expected; check whether it failed over, or correct the address",
+            "redis is a primary where a replica is expected",
         ),
         (Replica, Replication::Replica(LinkStatus::Synchronising)) => (
             Status::Unhealthy,
-            "redis replica is loading its primary's data; wait until it is done",
+            "redis replica is loading its primary's data",
         ),
         (Replica, Replication::Replica(LinkStatus::Down(_))) => (
             Status::Unhealthy,
-            "redis replica has no link to its primary; check the primary and the network",
+            "redis replica has no link to its primary",
         ),
     };
     (status, text.to_owned())
@@ -221,19 +221,21 @@ fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
     let Some(limit_bytes) = memory.limit_bytes else {
         return (
             Status::Degraded,
-            "redis has no maxmemory, so its limit is unknown; set one".to_owned(),
+            "redis has no maxmemory, so its limit is unknown".to_owned(),
         );
     };
     let used = used(memory, limit_bytes);
     let (status, limit) = limits.judge(used);
     let (used, limit) = (percent(used), percent(limit));
-    let text = match status {
-        Status::Healthy => format!("memory {used} % used, limit {limit} %"),
-        _ => format!(
-            "redis memory {used} % used, limit {limit} %; raise maxmemory, or find what fills it"
-        ),
+    let server = if status == Status::Healthy {
+        ""
+    } else {
+        "redis "
     };
-    (status, text)
+    (
+        status,
+        format!("{server}memory {used} % used, limit {limit} %"),
+    )
 }
 
 fn used(memory: &Memory, limit_bytes: u64) -> f64 {
@@ -284,26 +286,26 @@ mod tests {
                 800,
                 Some(1000),
                 Degraded,
-                "redis memory 80 % used, limit 80 %; raise maxmemory, or find what fills it",
+                "redis memory 80 % used, limit 80 %",
             ),
             (
                 950,
                 Some(1000),
                 Unhealthy,
-                "redis memory 95 % used, limit 95 %; raise maxmemory, or find what fills it",
+                "redis memory 95 % used, limit 95 %",
             ),
             // Buffers of clients are not evicted.
             (
                 1100,
                 Some(1000),
                 Unhealthy,
-                "redis memory 110 % used, limit 95 %; raise maxmemory, or find what fills it",
+                "redis memory 110 % used, limit 95 %",
             ),
             (
                 410,
                 None,
                 Degraded,
-                "redis has no maxmemory, so its limit is unknown; set one",
+                "redis has no maxmemory, so its limit is unknown",
             ),
         ] {
             let judged = judge_memory(LIMITS, &memory(used, limit));
@@ -335,10 +337,7 @@ mod tests {
         let full = check.outcome(&state(Replication::Replica(LinkStatus::Up), 60));
         assert_eq!(
             (full.status(), full.message()),
-            (
-                Status::Degraded,
-                "redis memory 60 % used, limit 50 %; raise maxmemory, or find what fills it"
-            )
+            (Status::Degraded, "redis memory 60 % used, limit 50 %")
         );
         let down = check.outcome(&state(Replication::Replica(LinkStatus::Down(Some(3))), 60));
         assert_eq!(down.status(), Status::Unhealthy);

@@ -1,22 +1,23 @@
 //! Sends commands to a server, on a connection of the service or on one of its own.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::sync::Arc;
 
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, QueryFuture, Resolver, ServerError, Stage,
-    connect_to_any, timed,
+    ErrorKind, IdleConnections, InFlight, QueryFuture, ServerError, Stage, timed,
 };
-use health_core::BoxError;
+use health_checks::tls::Tls;
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
-use redis::io::AsyncDNSResolver;
-use redis::{
-    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, FromRedisValue, RedisError, RedisFuture,
-    RedisResult, Value,
-};
+use redis::{Client, Cmd, FromRedisValue, RedisResult, Value};
 
-use crate::NAME;
+use crate::connector::{Connection, Connector, Node};
+#[cfg(feature = "deadpool")]
+use crate::error::pool_error;
+use crate::error::server_error;
+
+/// How many redirections of a cluster a command follows.
+const MAX_REDIRECTS: usize = 5;
 
 /// Where commands are sent: a connection or a pool that the service has, or a client that says where
 /// to connect. Each of these converts into one:
@@ -32,6 +33,9 @@ use crate::NAME;
 /// is sent. The timeouts of a shared connection apply as well; by default the crate `redis` waits
 /// 500 ms for an answer.
 ///
+/// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A connection or a
+/// pool of the service reaches the keys of one node.
+///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate: `cargo tree --duplicates` lists both.
 pub struct ConnectionSource(Source);
@@ -44,11 +48,22 @@ enum Source {
         send: Box<dyn Fn(Cmd) -> QueryFuture<RedisResult<Value>> + Send + Sync>,
         in_flight: InFlight<RedisResult<Value>>,
     },
-    Owned {
-        client: Client,
-        resolver: Resolver,
-        idle: IdleConnections<MultiplexedConnection>,
-    },
+    Dedicated(Dedicated),
+}
+
+struct Dedicated {
+    connector: Arc<Connector>,
+    idle: IdleConnections<Connection>,
+    /// The connection to the node of the latest redirection.
+    redirected: IdleConnections<Connection>,
+}
+
+/// A `MOVED` or `ASK` response of a cluster.
+#[derive(Debug, PartialEq)]
+struct Redirect {
+    node: Node,
+    /// The slot is being migrated, so the node serves the key only after `ASKING`.
+    is_ask: bool,
 }
 
 impl From<ConnectionManager> for ConnectionSource {
@@ -72,22 +87,49 @@ impl From<deadpool_redis::Pool> for ConnectionSource {
 
 impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
-        Self(Source::Owned {
-            client,
-            resolver: Resolver::default(),
-            idle: IdleConnections::default(),
-        })
+        Self::dedicated(Arc::new(client.into()))
     }
 }
 
 impl ConnectionSource {
-    /// A connection of its own, to `redis://[[user]:password@]host[:port][/database]`.
+    /// A dedicated connection to `redis://[[user]:password@]host[:port][/database]`.
+    ///
+    /// `rediss://` uses TLS, and verifies the server against the system's root certificates. With
+    /// `#insecure` at the end of the URL, any certificate is accepted.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, or needs root certificates and the system has none. An
+    /// unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
-        client(url).map(Self::from)
+        Ok(Self::dedicated(Connector::parse(url, None)?.into()))
+    }
+
+    /// Like [`connect`](Self::connect), with a private authority or a client certificate.
+    ///
+    /// # Errors
+    ///
+    /// Also fails unless the URL is `rediss://` without `#insecure`.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use health_redis::{ConnectionSource, RedisCheck, Tls};
+    ///
+    /// let tls = Tls::with_roots_pem(std::fs::read("/tls/ca.crt")?)?;
+    /// let check = RedisCheck::new(ConnectionSource::connect_with("rediss://cache", tls)?);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidCheck> {
+        Ok(Self::dedicated(Connector::parse(url, Some(tls))?.into()))
+    }
+
+    pub(crate) fn dedicated(connector: Arc<Connector>) -> Self {
+        Self(Source::Dedicated(Dedicated {
+            connector,
+            idle: IdleConnections::default(),
+            redirected: IdleConnections::default(),
+        }))
     }
 
     fn shared(connection: impl ConnectionLike + Clone + Send + Sync + 'static) -> Self {
@@ -129,11 +171,7 @@ impl ConnectionSource {
                 in_flight.wait().await;
                 timed(in_flight.run(send(command.clone()))).await
             }
-            Source::Owned {
-                client,
-                resolver,
-                idle,
-            } => Ok(send_on_owned(client, resolver, idle, command).await?),
+            Source::Dedicated(dedicated) => Ok(dedicated.send(command).await?),
         };
         let (answer, latency_ms) = answer.map_err(server_error)?;
         let answer = answer.extract_error().map_err(server_error)?;
@@ -165,182 +203,90 @@ impl fmt::Debug for ConnectionSource {
     }
 }
 
-async fn send_on_owned(
-    client: &Client,
-    resolver: &Resolver,
-    idle: &IdleConnections<MultiplexedConnection>,
-    command: &Cmd,
-) -> Result<(Value, f64), ServerError> {
-    if let Some(mut connection) = idle.take()
-        && let Ok(answer) = timed(connection.req_packed_command(command)).await
-    {
-        idle.keep(connection);
-        return Ok(answer);
-    }
-    // The server may have closed an idle connection, which says nothing about its present state.
-    let mut connection = connect(client, resolver).await?;
-    let answer = timed(connection.req_packed_command(command)).await;
-    let answer = answer.map_err(server_error)?;
-    idle.keep(connection);
-    Ok(answer)
-}
-
-/// Connects to the first address that completes the handshake. The client itself would choose a frozen
-/// server that accepts TCP, and its lookups could hang in tokio's blocking pool.
-async fn connect(
-    client: &Client,
-    resolver: &Resolver,
-) -> Result<MultiplexedConnection, ServerError> {
-    let open = |config: AsyncConnectionConfig| async move {
-        let config = config
-            .set_connection_timeout(None)
-            .set_response_timeout(None);
-        let connection = client.get_multiplexed_async_connection_with_config(&config);
-        connection.await.map_err(server_error)
-    };
-    match client.get_connection_info().addr() {
-        ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => {
-            let addresses = resolver.addresses(host, *port).await;
-            let addresses = addresses.map_err(|error| server_error(error.into()))?;
-            let config =
-                |address| AsyncConnectionConfig::new().set_dns_resolver(FixedAddress(address));
-            connect_to_any(&addresses, |address| open(config(*address))).await
+impl Dedicated {
+    /// Sends `command` to the server of the URL, and follows its redirections.
+    async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError> {
+        let mut response = self.send_to(None, command).await?;
+        let mut sender = self.connector.server().unwrap_or_default().0;
+        for _ in 0..MAX_REDIRECTS {
+            let Some(redirect) = Redirect::parse(&response.0, &sender) else {
+                break;
+            };
+            response = self.send_to(Some(&redirect), command).await?;
+            sender = redirect.node.0;
         }
-        _ => open(AsyncConnectionConfig::new()).await,
+        Ok(response)
+    }
+
+    async fn send_to(
+        &self,
+        redirect: Option<&Redirect>,
+        command: &Cmd,
+    ) -> Result<(Value, f64), ServerError> {
+        let node = redirect.map(|redirect| &redirect.node);
+        let idle = redirect.map_or(&self.idle, |_| &self.redirected);
+        let send = |mut connection: Connection| async move {
+            let commands = &mut connection.commands;
+            if redirect.is_some_and(|redirect| redirect.is_ask) {
+                commands.req_packed_command(&redis::cmd("ASKING")).await?;
+            }
+            let response = timed(commands.req_packed_command(command)).await?;
+            idle.keep(connection);
+            Ok(response)
+        };
+        if let Some(connection) = idle.take().filter(|it| it.node.as_ref() == node)
+            && let Ok(response) = send(connection).await
+        {
+            return Ok(response);
+        }
+        // The server may have closed an idle connection, which says nothing about its present state.
+        let connection = self.connector.connect(node).await?;
+        send(connection).await.map_err(server_error)
     }
 }
 
-/// The client of a URL. The error does not repeat the URL, which may contain a password.
-pub(crate) fn client(url: &str) -> Result<Client, InvalidCheck> {
-    Client::open(url).map_err(|_| {
-        InvalidCheck::new(
-            NAME,
-            "cannot use the URL; give redis://[[user]:password@]host[:port][/database], or rediss:// with TLS enabled in the crate `redis`",
-        )
-    })
-}
-
-/// Makes the client connect to one address, while TLS still verifies the name.
-struct FixedAddress(SocketAddr);
-
-impl AsyncDNSResolver for FixedAddress {
-    fn resolve<'a, 'b: 'a>(
-        &'a self,
-        _host: &'b str,
-        _port: u16,
-    ) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
-        Box::pin(async move {
-            Ok(Box::new(std::iter::once(self.0)) as Box<dyn Iterator<Item = SocketAddr> + Send>)
+impl Redirect {
+    /// Parses `MOVED 3999 host:port`. An empty host means `sender`, the host that responded.
+    fn parse(response: &Value, sender: &str) -> Option<Self> {
+        let Value::ServerError(error) = response else {
+            return None;
+        };
+        let is_ask = match error.code() {
+            "MOVED" => false,
+            "ASK" => true,
+            _ => return None,
+        };
+        let (_slot, address) = error.details()?.split_once(' ')?;
+        let (host, port) = address.rsplit_once(':')?;
+        let host = if host.is_empty() { sender } else { host };
+        Some(Self {
+            node: (host.to_owned(), port.parse().ok()?),
+            is_ask,
         })
     }
 }
 
-#[cfg(feature = "deadpool")]
-fn pool_error(error: deadpool_redis::PoolError) -> ServerError {
-    use deadpool_redis::{PoolError, TimeoutType};
-
-    let kind = match error {
-        PoolError::Backend(error) => return server_error(error),
-        PoolError::Closed => ErrorKind::PoolClosed,
-        PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
-        PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
-        _ => ErrorKind::Pool,
-    };
-    ServerError::with_error(kind, error)
-}
-
-pub(crate) fn server_error(error: RedisError) -> ServerError {
-    let kind = if error.is_timeout() {
-        ErrorKind::TimedOut(Stage::Query)
-    } else if error.is_connection_refusal() {
-        ErrorKind::Refused
-    } else {
-        match error.kind() {
-            redis::ErrorKind::AuthenticationFailed => ErrorKind::Credentials,
-            redis::ErrorKind::Io if error.is_connection_dropped() => ErrorKind::Ended,
-            redis::ErrorKind::Io => ErrorKind::Unreachable,
-            redis::ErrorKind::Parse | redis::ErrorKind::UnexpectedReturnType => {
-                ErrorKind::UnexpectedAnswer
-            }
-            _ => classify_reply(error.code().unwrap_or_default(), error.detail()),
-        }
-    };
-    ServerError::with_error(kind, error)
-}
-
-/// Classifies an error reply by its first word.
-fn classify_reply(code: &str, detail: Option<&str>) -> ErrorKind {
-    match code {
-        "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
-        "NOPERM" => ErrorKind::Permission("allow it the command with ACL SETUSER"),
-        "LOADING" => ErrorKind::Specific("is loading its data; wait until it is done"),
-        "MISCONF" => ErrorKind::Specific(
-            "cannot save to its disk and refuses writes; free space, or repair the disk",
-        ),
-        "MASTERDOWN" => ErrorKind::Specific(
-            "has lost its primary and serves no stale data; restore the primary",
-        ),
-        "BUSY" => ErrorKind::Specific("is busy with a script; wait, or end it with SCRIPT KILL"),
-        "DENIED" => {
-            ErrorKind::Specific("is in protected mode; set a password, or bind its addresses")
-        }
-        "ERR" if detail.is_some_and(|detail| detail.contains("max number of clients")) => {
-            ErrorKind::TooManyConnections
-        }
-        _ => ErrorKind::Other,
-    }
-}
-
-/// The error of an adapter, which only the log shows.
-pub(crate) fn adapter_error(error: ServerError) -> BoxError {
-    error.into_error(NAME)
-}
-
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
 
     #[test]
-    fn each_error_has_a_remedy_and_shows_nothing_private() {
-        let answer = |code: &str, detail: &str| {
-            redis::make_extension_error(code.to_owned(), Some(format!("alice {detail}")))
-        };
-        let io = |kind: io::ErrorKind| RedisError::from(io::Error::from(kind));
-        for (error, words) in [
-            (io(io::ErrorKind::TimedOut), "in time"),
-            (io(io::ErrorKind::ConnectionRefused), "start it"),
-            (io(io::ErrorKind::BrokenPipe), "closed the connection"),
-            (io(io::ErrorKind::HostUnreachable), "cannot be reached"),
-            (
-                (redis::ErrorKind::AuthenticationFailed, "no").into(),
-                "refuses the login",
-            ),
-            (
-                (redis::ErrorKind::UnexpectedReturnType, "no").into(),
-                "correct its address",
-            ),
-            (answer("NOAUTH", ""), "refuses the login"),
-            (answer("WRONGPASS", ""), "refuses the login"),
-            (answer("NOPERM", ""), "ACL SETUSER"),
-            (answer("LOADING", ""), "loading its data"),
-            (answer("MISCONF", ""), "its disk"),
-            (answer("MASTERDOWN", ""), "lost its primary"),
-            (answer("BUSY", ""), "SCRIPT KILL"),
-            (answer("DENIED", ""), "protected mode"),
-            (
-                answer("ERR", "max number of clients reached"),
-                "raise maxclients",
-            ),
-            (answer("ERR", ""), "see the log"),
-            (answer("swordfish", ""), "see the log"),
+    fn redirections_are_parsed() {
+        for (line, expected) in [
+            ("-MOVED 1 10.0.0.7:7000", Some(("10.0.0.7", false))),
+            ("-MOVED 1 ::1:7000", Some(("::1", false))),
+            ("-MOVED 1 :7000", Some(("sender", false))),
+            ("-ASK 1 cache-2:7000", Some(("cache-2", true))),
+            ("-MOVED 1 cache-2", None),
+            ("-ERR 1 cache-2:7000", None),
+            ("+OK", None),
         ] {
-            let outcome = server_error(error.clone()).outcome(NAME);
-            let message = outcome.message();
-            assert!(message.contains(words), "{error}: {message}");
-            assert!(!message.contains("alice") && !message.contains("swordfish"));
-            assert!(outcome.error().is_some());
+            let response = redis::parse_redis_value(format!("{line}\r\n").as_bytes()).unwrap();
+            let expected = expected.map(|(host, is_ask)| Redirect {
+                node: (host.to_owned(), 7000),
+                is_ask,
+            });
+            assert_eq!(Redirect::parse(&response, "sender"), expected, "{line}");
         }
     }
 
@@ -374,25 +320,5 @@ mod tests {
                 .is_err()
         );
         source.poll().await.unwrap();
-    }
-
-    #[test]
-    fn urls_that_cannot_be_used_are_not_repeated() {
-        for url in [
-            "",
-            "redis",
-            "http://:swordfish@localhost/",
-            "redis://:swordfish@localhost/zero",
-            "redis://:swordfish@",
-            "rediss://:swordfish@localhost/",
-        ] {
-            let refused = client(url).unwrap_err();
-            let text = format!("{refused} {refused:?}");
-            assert!(
-                text.starts_with("redis: cannot use the URL; give "),
-                "{text}"
-            );
-            assert!(!text.contains("swordfish"), "{text}");
-        }
     }
 }

@@ -49,10 +49,10 @@ impl Replication {
                 replicas: field(info, "connected_slaves")?,
             }),
             "slave" => Ok(Self::Replica(link(info)?)),
-            _ => Err(ServerError::with_error(
-                ErrorKind::UnexpectedAnswer,
-                "INFO has an unknown role",
-            )),
+            _ => {
+                Err(ServerError::new(ErrorKind::UnexpectedAnswer)
+                    .quoting("INFO has an unknown role"))
+            }
         }
     }
 }
@@ -82,10 +82,7 @@ fn link(info: &InfoDict) -> Result<LinkStatus, ServerError> {
 /// A field that the section must have.
 pub(crate) fn field<T: FromRedisValue>(info: &InfoDict, name: &str) -> Result<T, ServerError> {
     info.get(name).ok_or_else(|| {
-        ServerError::with_error(
-            ErrorKind::UnexpectedAnswer,
-            format!("INFO has no valid {name}"),
-        )
+        ServerError::new(ErrorKind::UnexpectedAnswer).quoting(format!("INFO has no valid {name}"))
     })
 }
 

@@ -5,12 +5,17 @@ use health_checks::InvalidCheck;
 use health_checks::distributed::KeyValue;
 use health_core::BoxError;
 
-use crate::connection::{ConnectionSource, adapter_error};
+use crate::connection::ConnectionSource;
+use crate::error::adapter_error;
 
 /// After this time the server deletes a value that its writer did not delete.
 const EXPIRY_SECONDS: u64 = 300;
 
 /// A Redis server as a key-value store. Each value expires after 300 s.
+///
+/// For a cluster, [`connect`](Self::connect) to any node. Each run of `KeyValueCheck` uses a new key, and
+/// so tests a random shard. Once a run has met a dead shard, the check fails until that shard's slots are
+/// served again. [`RedisCheck`](crate::RedisCheck) reports a dead shard as soon as the cluster does.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisKeyValue {

@@ -49,11 +49,10 @@ const PING_SECONDS: u64 = 10;
 /// How many replicas of a primary are read at most.
 const MAX_REPLICAS: usize = 10_000;
 
-const REPLICA_NOT_PRIMARY: &str = "redis is a replica where a primary is expected; check whether it failed over, or correct the address";
-const PRIMARY_NOT_REPLICA: &str = "redis is a primary where a replica is expected; check whether it failed over, or correct the address";
-const NOT_LINKED: &str =
-    "the replica has no link to its primary; check the primary and the network";
-const SYNCHRONISING: &str = "the replica is being sent the whole data set; wait until it has it";
+const REPLICA_NOT_PRIMARY: &str = "redis is a replica where a primary is expected";
+const PRIMARY_NOT_REPLICA: &str = "redis is a primary where a replica is expected";
+const NOT_LINKED: &str = "the replica has no link to its primary";
+const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 
 /// The lag of all connected replicas, as their primary reports it in `INFO replication`.
 ///
@@ -203,7 +202,7 @@ impl LagSource for RedisReplica {
         if let LinkStatus::Down(_) = replica.link {
             reading = reading.remark(NOT_LINKED);
         } else if replica.silent_seconds > PING_SECONDS {
-            reading = reading.remark("it receives nothing from its primary; check the network");
+            reading = reading.remark("it receives nothing from its primary");
         }
         let readings = Readings::new().follower(reading);
         Ok(match primary {
@@ -321,9 +320,7 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     let sample = if state != "online" {
         Err(SourceError::new(SYNCHRONISING))
     } else if acknowledged == 0 && primary.offset > 0 {
-        Err(SourceError::new(
-            "the replica has acknowledged nothing yet; wait a second",
-        ))
+        Err(SourceError::new("the replica has acknowledged nothing yet"))
     } else {
         Ok(Sample::new(primary.offset, acknowledged)
             .epoch(primary.replication_id)
@@ -338,7 +335,7 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     if overdue.is_zero() || state != "online" {
         return Some(reading);
     }
-    Some(reading.remark("it acknowledges nothing; check whether it hangs, and the network"))
+    Some(reading.remark("it acknowledges nothing"))
 }
 
 /// What a replica reports about itself.
@@ -374,7 +371,7 @@ impl ReplicaState {
         }
         if primary.is_some_and(|primary| primary.replication_id != self.applied.replication_id) {
             return Err(SourceError::new(
-                "the replica does not follow this primary, or has not noticed yet that it failed over; see its master_host",
+                "the replica does not follow this primary: their replication ids differ",
             ));
         }
         let is_behind = primary.is_some_and(|primary| self.applied.offset < primary.offset);

@@ -17,16 +17,17 @@
 //! [`RedisKeyValue`] and [`RedisPubSub`] are for `KeyValueCheck` and `PubSubCheck` of `health-checks`.
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`.
 //!
-//! For TLS (`rediss://`), enable `tokio-rustls-comp` of the crate `redis` in the service.
+//! A `rediss://` URL uses TLS: see [`ConnectionSource::connect`].
 //!
-//! Connections of its own resolve names on a separate thread, at most one at a time: a name server that
-//! hangs delays neither the runtime nor its end. With TLS, the subscriptions of `RedisPubSub` are
-//! resolved a second time by `redis` itself.
+//! Dedicated connections resolve names on a separate thread, one at a time, so a name server that hangs
+//! delays neither the runtime nor its shutdown.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;
 mod check;
 mod connection;
+mod connector;
+mod error;
 mod info;
 mod key_value;
 #[cfg(feature = "lag")]
@@ -37,6 +38,7 @@ pub use check::RedisCheck;
 pub use connection::ConnectionSource;
 pub use health_checks::InvalidCheck;
 pub use health_checks::server::DatabaseRole;
+pub use health_checks::tls::Tls;
 pub use key_value::RedisKeyValue;
 pub use pub_sub::RedisPubSub;
 

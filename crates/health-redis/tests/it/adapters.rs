@@ -7,8 +7,11 @@ use health_redis::{RedisKeyValue, RedisPubSub};
 use redis::io::tcp::TcpSettings;
 use redis::{Client, IntoConnectionInfo};
 
-use crate::{clients, connection, execute, start, url};
-use health_testkit::harness::{WAIT_LIMIT, alone, connections, eventually, leaks_nothing};
+use crate::{clients, connection, execute, start, start_replica, url};
+use health_testkit::assertions::assert_unhealthy;
+use health_testkit::harness::{
+    Monitored, WAIT_LIMIT, alone, connections, eventually, leaks_nothing,
+};
 use health_testkit::outage::recovers_from_kill;
 
 #[tokio::test]
@@ -30,6 +33,20 @@ async fn values_have_an_expiry_and_can_be_deleted() {
         store.delete("probe").await.unwrap();
         assert_eq!(store.get("probe").await.unwrap(), None);
     }
+}
+
+#[tokio::test]
+async fn a_read_only_replica_is_quoted_in_each_run() {
+    let primary = start(&[]);
+    let replica = start_replica(&primary);
+    let store = RedisKeyValue::connect(&url(&replica)).unwrap();
+    let monitored = Monitored::start(KeyValueCheck::new(store));
+    let quote = "failed: redis answers with READONLY: You can't write against a read only replica.";
+    monitored
+        .run_until("the refusal", |state| state.message.ends_with(quote))
+        .await;
+    assert_unhealthy(&*monitored.run_now().await, quote);
+    monitored.stop().await;
 }
 
 #[tokio::test]

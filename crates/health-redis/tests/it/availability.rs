@@ -1,15 +1,15 @@
 //! A server that responds, but refuses commands, is not healthy.
 
-use health_core::CheckExt;
 use health_core::CheckStatus::{self, Degraded, Healthy, Unhealthy};
+use health_core::{CheckExt, Registration};
 use health_redis::{DatabaseRole, RedisCheck};
 use health_testkit::harness::Monitored;
 use health_testkit::server::{Server, free_port};
 
 use crate::{command, connect, connection, execute, start, start_replica};
 
-async fn becomes(check: RedisCheck, status: CheckStatus, words: &str) {
-    let monitored = Monitored::start(check.thresholds(1, 1));
+pub(crate) async fn becomes(check: impl Into<Registration>, status: CheckStatus, words: &str) {
+    let monitored = Monitored::start(check.into().thresholds(1, 1));
     monitored
         .run_until(words, |it| {
             it.status == status && it.message.contains(words)
@@ -18,7 +18,7 @@ async fn becomes(check: RedisCheck, status: CheckStatus, words: &str) {
     monitored.stop().await;
 }
 
-async fn run(server: &Server, command: &str) {
+pub(crate) async fn run(server: &Server, command: &str) {
     execute::<()>(&mut connection(server).await, command).await;
 }
 
@@ -75,7 +75,12 @@ async fn a_server_that_cannot_save_is_unhealthy() {
     becomes(connect(&server), Healthy, "answers").await;
     std::fs::create_dir(server.directory().join("dump.rdb")).unwrap();
     run(&server, "BGSAVE").await;
-    becomes(connect(&server), Unhealthy, "cannot save").await;
+    becomes(
+        connect(&server),
+        Unhealthy,
+        "MISCONF: Redis is configured to save",
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -84,7 +89,12 @@ async fn a_replica_without_its_primary_is_not_healthy() {
     run(&server, &format!("REPLICAOF 127.0.0.1 {}", free_port())).await;
     becomes(connect(&server), Degraded, "is stale").await;
     run(&server, "CONFIG SET replica-serve-stale-data no").await;
-    becomes(connect(&server), Unhealthy, "serves no stale data").await;
+    becomes(
+        connect(&server),
+        Unhealthy,
+        "MASTERDOWN: Link with MASTER is down",
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ async fn latency() {
     let url = format!("redis://narrow:right@127.0.0.1:{}", server.port);
     let narrow = RedisCheck::connect(&url).unwrap();
     let state = result(narrow.expect_role(DatabaseRole::Primary)).await;
-    assert_unhealthy(&state, "ACL SETUSER");
+    assert_unhealthy(&state, "NOPERM");
     assert!(detail(&state, "latency_ms").parse::<f64>().unwrap() > 0.0);
 
     let nowhere = format!("redis://127.0.0.1:{}", free_port());
@@ -97,7 +97,7 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
     let state = monitored
         .run_until("the loading", |state| state.message.contains("loading"))
         .await;
-    assert_unhealthy(&state, "redis is loading its data; wait");
+    assert_unhealthy(&state, "LOADING: Redis is loading");
     let () = execute(
         &mut connection(&server).await,
         "CONFIG SET key-load-delay 0",

@@ -113,3 +113,22 @@ async fn a_connection_that_is_refused_has_a_remedy_and_shows_no_password() {
         assert_run_unhealthy(RedisCheck::connect(&at(user, port)).unwrap(), words).await;
     }
 }
+
+#[tokio::test]
+async fn a_server_that_echoes_the_password_is_not_quoted_with_it() {
+    let server = start(&[
+        "--rename-command",
+        "AUTH",
+        "",
+        "--rename-command",
+        "HELLO",
+        "",
+    ]);
+    for protocol in ["resp2", "resp3"] {
+        let url = format!(
+            "redis://:{SECRET}@127.0.0.1:{}?protocol={protocol}",
+            server.port
+        );
+        assert_run_unhealthy(RedisCheck::connect(&url).unwrap(), "redis").await;
+    }
+}

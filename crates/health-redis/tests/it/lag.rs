@@ -77,7 +77,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.kill();
     by_primary.unknown(MISSING).await;
     by_both
-        .unknown("redis accepts no connection; start it")
+        .unknown("redis accepts no connection: Connection refused")
         .await;
     replica.restart();
     by_primary.caught_up().await;

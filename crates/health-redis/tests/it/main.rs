@@ -13,9 +13,11 @@ mod adapters;
 mod addresses;
 mod availability;
 mod check;
+mod cluster;
 mod conformance;
 mod connection;
 mod lag;
+mod tls;
 
 use std::path::Path;
 use std::process::Command;

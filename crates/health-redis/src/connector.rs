@@ -1,0 +1,244 @@
+//! Opens dedicated connections, with TLS if the URL says so.
+//!
+//! The TLS features of the crate `redis` stay off. They would switch the service's own connections from
+//! `native-tls` to rustls, and they panic in a program that is built with two crypto providers.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use health_checks::InvalidCheck;
+use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any};
+use health_checks::tls::Tls;
+use redis::aio::{MultiplexedConnection, PubSub};
+use redis::io::AsyncDNSResolver;
+use redis::{
+    AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, RedisFuture,
+};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::NAME;
+use crate::error::server_error;
+
+/// The host and port of a server.
+pub(crate) type Node = (String, u16);
+
+/// How to connect to a server, and to the other nodes of its cluster.
+pub(crate) struct Connector {
+    info: ConnectionInfo,
+    /// `None` also for a client of the service, which has its own TLS settings.
+    tls: Option<TlsConnector>,
+    resolver: Resolver,
+}
+
+pub(crate) struct Connection {
+    pub(crate) commands: MultiplexedConnection,
+    /// The node of a redirection; `None` for the server of the URL.
+    pub(crate) node: Option<Node>,
+    /// Drives a TLS connection, and closes it when dropped.
+    _driver: JoinSet<()>,
+}
+
+impl From<Client> for Connector {
+    fn from(client: Client) -> Self {
+        Self {
+            info: client.get_connection_info().clone(),
+            tls: None,
+            resolver: Resolver::default(),
+        }
+    }
+}
+
+impl Connector {
+    /// The error does not repeat the URL, which may contain a password.
+    pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidCheck> {
+        let invalid = || {
+            InvalidCheck::new(
+                NAME,
+                "cannot use the URL; give redis://[[user]:password@]host[:port][/database], or rediss://…[#insecure] for TLS",
+            )
+        };
+        let mut url = redis::parse_redis_url(url).ok_or_else(invalid)?;
+        let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
+        let tls = match (is_tls, url.fragment(), tls) {
+            (false, _, None) => None,
+            (true, None, tls) => Some(tls.unwrap_or_default()),
+            (true, Some("insecure"), None) => Some(Tls::not_verified()),
+            (true, Some(_), None) => return Err(invalid()),
+            (_, _, Some(_)) => {
+                let problem = "TLS settings need a rediss:// URL without #insecure";
+                return Err(InvalidCheck::new(NAME, problem));
+            }
+        };
+        if is_tls {
+            url.set_scheme("redis").map_err(|()| invalid())?;
+        }
+        let info = url.into_connection_info().map_err(|_| invalid())?;
+        let config = tls.map(|tls| tls.client_config()).transpose()?;
+        Ok(Self {
+            info,
+            tls: config.map(|config| Arc::new(config).into()),
+            resolver: Resolver::default(),
+        })
+    }
+
+    /// The server of the URL; `None` for a Unix socket.
+    pub(crate) fn server(&self) -> Option<Node> {
+        match self.info.addr() {
+            ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => {
+                Some((host.clone(), *port))
+            }
+            _ => None,
+        }
+    }
+
+    /// Connects to `node`, or else to the server of the URL.
+    ///
+    /// Uses the first address that completes the handshake. The client itself would choose a frozen
+    /// server that accepts TCP, and its lookups could hang in tokio's blocking pool.
+    pub(crate) async fn connect(&self, node: Option<&Node>) -> Result<Connection, ServerError> {
+        let config = || {
+            AsyncConnectionConfig::new()
+                .set_connection_timeout(None)
+                .set_response_timeout(None)
+        };
+        let connection = |commands, driver| Connection {
+            commands,
+            node: node.cloned(),
+            _driver: driver,
+        };
+        let through_client = |config| async move {
+            let client = self.client(node)?;
+            let commands = client.get_multiplexed_async_connection_with_config(&config);
+            let commands = commands.await.map_err(server_error)?;
+            Ok(connection(commands, JoinSet::new()))
+        };
+        let Some((host, port)) = &node.cloned().or_else(|| self.server()) else {
+            return through_client(config()).await;
+        };
+        let addresses = self.resolver.addresses(host, *port).await?;
+        connect_to_any(&addresses, |&address| async move {
+            let Some(tls) = &self.tls else {
+                return through_client(config().set_dns_resolver(FixedAddress(address))).await;
+            };
+            let stream = match (handshake(tls, address, host).await, self.server()) {
+                // Managed clusters announce IP addresses, but have a certificate for the name in the URL.
+                (Err(_), Some((name, _))) if name != *host => handshake(tls, address, &name).await,
+                (stream, _) => stream,
+            };
+            let settings = self.info.redis_settings();
+            let opened = MultiplexedConnection::new_with_config(settings, stream?, config());
+            let (commands, driver) = opened.await.map_err(server_error)?;
+            Ok(connection(commands, JoinSet::from_iter([driver])))
+        })
+        .await
+    }
+
+    /// Opens a connection for subscriptions.
+    pub(crate) async fn subscriber(&self) -> Result<PubSub, ServerError> {
+        let through_client = |node: Option<Node>| async move {
+            let client = self.client(node.as_ref())?;
+            client.get_async_pubsub().await.map_err(server_error)
+        };
+        let Some((host, port)) = &self.server() else {
+            return through_client(None).await;
+        };
+        let addresses = self.resolver.addresses(host, *port).await?;
+        if let ConnectionAddr::TcpTls { .. } = self.info.addr() {
+            // The service's client needs the name to verify the certificate, and resolves it again.
+            return through_client(None).await;
+        }
+        connect_to_any(&addresses, |&address| async move {
+            let Some(tls) = &self.tls else {
+                return through_client(Some((address.ip().to_string(), *port))).await;
+            };
+            let stream = handshake(tls, address, host).await?;
+            let opened = PubSub::new(self.info.redis_settings(), stream);
+            opened.await.map_err(server_error)
+        })
+        .await
+    }
+
+    /// A client with these settings, for `node` if there is one.
+    fn client(&self, node: Option<&Node>) -> Result<Client, ServerError> {
+        let mut address = self.info.addr().clone();
+        match (&mut address, node.cloned()) {
+            (_, None) => {}
+            (ConnectionAddr::TcpTls { host, port, .. }, Some(node)) => (*host, *port) = node,
+            (_, Some((host, port))) => address = ConnectionAddr::Tcp(host, port),
+        }
+        Client::open(self.info.clone().set_addr(address)).map_err(server_error)
+    }
+}
+
+async fn handshake(
+    tls: &TlsConnector,
+    address: SocketAddr,
+    host: &str,
+) -> Result<TlsStream<TcpStream>, ServerError> {
+    let failed = || ServerError::new(ErrorKind::Tls);
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| failed().quoting(error))?;
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let stream = tls.connect(name, stream).await;
+    stream.map_err(|error| failed().quoting(error))
+}
+
+/// Makes the client connect to one address, while TLS still verifies the name.
+struct FixedAddress(SocketAddr);
+
+impl AsyncDNSResolver for FixedAddress {
+    fn resolve<'a, 'b: 'a>(
+        &'a self,
+        _host: &'b str,
+        _port: u16,
+    ) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
+        Box::pin(async move {
+            Ok(Box::new(std::iter::once(self.0)) as Box<dyn Iterator<Item = SocketAddr> + Send>)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_decides_on_tls() {
+        for (url, is_tls) in [
+            ("redis://cache", false),
+            ("redis+unix:///run/redis.sock", false),
+            ("rediss://cache/1#insecure", true),
+            ("REDISS://cache#insecure", true),
+            ("valkeys://cache#insecure", true),
+        ] {
+            let connector = Connector::parse(url, None).unwrap();
+            assert_eq!(connector.tls.is_some(), is_tls, "{url}");
+            // The URL would silently disable these settings.
+            assert!(Connector::parse(url, Some(Tls::default())).is_err());
+        }
+    }
+
+    #[test]
+    fn urls_that_cannot_be_used_are_not_repeated() {
+        for url in [
+            "",
+            "redis",
+            "http://:swordfish@localhost/",
+            "redis://:swordfish@localhost/zero",
+            "redis://:swordfish@",
+            "rediss://:swordfish@localhost/#secure",
+        ] {
+            let refused = Connector::parse(url, None).err().unwrap();
+            let text = format!("{refused} {refused:?}");
+            assert!(
+                text.starts_with("redis: cannot use the URL; give "),
+                "{text}"
+            );
+            assert!(!text.contains("swordfish"), "{text}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Converts the errors of the client.
+
+use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_core::BoxError;
+use redis::RedisError;
+
+use crate::NAME;
+
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+pub(crate) fn server_error(error: RedisError) -> ServerError {
+    if let Some(code) = error.code() {
+        return error_reply(code, error.detail().unwrap_or_default());
+    }
+    let kind = match error.kind() {
+        _ if error.is_timeout() => ErrorKind::TimedOut(Stage::Query),
+        _ if error.is_connection_refusal() => ErrorKind::Refused,
+        redis::ErrorKind::AuthenticationFailed => ErrorKind::Credentials,
+        redis::ErrorKind::Io if error.is_connection_dropped() => ErrorKind::Ended,
+        redis::ErrorKind::Io => ErrorKind::Unreachable,
+        redis::ErrorKind::Parse | redis::ErrorKind::UnexpectedReturnType => {
+            ErrorKind::UnexpectedAnswer
+        }
+        _ => ErrorKind::Other,
+    };
+    ServerError::new(kind).quoting(without_arguments(&error.to_string()))
+}
+
+fn error_reply(code: &str, words: &str) -> ServerError {
+    let words = without_arguments(words);
+    let kind = match code {
+        "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
+        "NOPERM" => ErrorKind::Permission(""),
+        _ => return ServerError::new(ErrorKind::Code(code.to_owned())).quoting(words),
+    };
+    ServerError::new(kind).quoting(format_args!("{code} {words}"))
+}
+
+/// Redis repeats the arguments of an unknown command. Those of `AUTH` and `HELLO` contain the password.
+fn without_arguments(words: &str) -> &str {
+    let split = words.split_once(", with args beginning with");
+    split.map_or(words, |(before, _)| before)
+}
+
+#[cfg(feature = "deadpool")]
+pub(crate) fn pool_error(error: deadpool_redis::PoolError) -> ServerError {
+    use deadpool_redis::{PoolError, TimeoutType};
+
+    let kind = match error {
+        PoolError::Backend(error) => return server_error(error),
+        PoolError::Closed => ErrorKind::PoolClosed,
+        PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
+        PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
+        _ => ErrorKind::Pool,
+    };
+    ServerError::with_error(kind, error)
+}
+
+pub(crate) fn adapter_error(error: ServerError) -> BoxError {
+    error.into_error(NAME)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn errors_are_quoted() {
+        let reply =
+            |code: &str, words: &str| redis::make_extension_error(code.into(), Some(words.into()));
+        let io = |kind: io::ErrorKind| RedisError::from(io::Error::from(kind));
+        for (error, message) in [
+            (
+                io(io::ErrorKind::TimedOut),
+                "redis did not answer the query in time: timed out",
+            ),
+            (
+                io(io::ErrorKind::BrokenPipe),
+                "redis closed the connection: broken pipe",
+            ),
+            (
+                io(io::ErrorKind::HostUnreachable),
+                "redis cannot be reached: host unreachable",
+            ),
+            (
+                reply("NOAUTH", "Authentication required."),
+                "redis refuses the login: NOAUTH Authentication required.",
+            ),
+            (
+                reply("NOPERM", "No access"),
+                "redis denies this user the permission: NOPERM No access",
+            ),
+            (
+                reply("BUSY", "Redis is busy"),
+                "redis answers with BUSY: Redis is busy",
+            ),
+            (
+                reply(
+                    "ERR",
+                    "unknown command 'AUTH', with args beginning with: 'swordfish'",
+                ),
+                "redis answers with ERR: unknown command 'AUTH'",
+            ),
+        ] {
+            assert_eq!(server_error(error).outcome(NAME).message(), message);
+        }
+    }
+}
