@@ -6,13 +6,13 @@ use std::time::Instant;
 use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions};
 use health_checks::InvalidCheck;
-use health_checks::server::{self, ServerError, timed, within};
+use health_checks::server::{self, ServerError, Stage, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 use tonic::Status;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, is_permission_denied, server_error};
+use crate::error::{is_permission_denied, server_error};
 use crate::member::MemberStatus;
 
 /// The key that etcd's own `/health` reads. It need not exist.
@@ -109,7 +109,9 @@ async fn response<T>(
     deadline: Instant,
     call: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, ServerError> {
-    within(deadline, ANSWER, call).await?.map_err(server_error)
+    within(deadline, Stage::Answer, call)
+        .await?
+        .map_err(server_error)
 }
 
 async fn status(client: Client) -> Result<MemberStatus, Error> {
@@ -137,16 +139,15 @@ async fn read(client: Client) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_client::ConnectOptions;
-
     use super::*;
 
     #[test]
     fn credentials_are_not_shown() {
-        let options = ConnectOptions::new().with_user("root", "swordfish");
         for source in [
             ConnectionSource::connect("http://root:swordfish@localhost:2379"),
-            ConnectionSource::connect_with("localhost:2379", options),
+            ConnectionSource::connect_with("localhost:2379", |it| {
+                it.with_user("root", "swordfish")
+            }),
         ] {
             let check = EtcdCheck::new(source.unwrap());
             assert!(!format!("{check:?}").contains("swordfish"));

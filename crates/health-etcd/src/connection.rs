@@ -9,7 +9,7 @@ use health_checks::InvalidCheck;
 use tokio::sync::OnceCell;
 
 use crate::channel::Resolvers;
-use crate::endpoints::Endpoints;
+use crate::endpoints::{Address, Endpoints};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
 
@@ -41,7 +41,6 @@ enum Source {
 struct Members {
     /// Never empty.
     endpoints: Vec<Endpoint>,
-    options: ConnectOptions,
     resolvers: Resolvers,
     /// The endpoint that a call tries first, modulo their number. It only grows, so calls that
     /// fail together advance it once, and a late failure cannot set it back.
@@ -50,6 +49,7 @@ struct Members {
 
 struct Endpoint {
     url: String,
+    options: ConnectOptions,
     client: Mutex<Arc<OnceCell<Client>>>,
 }
 
@@ -78,36 +78,75 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// A client of its own, to `[http[s]://][user:password@]host:port`, or to any of several endpoints
+    /// A dedicated client for `[http[s]://][user:password@]host:port`, or for any of several endpoints
     /// separated by commas. Special characters in a password are written as `%XX`.
     ///
+    /// `https://` uses TLS, and verifies the server against the system's root certificates. Endpoints
+    /// without a scheme use TLS if another one does, or if there are parameters. The parameters follow the
+    /// last endpoint, and apply to all. Like the flags of `etcdctl`, they name PEM files, which are read once:
+    ///
+    /// | parameter | file |
+    /// |---|---|
+    /// | `cacert` | the root certificates to trust instead of the system's |
+    /// | `cert`, `key` | the client certificate and its private key |
+    ///
     /// # Errors
     ///
-    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
+    /// Fails if an endpoint is malformed, or a file cannot be used. An unreachable server is not an error here.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// let source = health_etcd::ConnectionSource::connect(
+    ///     "https://etcd-1:2379,https://etcd-2:2379?cacert=/tls/ca.crt&cert=/tls/tls.crt&key=/tls/tls.key",
+    /// )?;
+    /// # Ok::<(), health_etcd::InvalidCheck>(())
+    /// ```
     pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
-        Self::connect_with(endpoints, ConnectOptions::new())
+        Self::connect_with(endpoints, |options| options)
     }
 
-    /// Like [`connect`](Self::connect), with options such as TLS. Credentials in the endpoints
-    /// replace those in the options.
+    /// Like [`connect`](Self::connect), but `configure` changes the options of each endpoint, which already
+    /// have its TLS settings. Credentials in the endpoints replace those in the options.
     ///
     /// # Errors
     ///
-    /// Fails if an endpoint is malformed. An unreachable server is not an error here.
-    pub fn connect_with(endpoints: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
+    /// As for [`connect`](Self::connect).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use health_etcd::ConnectionSource;
+    ///
+    /// # let password = "secret";
+    /// let source = ConnectionSource::connect_with("https://etcd:2379", |options| {
+    ///     options.with_user("health", password)
+    /// })?;
+    /// # Ok::<(), health_etcd::InvalidCheck>(())
+    /// ```
+    pub fn connect_with(
+        endpoints: &str,
+        configure: impl Fn(ConnectOptions) -> ConnectOptions,
+    ) -> Result<Self, InvalidCheck> {
         let endpoints = Endpoints::parse(endpoints)?;
-        let options = match endpoints.credentials {
-            Some(login) => options.with_user(login.user, login.password.unwrap_or_default()),
-            None => options,
+        let endpoint = |address: &Address| {
+            let mut options = configure(endpoints.options(address));
+            if let Some(login) = endpoints.credentials.clone() {
+                options = options.with_user(login.user, login.password.unwrap_or_default());
+            }
+            Endpoint {
+                url: address.url(),
+                options,
+                client: Mutex::default(),
+            }
         };
-        let endpoint = |url| Endpoint {
-            url,
-            client: Mutex::default(),
-        };
+        let hosts = endpoints
+            .addresses
+            .iter()
+            .map(|it| it.authority.host().to_owned());
         let members = Members {
-            endpoints: endpoints.urls.into_iter().map(endpoint).collect(),
-            options,
-            resolvers: Resolvers::new(endpoints.hosts),
+            endpoints: endpoints.addresses.iter().map(endpoint).collect(),
+            resolvers: Resolvers::new(hosts),
             cursor: AtomicUsize::new(0),
         };
         Ok(Self {
@@ -168,7 +207,7 @@ impl Members {
             }
         }
         let connect = || {
-            let (options, resolvers) = (Some(self.options.clone()), self.resolvers.clone());
+            let (options, resolvers) = (Some(endpoint.options.clone()), self.resolvers.clone());
             Client::connect_with_balanced_channel([endpoint.url.clone()], options, resolvers)
         };
         let client = endpoint.client().clone();

@@ -1,62 +1,96 @@
-//! Parses the endpoints of a cluster and the credentials in them.
+//! Parses the endpoints of a cluster, with their credentials and TLS files.
 
-use std::collections::BTreeSet;
-
+use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 use health_checks::InvalidCheck;
 use health_checks::server::Credentials;
+use health_checks::tls::Tls;
 use http::uri::Authority;
+use percent_encoding::percent_decode_str;
 
 use crate::NAME;
 
-const SCHEMES: [&str; 2] = ["http://", "https://"];
+const HTTP: &str = "http://";
+const HTTPS: &str = "https://";
 
-/// The members of a cluster, and the credentials.
-#[derive(Debug, Default)]
+/// The members of a cluster, and the settings that they share.
 pub(crate) struct Endpoints {
-    /// The URLs without credentials.
-    pub(crate) urls: Vec<String>,
-    /// The hosts, as the client names them.
-    pub(crate) hosts: BTreeSet<String>,
+    /// Never empty.
+    pub(crate) addresses: Vec<Address>,
     pub(crate) credentials: Option<Credentials>,
+    tls: Option<TlsOptions>,
+}
+
+pub(crate) struct Address {
+    /// Empty if the endpoint has no scheme.
+    scheme: &'static str,
+    pub(crate) authority: Authority,
 }
 
 impl Endpoints {
-    /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas.
-    /// They must have the same credentials.
+    /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas, and then
+    /// an optional query. The error does not repeat the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidCheck> {
-        // The error must not repeat the text, which may contain a password.
-        let refused = |problem| InvalidCheck::new(NAME, problem);
-        let mut endpoints = Self::default();
-        for endpoint in text.split(',') {
-            let (url, host, credentials) = parse(endpoint).ok_or_else(|| {
-                refused(
-                    "cannot use the endpoints; give http://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
+        let (list, query) = text.split_once('?').unwrap_or((text, ""));
+        let (mut addresses, mut credentials) = (Vec::new(), None);
+        for endpoint in list.split(',') {
+            let (address, login) = parse(endpoint).ok_or_else(|| {
+                invalid(
+                    "cannot use the endpoints; give http[s]://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
                 )
             })?;
-            endpoints.urls.push(url);
-            endpoints.hosts.insert(host);
-            match (&endpoints.credentials, credentials) {
-                (Some(known), Some(other)) if *known != other => {
-                    return Err(refused(
-                        "cannot log in as several users; give all endpoints the same credentials",
-                    ));
-                }
-                (None, credentials) => endpoints.credentials = credentials,
-                _ => {}
+            addresses.push(address);
+            if credentials.is_some() && login.is_some() && credentials != login {
+                return Err(invalid(
+                    "cannot log in as several users; give all endpoints the same credentials",
+                ));
             }
+            credentials = credentials.or(login);
         }
-        Ok(endpoints)
+        let any_has = |scheme| addresses.iter().any(|address| address.scheme == scheme);
+        if any_has(HTTP) && !query.is_empty() {
+            return Err(invalid("cannot use TLS files with an http:// endpoint"));
+        }
+        let has_tls = any_has(HTTPS) || !query.is_empty();
+        Ok(Self {
+            tls: has_tls.then(|| tls_options(query)).transpose()?,
+            addresses,
+            credentials,
+        })
+    }
+
+    /// The options for one endpoint. An endpoint without a scheme uses TLS if another one does.
+    pub(crate) fn options(&self, address: &Address) -> ConnectOptions {
+        match self.tls.clone() {
+            Some(tls) if address.scheme != HTTP => {
+                // tonic would verify an IPv6 address with its brackets.
+                let name = address.authority.host().trim_matches(['[', ']']);
+                ConnectOptions::new().with_tls(tls.domain_name(name))
+            }
+            _ => ConnectOptions::new(),
+        }
     }
 }
 
-/// The URL without credentials, its host, and the credentials.
-fn parse(endpoint: &str) -> Option<(String, String, Option<Credentials>)> {
-    let scheme = SCHEMES.iter().find(|scheme| endpoint.starts_with(**scheme));
-    let scheme = scheme.copied().unwrap_or_default();
+impl Address {
+    /// The URL without credentials.
+    pub(crate) fn url(&self) -> String {
+        format!("{}{}", self.scheme, self.authority)
+    }
+}
+
+fn invalid(problem: impl Into<String>) -> InvalidCheck {
+    InvalidCheck::new(NAME, problem)
+}
+
+fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
+    let scheme = [HTTP, HTTPS]
+        .into_iter()
+        .find(|it| endpoint.starts_with(it));
+    let scheme = scheme.unwrap_or_default();
     let rest = endpoint.strip_prefix(scheme)?;
     let rest = rest.strip_suffix('/').unwrap_or(rest);
     let (credentials, authority) = match rest.rsplit_once('@') {
-        Some((userinfo, _)) if userinfo.contains(['/', '?', '#', ' ']) => return None,
+        Some((userinfo, _)) if userinfo.contains(['/', '#', ' ']) => return None,
         Some((userinfo, authority)) => {
             let credentials = Credentials::parse(userinfo)?;
             credentials.password.as_ref()?;
@@ -66,8 +100,43 @@ fn parse(endpoint: &str) -> Option<(String, String, Option<Credentials>)> {
     };
     let authority: Authority = authority.parse().ok()?;
     authority.port_u16().filter(|port| *port > 0)?;
-    let host = Some(authority.host()).filter(|host| !host.is_empty())?;
-    Some((format!("{scheme}{authority}"), host.to_owned(), credentials))
+    (!authority.host().is_empty()).then_some((Address { scheme, authority }, credentials))
+}
+
+/// Reads the files of `cacert=FILE&cert=FILE&key=FILE`.
+fn tls_options(query: &str) -> Result<TlsOptions, InvalidCheck> {
+    let (mut roots, mut certificate, mut key) = (None, None, None);
+    for parameter in query.split_terminator('&') {
+        let (name, path) = parameter.split_once('=').unwrap_or_default();
+        let content = match name {
+            "cacert" => &mut roots,
+            "cert" => &mut certificate,
+            "key" => &mut key,
+            _ => {
+                return Err(invalid(
+                    "cannot use the parameters; give cacert, cert and key",
+                ));
+            }
+        };
+        let read = std::fs::read(&*percent_decode_str(path).decode_utf8_lossy());
+        *content = Some(read.map_err(|error| invalid(format!("cannot read `{name}`: {error}")))?);
+    }
+    // `Tls` validates the files now. tonic would ignore a wrong one, or fail in each run.
+    let options = match roots {
+        Some(roots) => {
+            Tls::with_roots_pem(&roots)?;
+            TlsOptions::new().ca_certificate(Certificate::from_pem(roots))
+        }
+        None => TlsOptions::new().with_native_roots(),
+    };
+    match (certificate, key) {
+        (None, None) => Ok(options),
+        (Some(certificate), Some(key)) => {
+            Tls::default().client_certificate_pem(&certificate, &key)?;
+            Ok(options.identity(Identity::from_pem(certificate, key)))
+        }
+        _ => Err(invalid("cannot use only one of `cert` and `key`")),
+    }
 }
 
 #[cfg(test)]
@@ -109,12 +178,18 @@ mod tests {
             ),
         ] {
             let read = Endpoints::parse(text).unwrap();
-            assert_eq!(read.urls, urls, "{text}");
-            assert_eq!(Vec::from_iter(&read.hosts), hosts, "{text}");
+            let addresses = || read.addresses.iter();
+            assert!(
+                addresses().map(Address::url).eq(urls.iter().copied()),
+                "{text}"
+            );
+            assert!(
+                addresses().all(|it| hosts.contains(&it.authority.host())),
+                "{text}"
+            );
             let parsed = read.credentials.as_ref();
             let parsed = parsed.map(|read| (&*read.user, read.password.as_deref().unwrap()));
             assert_eq!(parsed, login, "{text}");
-            assert!(!format!("{read:?}").contains("sw"), "{read:?}");
         }
     }
 
@@ -138,8 +213,13 @@ mod tests {
             "http://root:swordfish@",
             "http://root:swordfish@a:1,http://root:swordfish2@b:1",
             "http://root:swordfish@a:1,b",
+            "https://root:1?swordfish@a:1",
+            "https://a:1?password=swordfish",
+            "https://a:1?cacert=/missing/swordfish",
+            "https://a:1?cert=Cargo.toml",
+            "http://a:1?cacert=Cargo.toml",
         ] {
-            let refused = Endpoints::parse(text).unwrap_err();
+            let refused = Endpoints::parse(text).err().unwrap();
             let refused = format!("{refused} {refused:?}");
             assert!(refused.starts_with("etcd: cannot "), "{text:?}: {refused}");
             assert!(!refused.contains("swordfish"), "{refused}");

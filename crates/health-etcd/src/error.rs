@@ -1,35 +1,39 @@
-//! What the errors of the client mean, with the remedy.
+//! Converts the errors of the client, and decides which are retried.
 
-use std::error::Error as _;
+use std::error::Error as StdError;
+use std::iter::successors;
 
 use etcd_client::Error;
 use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_core::BoxError;
 use tonic::{Code, Status};
 
-/// What a call waits for.
-pub(crate) const ANSWER: Stage = Stage::Answer;
-pub(crate) const NO_LEADER: &str = "has no leader; check its members and the network between them";
-pub(crate) const NO_SPACE: &str = "has used its space quota (NOSPACE) and refuses writes; compact and defragment it, disarm the alarm, and set --auto-compaction-retention";
-
-const TIMED_OUT: ErrorKind = ErrorKind::TimedOut(ANSWER);
-const UNREACHABLE: ErrorKind =
-    ErrorKind::Specific("cannot be reached; start it, or correct its address");
-const WRONG_CREDENTIALS: ErrorKind =
-    ErrorKind::Specific("rejects the credentials; correct user and password");
+use crate::NAME;
 
 pub(crate) fn server_error(error: Error) -> ServerError {
-    ServerError::with_error(classify(&error), error)
+    let kind = match &error {
+        _ if is_broken(&error) => ErrorKind::Unreachable,
+        Error::GRpcStatus(status) if is_timeout(status) => ErrorKind::TimedOut(Stage::Answer),
+        Error::GRpcStatus(status) => ErrorKind::Code(format!("{:?}", status.code())),
+        _ => ErrorKind::Other,
+    };
+    let words = match &error {
+        Error::GRpcStatus(status) if status.source().is_none() => status.message().to_owned(),
+        Error::GRpcStatus(status) => root_cause(status),
+        Error::TransportError(error) => root_cause(error),
+        other => other.to_string(),
+    };
+    ServerError::with_error(kind, error).quoting(words)
 }
 
-fn classify(error: &Error) -> ErrorKind {
-    match error {
-        _ if is_broken(error) => UNREACHABLE,
-        Error::GRpcStatus(status) => classify_status(status),
-        Error::InvalidArgs(_) | Error::InvalidUri(_) => ErrorKind::Specific(
-            "has an invalid endpoint; correct it (https:// needs TLS enabled in the crate `etcd-client`)",
-        ),
-        _ => ErrorKind::Code("an error".to_owned()),
-    }
+pub(crate) fn adapter_error(error: Error) -> BoxError {
+    server_error(error).into_error(NAME)
+}
+
+/// The words of the operating system or of rustls. The errors around them only say "transport error".
+fn root_cause(error: &(dyn StdError + 'static)) -> String {
+    let causes = successors(Some(error), |error| (*error).source());
+    causes.last().unwrap_or(error).to_string()
 }
 
 /// Whether the user lacks the permission. The server has answered then.
@@ -67,7 +71,7 @@ pub(crate) fn is_permanent(error: &Error) -> bool {
             | Code::Unauthenticated
             | Code::PermissionDenied,
         ) => true,
-        Some(_) => classify(error) == ErrorKind::Specific(NO_SPACE),
+        Some(_) => error.to_string().contains("space exceeded"),
         None => matches!(error, Error::InvalidArgs(_) | Error::InvalidUri(_)),
     }
 }
@@ -103,9 +107,7 @@ pub(crate) fn retry(error: &Error) -> Option<Retry> {
 pub(crate) fn is_broken(error: &Error) -> bool {
     match error {
         Error::IoError(_) | Error::TransportError(_) => true,
-        Error::GRpcStatus(status) => {
-            status.source().is_some() && classify_status(status) != TIMED_OUT
-        }
+        Error::GRpcStatus(status) => status.source().is_some() && !is_timeout(status),
         _ => false,
     }
 }
@@ -117,97 +119,42 @@ fn code(error: &Error) -> Option<Code> {
     }
 }
 
-fn classify_status(status: &Status) -> ErrorKind {
-    let mentions = |words: &str| status.message().contains(words);
-    ErrorKind::Specific(match status.code() {
-        Code::DeadlineExceeded | Code::Aborted => return TIMED_OUT,
+fn is_timeout(status: &Status) -> bool {
+    match status.code() {
+        Code::DeadlineExceeded | Code::Aborted => true,
         // This is how a client reports its own timeout.
-        Code::Cancelled if mentions("imeout") => return TIMED_OUT,
-        Code::Unavailable if mentions("no leader") || mentions("leader changed") => NO_LEADER,
-        Code::Unavailable if mentions("timed out") => return TIMED_OUT,
-        Code::Unavailable if mentions("learner") => {
-            "member is a learner and serves no reads; promote it, or use another member"
-        }
-        Code::Unavailable => return UNREACHABLE,
-        Code::InvalidArgument if mentions("authentication failed") => return WRONG_CREDENTIALS,
-        Code::InvalidArgument if mentions("user name is empty") => {
-            "requires a user and a password; give them"
-        }
-        Code::FailedPrecondition if mentions("authentication is not enabled") => {
-            "has no authentication; give no user, or enable it"
-        }
-        Code::Unauthenticated => return WRONG_CREDENTIALS,
-        Code::PermissionDenied => {
-            return ErrorKind::Permission(
-                "grant its role the keys with `etcdctl role grant-permission`",
-            );
-        }
-        Code::ResourceExhausted if mentions("space exceeded") => NO_SPACE,
-        Code::ResourceExhausted => "has too many requests; check its load",
-        _ => return ErrorKind::Code("an error".to_owned()),
-    })
+        Code::Cancelled => status.message().contains("imeout"),
+        Code::Unavailable => status.message().contains("timed out"),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use health_core::model::Cause;
-
     use super::*;
 
     #[test]
-    fn each_error_has_a_remedy() {
-        for (code, message, words) in [
-            (Code::DeadlineExceeded, "", "in time"),
-            (Code::Cancelled, "Timeout expired", "in time"),
+    fn errors_are_quoted() {
+        let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+        for (status, message) in [
             (
-                Code::Unavailable,
-                "etcdserver: request timed out",
-                "in time",
-            ),
-            (Code::Unavailable, "etcdserver: no leader", "no leader"),
-            (
-                Code::Unavailable,
-                "etcdserver: rpc not supported for learner",
-                "promote it",
-            ),
-            (Code::Unavailable, "tcp connect error", "cannot be reached"),
-            (
-                Code::InvalidArgument,
-                "etcdserver: authentication failed, invalid user ID or password",
-                "rejects the credentials",
+                Status::cancelled("Timeout expired"),
+                "etcd did not answer in time: Timeout expired",
             ),
             (
-                Code::InvalidArgument,
-                "etcdserver: user name is empty",
-                "requires a user",
+                Status::unavailable("etcdserver: request timed out"),
+                "etcd did not answer in time: etcdserver: request timed out",
             ),
             (
-                Code::FailedPrecondition,
-                "etcdserver: authentication is not enabled",
-                "give no user",
+                Status::unavailable("etcdserver: no leader"),
+                "etcd answers with Unavailable: etcdserver: no leader",
             ),
             (
-                Code::Unauthenticated,
-                "etcdserver: invalid auth token",
-                "rejects the credentials",
+                Status::from_error(refused.into()),
+                "etcd cannot be reached: connection refused",
             ),
-            (Code::PermissionDenied, "", "grant its role"),
-            (
-                Code::ResourceExhausted,
-                "etcdserver: mvcc: database space exceeded",
-                "space quota",
-            ),
-            (
-                Code::ResourceExhausted,
-                "etcdserver: too many requests",
-                "its load",
-            ),
-            (Code::InvalidArgument, "?", "see the log"),
-            (Code::Unknown, "user alice has swordfish", "see the log"),
         ] {
-            let error = Error::GRpcStatus(Status::new(code, message));
-            let outcome = server_error(error).outcome("etcd");
-            assert!(outcome.message().contains(words), "{outcome:?}");
+            assert_eq!(server_error(status.into()).outcome(NAME).message(), message);
         }
     }
 
@@ -230,16 +177,5 @@ mod tests {
             let error = Error::GRpcStatus(status);
             assert_eq!((retry(&error), is_permanent(&error)), expected, "{error}");
         }
-    }
-
-    #[test]
-    fn the_message_does_not_repeat_the_error() {
-        let error = Error::InvalidArgs("swordfish".to_owned());
-        let outcome = server_error(error).outcome("etcd");
-        assert_eq!(outcome.cause(), Cause::Reported);
-        assert!(!outcome.message().contains("swordfish"));
-        assert!(outcome.error().is_some());
-        let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-        assert_eq!(classify(&Error::IoError(refused)), UNREACHABLE);
     }
 }

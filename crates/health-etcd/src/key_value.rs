@@ -9,7 +9,7 @@ use health_checks::distributed::KeyValue;
 use health_core::BoxError;
 
 use crate::connection::ConnectionSource;
-use crate::error::{is_existing_lease, is_not_found};
+use crate::error::{adapter_error, is_existing_lease, is_not_found};
 
 /// After this time the server deletes a value that its writer did not delete.
 const LEASE_SECONDS: i64 = 300;
@@ -80,12 +80,12 @@ impl KeyValue for EtcdKeyValue {
                 _ => Ok(()),
             }
         });
-        grant.await?;
+        grant.await.map_err(adapter_error)?;
         let put = self.source.call(|client| async move {
             let options = PutOptions::new().with_lease(lease);
             client.kv_client().put(key, value, Some(options)).await
         });
-        put.await?;
+        put.await.map_err(adapter_error)?;
         Ok(())
     }
 
@@ -93,7 +93,7 @@ impl KeyValue for EtcdKeyValue {
         let get = self
             .source
             .call(|client| async move { client.kv_client().get(key, None).await });
-        let found = get.await?;
+        let found = get.await.map_err(adapter_error)?;
         Ok(found.kvs().first().map(|found| found.value().to_vec()))
     }
 
@@ -111,7 +111,7 @@ impl KeyValue for EtcdKeyValue {
             client.kv_client().delete(key, None).await?;
             Ok(())
         });
-        delete.await?;
+        delete.await.map_err(adapter_error)?;
         Ok(())
     }
 }

@@ -3,8 +3,9 @@
 //! `EtcdStore`, behind the feature `cluster`, has the records that the members of a cluster share.
 //!
 //! Building `etcd-client` needs `protoc` and its standard imports (Debian: `protobuf-compiler` and
-//! `libprotobuf-dev`). For TLS enable `tls-ring` or `tls-aws-lc` of the crate `etcd-client` in the
-//! service.
+//! `libprotobuf-dev`).
+//!
+//! `https://` endpoints use TLS: see [`ConnectionSource::connect`].
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod channel;

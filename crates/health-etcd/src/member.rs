@@ -2,8 +2,6 @@
 
 use health_core::{Outcome, Status};
 
-use crate::error::{NO_LEADER, NO_SPACE};
-
 /// What one run reads from a member.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct MemberStatus {
@@ -35,14 +33,14 @@ impl MemberStatus {
             .filter(|alarm| self.mentions(alarm))
             .collect();
         let (status, message) = if !self.has_leader() {
-            (Status::Unhealthy, NO_LEADER)
+            (Status::Unhealthy, "has no leader")
         } else if alarms.contains(&"CORRUPT") {
+            (Status::Unhealthy, "has found corrupt data (alarm CORRUPT)")
+        } else if alarms.contains(&"NOSPACE") {
             (
                 Status::Unhealthy,
-                "has found corrupt data; replace the member that the alarm names",
+                "has used its space quota (alarm NOSPACE) and refuses writes",
             )
-        } else if alarms.contains(&"NOSPACE") {
-            (Status::Unhealthy, NO_SPACE)
         } else {
             (Status::Healthy, "answers, and has a leader and a quorum")
         };

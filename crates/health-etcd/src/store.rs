@@ -6,13 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
 use health_checks::InvalidCheck;
-use health_checks::server::{self, within};
+use health_checks::server::{self, Stage, within};
 use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
 use tonic::Status;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, is_permanent, is_stale_token, server_error};
+use crate::error::{adapter_error, is_permanent, is_stale_token};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -182,12 +182,12 @@ impl Store for EtcdStore {
 }
 
 async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, StoreError> {
-    Err(match within(server::now() + TIMEOUT, ANSWER, call).await {
-        Ok(Ok(response)) => return Ok(response),
-        Ok(Err(error)) if is_permanent(&error) => {
-            StoreError::Refused(server_error(error).into_error(NAME))
-        }
-        Ok(Err(error)) => StoreError::Unavailable(server_error(error).into_error(NAME)),
-        Err(timeout) => StoreError::Unavailable(timeout.into_error(NAME)),
-    })
+    Err(
+        match within(server::now() + TIMEOUT, Stage::Answer, call).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) if is_permanent(&error) => StoreError::Refused(adapter_error(error)),
+            Ok(Err(error)) => StoreError::Unavailable(adapter_error(error)),
+            Err(timeout) => StoreError::Unavailable(timeout.into_error(NAME)),
+        },
+    )
 }

@@ -22,7 +22,7 @@ fn connect(server: &Server) -> EtcdCheck {
 
 /// A check with a password that must not appear in any message.
 fn with_secret(endpoint: &str) -> EtcdCheck {
-    let options = ConnectOptions::new().with_user("root", SECRET);
+    let options = |it: ConnectOptions| it.with_user("root", SECRET);
     EtcdCheck::new(ConnectionSource::connect_with(endpoint, options).unwrap())
 }
 
@@ -45,7 +45,11 @@ async fn a_member_of_a_quorum_is_healthy() {
 async fn wrong_credentials_are_reported_and_not_shown() {
     let server = start(&[]);
     wait_for_leader(&server).await;
-    assert_run_unhealthy(with_secret(&endpoint(&server)), "has no authentication").await;
+    assert_run_unhealthy(
+        with_secret(&endpoint(&server)),
+        "authentication is not enabled",
+    )
+    .await;
     let mut admin = client(&server).await;
     admin.user_add("root", "right", None).await.unwrap();
     admin.user_grant_role("root", "root").await.unwrap();
@@ -55,25 +59,24 @@ async fn wrong_credentials_are_reported_and_not_shown() {
     // The user `guest` may read nothing, but the quorum answers.
     let endpoint = endpoint(&server);
     for user in ["root", "guest"] {
-        let options = ConnectOptions::new().with_user(user, "right");
+        let options = |it: ConnectOptions| it.with_user(user, "right");
         for source in [
-            ConnectionSource::connect_with(&endpoint, options.clone()),
+            ConnectionSource::connect_with(&endpoint, options),
             ConnectionSource::connect(&format!("http://{user}:r%69ght@{endpoint}")),
             // Credentials in the URL replace those in the options.
-            ConnectionSource::connect_with(
-                &format!("{user}:right@{endpoint}"),
-                options.clone().with_user("root", SECRET),
-            ),
+            ConnectionSource::connect_with(&format!("{user}:right@{endpoint}"), |it| {
+                it.with_user("root", SECRET)
+            }),
         ] {
             let state = result(EtcdCheck::new(source.unwrap())).await;
             assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
         }
     }
-    assert_run_unhealthy(with_secret(&endpoint), "rejects the credentials").await;
+    assert_run_unhealthy(with_secret(&endpoint), "authentication failed").await;
     let in_the_url = format!("http://root:{SECRET}@{endpoint}");
     let in_the_url = EtcdCheck::connect(&in_the_url).unwrap();
-    assert_run_unhealthy(in_the_url, "rejects the credentials").await;
-    assert_run_unhealthy(connect(&server), "requires a user").await;
+    assert_run_unhealthy(in_the_url, "authentication failed").await;
+    assert_run_unhealthy(connect(&server), "user name is empty").await;
 }
 
 #[tokio::test]

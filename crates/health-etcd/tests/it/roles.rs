@@ -64,9 +64,12 @@ async fn the_store_needs_only_its_role_and_renews_its_token() {
 async fn a_refusal_names_its_remedy() {
     let server = start_with_roles(&[]).await;
     for (login, words) in [
-        ("shop:secret@", "grant its role"),
-        ("shop:wrong@", "correct user and password"),
-        ("", "requires a user"),
+        (
+            "shop:secret@",
+            "PermissionDenied: etcdserver: permission denied",
+        ),
+        ("shop:wrong@", "authentication failed"),
+        ("", "user name is empty"),
     ] {
         let error = connect(&server, login)
             .put("leader", None, b"a")
