@@ -4,12 +4,12 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
-use health_checks::server::{self, ServerError, within};
+use health_checks::server::{self, ServerError, Stage, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
-use crate::error::{ANSWER, server_error};
+use crate::error::server_error;
 use crate::jetstream;
 
 /// Checks that a NATS server can be reached, delivers an empty message to a new inbox, and is not
@@ -75,8 +75,8 @@ impl NatsCheck {
     }
 
     async fn measure(&self, deadline: Instant) -> Result<NatsState, ServerError> {
-        let connection = within(deadline, ANSWER, self.source.open()).await??;
-        let echo = within(deadline, ANSWER, connection.echo()).await?;
+        let connection = within(deadline, Stage::Answer, self.source.open()).await??;
+        let echo = within(deadline, Stage::Answer, connection.echo()).await?;
         let state = NatsState {
             latency_ms: echo.map_err(server_error)?,
             version: connection.client.server_info().version,
@@ -117,9 +117,7 @@ struct NatsState {
 impl NatsState {
     fn outcome(self) -> Outcome {
         let outcome = if self.lame_duck {
-            Outcome::degraded(
-                "nats server is about to shut down (lame duck mode); move its clients",
-            )
+            Outcome::degraded("nats server is about to shut down (lame duck mode)")
         } else {
             Outcome::healthy().with_message("nats delivers a message")
         };

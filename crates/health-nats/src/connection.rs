@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_nats::connection::State;
+use async_nats::rustls::crypto::{CryptoProvider, ring};
+use async_nats::rustls::{ClientConfig, RootCertStore};
 use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::server::{
     Credentials, IdleConnections, Resolver, ServerError, connect_to_any, timed,
 };
+use health_checks::tls::Tls;
 
 use crate::NAME;
 use crate::error::{ClientError, server_error};
@@ -39,6 +42,8 @@ enum Source {
 struct Connector {
     servers: Vec<ServerConfig>,
     options: ConnectOptions,
+    /// Whether `async-nats` may create the TLS configuration, which needs a default crypto provider.
+    needs_provider: bool,
 }
 
 /// How to connect to one server.
@@ -76,32 +81,42 @@ impl ConnectionSource {
     /// of 250 ms over the next. Special characters in a password are written as `%XX`.
     /// Other servers that a server announces are not used.
     ///
+    /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The server is
+    /// verified against the system's root certificates.
+    ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, or begins with `tls://` and the system has no root certificates. An
+    /// unreachable server is not an error here.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
-        Self::connect_with(urls, ConnectOptions::new())
+        let mut connector = Connector::parse(urls, ConnectOptions::new())?;
+        let config = match Tls::default().client_config() {
+            Err(_) if !requires_tls(&connector.servers) => trusting_no_server()?,
+            config => config?,
+        };
+        connector.options = connector.options.tls_client_config(config);
+        connector.needs_provider = false;
+        Ok(Self::dedicated(connector))
     }
 
-    /// Like [`connect`](Self::connect), with options such as TLS. Credentials in a URL replace
-    /// those in the options. The options for reconnecting and for events have no effect.
+    /// Like [`connect`](Self::connect), with options such as a private authority or a client certificate.
+    /// Credentials in a URL replace those in the options. The options for reconnecting and for events have no effect.
+    ///
+    /// `async-nats` needs a default crypto provider of rustls to apply these options. If the process has none
+    /// at the first connection, ring is installed.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
     pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
-        // The error must not repeat the URL, which may contain a password.
-        let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
-        let servers = servers.ok_or_else(|| {
-            InvalidCheck::new(
-                NAME,
-                "cannot use the URL; give nats://[user:password@]host[:port] or nats://token@host, or several separated by commas; write special characters in a password as %XX",
-            )
-        })?;
-        Ok(Self(Source::Owned {
-            connector: Box::new(Connector { servers, options }),
+        Connector::parse(urls, options).map(Self::dedicated)
+    }
+
+    fn dedicated(connector: Connector) -> Self {
+        Self(Source::Owned {
+            connector: Box::new(connector),
             idle: IdleConnections::default(),
-        }))
+        })
     }
 
     /// A connected client.
@@ -148,13 +163,58 @@ impl Connection {
 }
 
 impl Connector {
+    fn parse(urls: &str, mut options: ConnectOptions) -> Result<Self, InvalidCheck> {
+        // The error must not repeat the URL, which may contain a password.
+        let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
+        let servers = servers.ok_or_else(|| {
+            InvalidCheck::new(
+                NAME,
+                "cannot use the URL; give nats://[user:password@]host[:port], nats://token@host or tls://…, or several separated by commas; write special characters in a password as %XX",
+            )
+        })?;
+        if requires_tls(&servers) {
+            options = options.require_tls(true);
+        }
+        Ok(Self {
+            servers,
+            options,
+            needs_provider: true,
+        })
+    }
+
     async fn connect(&self) -> Result<Connection, ServerError> {
+        if self.needs_provider {
+            // Fails if there is a default already.
+            let _ = provider().install_default();
+        }
         connect_to_any(&self.servers, |server| async move {
             let connected = server.connect(self.options.clone()).await;
             connected.map_err(|error| server_error(error.into()))
         })
         .await
     }
+}
+
+/// As in the Go client, one `tls://` URL applies to all servers.
+fn requires_tls(servers: &[ServerConfig]) -> bool {
+    servers.iter().any(|server| server.address.tls_required())
+}
+
+/// The configuration for a system without root certificates, on which plain text must still work.
+fn trusting_no_server() -> Result<ClientConfig, InvalidCheck> {
+    Ok(ClientConfig::builder_with_provider(provider().into())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| InvalidCheck::new(NAME, error.to_string()))?
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth())
+}
+
+#[allow(
+    deprecated,
+    reason = "the alternative, aws-lc-rs, takes much longer to build"
+)]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 impl ServerConfig {

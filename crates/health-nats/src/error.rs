@@ -1,6 +1,9 @@
 //! What the errors of the client mean.
 
-use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError};
+use std::error::Error as _;
+use std::io;
+
+use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError, rustls};
 use health_checks::server::{ErrorKind, ServerError, Stage};
 use thiserror::Error;
 
@@ -11,78 +14,66 @@ pub(crate) enum ClientError {
     Connect(#[from] ConnectError),
     #[error("the service's client is not connected")]
     Disconnected,
-    #[error("cannot subscribe to an inbox")]
+    #[error("cannot subscribe to an inbox: {0}")]
     Subscribe(#[from] SubscribeError),
-    #[error("cannot publish to an inbox")]
+    #[error("cannot publish to an inbox: {0}")]
     Publish(#[from] PublishError),
     #[error("the connection ended before the message came back")]
     Lost,
 }
 
-/// What a run waits for.
-pub(crate) const ANSWER: Stage = Stage::Answer;
-
-pub(crate) fn server_error(failure: ClientError) -> ServerError {
-    ServerError::with_error(classify(&failure), failure)
+pub(crate) fn server_error(error: ClientError) -> ServerError {
+    match error {
+        ClientError::Connect(error) => connect_error(&error),
+        ClientError::Lost => ServerError::new(ErrorKind::Ended),
+        other => ServerError::new(ErrorKind::Other).quoting(other),
+    }
 }
 
-fn classify(failure: &ClientError) -> ErrorKind {
-    match failure {
-        ClientError::Connect(error) => match error.kind() {
-            ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                ErrorKind::Credentials
-            }
-            ConnectErrorKind::TimedOut => ErrorKind::TimedOut(Stage::Connect),
-            ConnectErrorKind::Dns => ErrorKind::Unreachable,
-            ConnectErrorKind::Tls => ErrorKind::Tls,
-            _ => ErrorKind::Refused,
-        },
-        ClientError::Disconnected => {
-            ErrorKind::Specific("client is not connected; check the server and the network")
+fn connect_error(error: &ConnectError) -> ServerError {
+    let io = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+    let is_tls =
+        matches!(io.and_then(io::Error::get_ref), Some(inner) if inner.is::<rustls::Error>());
+    let kind = match error.kind() {
+        _ if is_tls => ErrorKind::Tls,
+        ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
+            ErrorKind::Credentials
         }
-        ClientError::Lost => ErrorKind::Ended,
-        ClientError::Subscribe(_) | ClientError::Publish(_) => {
-            ErrorKind::Specific("client is closed; check whether the service has drained it")
-        }
-    }
+        ConnectErrorKind::TimedOut => ErrorKind::TimedOut(Stage::Connect),
+        ConnectErrorKind::Dns => ErrorKind::Unreachable,
+        ConnectErrorKind::Tls => ErrorKind::Tls,
+        _ => io.map_or(ErrorKind::Other, ErrorKind::from_io),
+    };
+    ServerError::new(kind).quoting(error.source().unwrap_or(error))
 }
 
 #[cfg(test)]
 mod tests {
-    use health_core::{Status, model::Cause};
-
     use super::*;
 
     #[test]
-    fn each_failure_has_a_remedy() {
-        use ConnectErrorKind as Kind;
-        let connect =
-            |kind| ClientError::Connect(ConnectError::with_source(kind, "swordfish at db01"));
-        for (failure, cause, words) in [
+    fn errors_are_quoted() {
+        let io = |error: io::Error| ClientError::Connect(error.into());
+        for (error, message) in [
             (
-                connect(Kind::Authentication),
-                Cause::Reported,
-                "credentials",
+                io(io::ErrorKind::ConnectionRefused.into()),
+                "nats accepts no connection: connection refused",
             ),
             (
-                connect(Kind::AuthorizationViolation),
-                Cause::Reported,
-                "credentials",
+                io(io::Error::other(rustls::Error::DecryptError)),
+                "nats: no TLS connection: cannot decrypt peer's message",
             ),
-            (connect(Kind::TimedOut), Cause::Timeout, "in time"),
-            (connect(Kind::Dns), Cause::Reported, "cannot be reached"),
-            (connect(Kind::Tls), Cause::Reported, "no TLS connection"),
-            (connect(Kind::Io), Cause::Reported, "start it"),
-            (connect(Kind::MaxReconnects), Cause::Reported, "start it"),
-            (ClientError::Disconnected, Cause::Reported, "not connected"),
-            (ClientError::Lost, Cause::Reported, "closed the connection"),
+            (
+                ConnectError::with_source(ConnectErrorKind::Io, "maximum connections").into(),
+                "nats cannot be checked: maximum connections",
+            ),
+            (
+                ClientError::Disconnected,
+                "nats cannot be checked: the service's client is not connected",
+            ),
+            (ClientError::Lost, "nats closed the connection"),
         ] {
-            let outcome = server_error(failure).outcome("nats");
-            assert_eq!(outcome.status(), Status::Unhealthy, "{outcome:?}");
-            assert_eq!(outcome.cause(), cause, "{outcome:?}");
-            assert!(outcome.message().contains(words), "{outcome:?}");
-            assert!(!outcome.message().contains("swordfish"));
-            assert!(outcome.error().is_some());
+            assert_eq!(server_error(error).outcome("nats").message(), message);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use health_core::{CheckExt, CheckState};
+use health_core::{CheckExt, CheckState, model::Cause};
 use health_nats::NatsCheck;
 use health_testkit::assertions::assert_unhealthy;
 use health_testkit::harness::{Monitored, result};
@@ -48,7 +48,12 @@ async fn jetstream_is_unhealthy_until_it_has_a_leader() {
     let state = monitored
         .run_until("no leader", |it| it.message.contains("JetStream"))
         .await;
-    assert_unhealthy(&state, "leader");
+    // The server responds only once it has noticed that there is no leader.
+    let words = match state.cause {
+        Cause::Timeout => "no response from JetStream",
+        _ => "JetStream error 10008: JetStream system temporarily unavailable",
+    };
+    assert_unhealthy(&state, words);
     let _peer = member(two, one);
     monitored.run_until("a leader", CheckState::healthy).await;
     monitored.stop().await;

@@ -17,6 +17,7 @@ mod adapters;
 mod check;
 mod conformance;
 mod jetstream;
+mod tls;
 
 fn start(arguments: &'static [&'static str]) -> Server {
     Server::start(move |_, port| {

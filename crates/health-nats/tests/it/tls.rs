@@ -1,0 +1,77 @@
+//! Servers that accept only TLS.
+
+use std::process::Command;
+
+use async_nats::ConnectOptions;
+use async_nats::rustls::crypto::CryptoProvider;
+use health_checks::distributed::PubSubCheck;
+use health_nats::{ConnectionSource, NatsCheck, NatsPubSub};
+use health_testkit::assertions::assert_run_unhealthy;
+use health_testkit::authority::Authority;
+use health_testkit::harness::block_on;
+use health_testkit::server::{Server, free_port};
+use health_testkit::tls::{self, Files, passes};
+
+use crate::url;
+
+fn start(files: Files, requires_client_certificate: bool) -> Server {
+    Server::start(move |_, port| {
+        let mut command = Command::new("nats-server");
+        command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--tls"]);
+        command.args(["--tlscert", &files.certificate, "--tlskey", &files.key]);
+        if requires_client_certificate {
+            command.args(["--tlsverify", "--tlscacert", &files.root]);
+        }
+        command
+    })
+}
+
+#[test]
+fn both_schemes_verify_the_server() {
+    tls::verifies_the_server(
+        "tls::both_schemes_verify_the_server",
+        |files| start(files, false),
+        |address| {
+            // Code that sets the default would panic in a program with two providers.
+            assert!(CryptoProvider::get_default().is_none());
+            let (tls, nats) = (format!("tls://{address}"), format!("nats://{address}"));
+            vec![
+                NatsCheck::connect(&tls).unwrap().into(),
+                NatsCheck::connect(&nats).unwrap().into(),
+                PubSubCheck::new(NatsPubSub::connect(&tls).unwrap()).into(),
+            ]
+        },
+    );
+}
+
+#[test]
+fn plain_text_needs_no_roots() {
+    tls::alone_with_roots("tls::plain_text_needs_no_roots", "", || {
+        let server = crate::start(&[]);
+        block_on(passes(NatsCheck::connect(&url(&server)).unwrap()));
+        assert!(NatsCheck::connect("tls://localhost").is_err());
+    });
+}
+
+#[tokio::test]
+async fn one_tls_url_rules_out_plain_text() {
+    let server = crate::start(&[]);
+    let urls = format!("tls://localhost:{},{}", free_port(), url(&server));
+    let source = ConnectionSource::connect_with(&urls, ConnectOptions::new());
+    assert_run_unhealthy(NatsCheck::new(source.unwrap()), "nats").await;
+}
+
+#[tokio::test]
+async fn a_private_authority_and_a_client_certificate() {
+    let authority = Authority::new();
+    let server = start(Files::new(&authority, "localhost"), true);
+    let client = Files::new(&authority, "shop");
+    let options = ConnectOptions::new()
+        .add_root_certificates((&client.root).into())
+        .add_client_certificate((&client.certificate).into(), (&client.key).into());
+    let url = format!("tls://localhost:{}", server.port);
+    passes(NatsCheck::new(
+        ConnectionSource::connect_with(&url, options).unwrap(),
+    ))
+    .await;
+}
