@@ -65,10 +65,9 @@ impl Discovery for EndpointSlices {
         let slices = api.list(&params).await.map_err(|it| access.explain(it))?;
         // A Service without pods has an empty slice.
         if slices.items.is_empty() {
-            return Err(format!(
-                "the Service `{namespace}/{service}` has no EndpointSlices; check its name"
-            )
-            .into());
+            return Err(
+                format!("the Service `{namespace}/{service}` has no EndpointSlices").into(),
+            );
         }
         Ok(slices
             .into_iter()

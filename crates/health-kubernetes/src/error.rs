@@ -38,23 +38,14 @@ impl Access<'_> {
             let cause = causes.last().unwrap_or(&error).to_string();
             return StoreError::Unavailable(explained(&cause, error.into()));
         };
-        let cause = match (status.code, &*status.reason) {
-            (_, "AlreadyExists" | "Conflict") => return StoreError::Conflict,
-            (_, "NotFound") if matches!(verb, "patch" | "delete") => return StoreError::Conflict,
-            (code @ (408 | 429 | 500..), _) => {
-                let cause = format!("the API server responds with {code}");
-                return StoreError::Unavailable(explained(&cause, status));
-            }
-            (401, _) => {
-                "the API server rejects the credentials; check the service account".to_owned()
-            }
-            // A quota or an admission policy is a 403 too.
-            (403, _) if status.message.contains(&format!("cannot {verb} resource")) => {
-                "permission denied; grant it to the service account with a Role".to_owned()
-            }
-            _ => status.message.clone(),
-        };
-        StoreError::Refused(explained(&cause, status))
+        let (code, reason) = (status.code, &*status.reason);
+        let cause = format!("the API server responds with {code}: {}", status.message);
+        match (code, reason) {
+            (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,
+            (_, "NotFound") if matches!(verb, "patch" | "delete") => StoreError::Conflict,
+            (408 | 429 | 500.., _) => StoreError::Unavailable(explained(&cause, status)),
+            _ => StoreError::Refused(explained(&cause, status)),
+        }
     }
 }
 
@@ -86,8 +77,9 @@ mod tests {
             };
             let status = Status::failure("exceeded quota", reason).with_code(code);
             let error = format!("{:?}", access.explain(kube::Error::Api(status.boxed())));
+            let quote = format!("responds with {code}: exceeded quota\"");
             assert!(
-                error.starts_with(expected) && !error.contains("Role"),
+                error.starts_with(expected) && (expected == "Conflict" || error.contains(&quote)),
                 "{verb} {code}: {error}"
             );
         }

@@ -80,7 +80,7 @@ impl KubernetesStore {
     fn decode(&self, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
         let (_, record) = object::decode(&self.cluster, found).ok_or_else(|| {
             let (kind, name) = (object::resource(key).kind, object::name(&self.cluster, key));
-            let message = format!("the {kind} `{name}` is not a record of this cluster; delete it, or rename the cluster");
+            let message = format!("the {kind} `{name}` is not a record of this cluster");
             StoreError::Refused(message.into())
         })?;
         Ok(record)

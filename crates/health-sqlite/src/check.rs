@@ -117,10 +117,9 @@ impl DatabaseFile {
         let damage = self.query(busy_timeout).await.map_err(sqlite_error)?;
         match damage {
             None => Ok(()),
-            Some(damage) => Err(ServerError::with_error(
-                ErrorKind::Specific("finds damage in the file; restore a backup, and see the log"),
-                damage,
-            )),
+            Some(damage) => Err(
+                ServerError::new(ErrorKind::Specific("finds damage in the file")).quoting(damage),
+            ),
         }
     }
 

@@ -1,12 +1,12 @@
 //! The records of a cluster in a file.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use health_checks::server::{self, ErrorKind, ServerError};
 use health_cluster::{Record, Records, Store, StoreError, Version};
-use health_core::BoxError;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{ConnectOptions, Connection, Error, query_as, raw_sql};
 use tokio::sync::Mutex;
@@ -106,7 +106,7 @@ impl SqliteStore {
     fn require_same_file(&self) -> Result<(), StoreError> {
         match file_id(&self.path) {
             Ok(file) if file == self.file_id => Ok(()),
-            Ok(_) => Err(file_lost("the file was replaced")),
+            Ok(_) => Err(file_lost("the file was replaced; restart this member")),
             Err(error) => Err(file_lost(error)),
         }
     }
@@ -154,26 +154,22 @@ impl SqliteStore {
 
 async fn require_local_disk(path: PathBuf) -> Result<(), ServerError> {
     let found = tokio::task::spawn_blocking(move || network_file_system(&path)).await;
-    let cannot_open = "cannot open the file; correct its path, and check its permissions";
-    match found {
-        Ok(Ok(None)) => Ok(()),
-        Ok(Ok(Some(name))) => Err(ServerError::with_error(
-            ErrorKind::Specific(
-                "cannot coordinate processes on a network file system; move the file to a local disk",
-            ),
+    match found.unwrap_or_else(|error| Err(error.into())) {
+        Ok(None) => Ok(()),
+        Ok(Some(name)) => Err(failure(
+            "cannot coordinate processes on a network file system",
             name,
         )),
-        Ok(Err(error)) => Err(ServerError::with_error(
-            ErrorKind::Specific(cannot_open),
-            error,
-        )),
-        Err(error) => Err(ServerError::with_error(ErrorKind::Other, error)),
+        Err(error) => Err(failure("cannot open the file", error)),
     }
 }
 
-fn file_lost(error: impl Into<BoxError>) -> StoreError {
-    let message = "no longer finds the file at its path; restart this member";
-    refused(ServerError::with_error(ErrorKind::Specific(message), error))
+fn file_lost(cause: impl Display) -> StoreError {
+    refused(failure("no longer finds the file at its path", cause))
+}
+
+fn failure(observed: &'static str, cause: impl Display) -> ServerError {
+    ServerError::new(ErrorKind::Specific(observed)).quoting(cause)
 }
 
 async fn connect(path: &Path) -> Result<SqliteConnection, StoreError> {

@@ -1,5 +1,5 @@
-//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql`,
-//! `health-postgres` and `health-sqlite`.
+//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql` and
+//! `health-postgres`.
 //!
 //! A service uses those crates. This one is separate from `health-checks` so that only they build `sqlx`.
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -82,7 +82,7 @@ fn a_read_only_file_is_not_writable() {
             let write = result(writable()).await;
             run_command(Command::new("umount").arg("--lazy").arg(&path));
             assert_state(&read, true, "reads the file");
-            assert_state(&write, false, "cannot write the file");
+            assert_state(&write, false, "attempt to write a readonly database");
         });
     });
 }
@@ -93,7 +93,7 @@ async fn a_file_in_every_state() {
     let path = directory.path().join("shop.db");
     let all = || SqliteCheck::new(&path).expect_writable().quick_check();
 
-    let missing = "sqlite cannot open the file";
+    let missing = "sqlite answers with error 14: unable to open database file";
     assert_state(&*result(SqliteCheck::new(&path)).await, false, missing);
     assert_state(&*result(all()).await, false, missing);
     assert!(!path.exists());
@@ -125,7 +125,7 @@ async fn a_file_in_every_state() {
     assert_state(&*monitored.run_now().await, false, "finds damage");
 
     std::fs::write(&path, "a note, and no database, but long enough").unwrap();
-    assert_state(&*monitored.run_now().await, false, "finds no database");
+    assert_state(&*monitored.run_now().await, false, "file is not a database");
     std::fs::remove_file(&path).unwrap();
     assert_state(&*monitored.run_now().await, false, missing);
     monitored.stop().await;

@@ -112,7 +112,12 @@ async fn a_file_that_cannot_be_opened() {
     let error = SqliteStore::open("/no/such/directory/cluster.db")
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("correct its path"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .contains("cannot open the file: No such file"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -172,7 +177,7 @@ fn a_read_only_file_is_refused() {
             run_command(Command::new("umount").arg("--lazy").arg(&path));
             let error = opened.unwrap_err();
             assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
-            assert!(error.to_string().contains("permissions"), "{error}");
+            assert!(error.to_string().contains("readonly database"), "{error}");
         });
     });
 }
