@@ -46,7 +46,8 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "FILE")]
     audit_key_file: Option<PathBuf>,
     /// Where the replicas meet: sqlite:PATH, <postgres://USER@HOST/DATABASE>, or, with the feature of that name,
-    /// <etcd://HOST:PORT,HOST:PORT> or kubernetes:NAME
+    /// <etcd://HOST:PORT,HOST:PORT> or kubernetes:NAME. For etcd with TLS, write
+    /// <etcds://HOST:PORT?cacert=FILE&cert=FILE&key=FILE>
     #[arg(long)]
     store: String,
     /// How long after its last renewal a leader is replaced [default: 3s; etcd 8s; Kubernetes 15s]
@@ -186,14 +187,14 @@ async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn E
         Some(("sqlite", path)) => cluster.join(SqliteStore::open(path).await?).await,
         Some(("postgres" | "postgresql", _)) => cluster.join(PostgresStore::connect(store)?).await,
         #[cfg(feature = "etcd")]
-        Some(("etcd", endpoint)) => {
-            let endpoint = format!("http:{endpoint}");
+        Some(("etcd" | "etcds", _)) => {
+            let endpoint = store.replacen("etcd", "http", 1);
             cluster
                 .join(health_etcd::EtcdStore::connect(&endpoint)?)
                 .await
         }
         #[cfg(not(feature = "etcd"))]
-        Some(("etcd", _)) => return Err("--store: etcd needs `--features etcd`".into()),
+        Some(("etcd" | "etcds", _)) => return Err("--store: etcd needs `--features etcd`".into()),
         #[cfg(feature = "kubernetes")]
         Some(("kubernetes", name)) if !name.is_empty() => {
             let client = health_kubernetes::infer_client().await?;

@@ -27,8 +27,9 @@ pub(crate) struct Flags {
     pub(crate) file_check: Vec<CheckFlag>,
     /// A check of a server, with the options of --file-check; may be repeated
     ///
-    /// The schemes are tcp, http and https. The feature `databases` adds postgres, mysql, redis and nats; the
-    /// feature `etcd` adds etcd. A PostgreSQL or Redis primary also reports the lag of its replicas. With `replica`,
+    /// The schemes are tcp, http and https. The feature `databases` adds postgres, mysql, redis, rediss, nats and
+    /// tls (NATS). The feature `etcd` adds etcd, and etcds for TLS, which takes `?cacert=FILE&cert=FILE&key=FILE`.
+    /// A PostgreSQL or Redis primary also reports the lag of its replicas. With `replica`,
     /// a PostgreSQL, MySQL or Redis server reports its own lag.
     #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
     pub(crate) check: Vec<CheckFlag>,

@@ -51,17 +51,19 @@ fn connect(url: &str) -> Result<Registration, Box<dyn Error>> {
         #[cfg(feature = "databases")]
         ("mysql", _) => MysqlCheck::connect(url)?.into(),
         #[cfg(feature = "databases")]
-        ("redis", _) => RedisCheck::connect(url)?.into(),
+        ("redis" | "rediss", _) => RedisCheck::connect(url)?.into(),
         #[cfg(feature = "databases")]
-        ("nats", _) => NatsCheck::connect(url)?.into(),
+        ("nats" | "tls", _) => NatsCheck::connect(url)?.into(),
         #[cfg(feature = "etcd")]
         ("etcd", rest) => health_etcd::EtcdCheck::connect(&format!("http://{rest}"))?.into(),
+        #[cfg(feature = "etcd")]
+        ("etcds", rest) => health_etcd::EtcdCheck::connect(&format!("https://{rest}"))?.into(),
         _ => return Err(UNSUPPORTED.into()),
     })
 }
 
 const UNSUPPORTED: &str = "unsupported scheme; use tcp, http or https; with `--features databases` postgres, \
-    mysql, redis or nats; with `--features etcd` etcd";
+    mysql, redis, rediss, nats or tls (NATS); with `--features etcd` etcd or etcds";
 
 /// Polls the replication lag, if the server reports one.
 #[cfg(feature = "databases")]
@@ -73,8 +75,8 @@ pub(crate) fn poll_lag(lag: &LagMonitor, flag: &CheckFlag) -> Result<(), Box<dyn
         ("postgres" | "postgresql", true) => {
             lag.poll(name, PostgresStandby::connect("replica", url)?)
         }
-        ("redis", false) => lag.poll(name, RedisPrimary::connect(url)?),
-        ("redis", true) => lag.poll(name, RedisReplica::connect("replica", url)?),
+        ("redis" | "rediss", false) => lag.poll(name, RedisPrimary::connect(url)?),
+        ("redis" | "rediss", true) => lag.poll(name, RedisReplica::connect("replica", url)?),
         ("mysql", true) => {
             let source = health_mysql::ConnectionSource::connect(url)?;
             lag.poll(name, MysqlReplica::by_gtid("replica", source))
