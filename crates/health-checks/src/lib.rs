@@ -63,7 +63,8 @@
 //! - `limits(degraded, unhealthy)`: degraded from the first value up, unhealthy from the second.
 //! - `lower_limits(degraded, unhealthy)`, where a low value is bad: degraded below the first value, unhealthy below
 //!   the second.
-//! - The limits of a check's second quantity have a prefix, as in `inode_limits`.
+//! - The limits of a check's second quantity have a prefix, as in `inode_limits`. Every check, even a closure, has
+//!   [`latency_limits`](health_core::CheckExt::latency_limits) for the time of its runs.
 //!
 //! With two equal values a check goes straight from healthy to unhealthy. NaN and values in the wrong order are an
 //! [`InvalidCheck`].

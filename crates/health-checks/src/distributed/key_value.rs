@@ -4,20 +4,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::time::sleep;
 
-use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
+use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
-use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
+use crate::limits::StatusLimits;
 
 const NAME: &str = "key-value";
 const PREFIX: &str = "health-probe";
 const MAX_PREFIX: usize = 128;
 const PROPAGATION: Duration = Duration::from_millis(100);
-const DEGRADED_AFTER: Duration = Duration::from_secs(1);
 /// A quarter of the time of a run is reserved for deleting the key.
 const DELETE_TIME_DIVISOR: u32 = 4;
 /// How often the value is read within the propagation time.
@@ -111,7 +110,7 @@ pub struct KeyValueCheck {
     store: Arc<dyn KeyValue>,
     prefix: String,
     propagation: Duration,
-    degraded_after: Duration,
+    limits: StatusLimits<Duration>,
 }
 
 impl KeyValueCheck {
@@ -121,7 +120,7 @@ impl KeyValueCheck {
             store: Arc::new(store),
             prefix: PREFIX.to_owned(),
             propagation: PROPAGATION,
-            degraded_after: DEGRADED_AFTER,
+            limits: round_trip::LIMITS,
         }
     }
 
@@ -149,34 +148,25 @@ impl KeyValueCheck {
         self
     }
 
-    /// Degraded from this latency on, instead of 1 s.
+    /// Degraded and unhealthy from these times of the round trip, instead of 1 s and never (`Duration::MAX`).
     ///
     /// # Errors
     ///
-    /// Fails if the duration is zero, or over 100 years.
-    pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
-        self.degraded_after = validate_duration(
-            NAME,
-            "a limit of the latency",
-            latency,
-            MIN_DURATION..=MAX_DURATION,
-        )?;
+    /// Fails unless 0 < `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
+        self.limits = round_trip::limits(NAME, degraded, unhealthy)?;
         Ok(self)
     }
 
     /// `result` is the latency of the round trip.
     fn outcome(&self, result: &Result<Duration, RoundTripError>, is_deleted: bool) -> Outcome {
         match result {
-            Ok(latency) if *latency >= self.degraded_after => Outcome::degraded(format!(
-                "the value took {}, limit {}",
-                HumanDuration(*latency),
-                HumanDuration(self.degraded_after)
-            )),
-            Ok(_) if !is_deleted => Outcome::degraded(
-                "the key of the check could not be deleted; the next run will try again",
-            ),
-            Ok(latency) => Outcome::healthy()
-                .with_message(format!("the value took {}", HumanDuration(*latency))),
+            Ok(latency) => match round_trip::arrived("value", *latency, self.limits) {
+                outcome if is_deleted || outcome.status() != Status::Healthy => outcome,
+                _ => Outcome::degraded(
+                    "the key of the check could not be deleted; the next run will try again",
+                ),
+            },
             Err(error) => error.outcome("value"),
         }
         .detail(

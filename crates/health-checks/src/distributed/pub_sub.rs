@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::FutureExt;
-use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
-use super::round_trip::{Deadline, RoundTripError, RoundTripStep, finish};
+use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
-use crate::duration::{HumanDuration, MAX_DURATION, MIN_DURATION, validate_duration};
+use crate::duration::{MAX_DURATION, MIN_DURATION, validate_duration};
 use crate::invalid::InvalidCheck;
+use crate::limits::StatusLimits;
 
 const NAME: &str = "pub-sub";
 const TOPIC: &str = "health-probe";
 const MAX_TOPIC: usize = 256;
 const WAIT: Duration = Duration::from_secs(10);
-const DEGRADED_AFTER: Duration = Duration::from_secs(1);
 /// A quarter of the time of a run is reserved for ending the subscription.
 const CLOSE_TIME_DIVISOR: u32 = 4;
 /// After this many other messages the task yields.
@@ -114,7 +114,7 @@ pub struct PubSubCheck {
     pub_sub: Arc<dyn PubSub>,
     topic: String,
     wait: Duration,
-    degraded_after: Duration,
+    limits: StatusLimits<Duration>,
     linger: Duration,
 }
 
@@ -125,7 +125,7 @@ impl PubSubCheck {
             pub_sub: Arc::new(pub_sub),
             topic: TOPIC.to_owned(),
             wait: WAIT,
-            degraded_after: DEGRADED_AFTER,
+            limits: round_trip::LIMITS,
             linger: Duration::ZERO,
         }
     }
@@ -158,18 +158,13 @@ impl PubSubCheck {
         Ok(self)
     }
 
-    /// Degraded from this latency on, instead of 1 s.
+    /// Degraded and unhealthy from these times of the round trip, instead of 1 s and never (`Duration::MAX`).
     ///
     /// # Errors
     ///
-    /// Fails if the duration is zero, or over 100 years.
-    pub fn degraded_after(mut self, latency: Duration) -> Result<Self, InvalidCheck> {
-        self.degraded_after = validate_duration(
-            NAME,
-            "a limit of the latency",
-            latency,
-            MIN_DURATION..=MAX_DURATION,
-        )?;
+    /// Fails unless 0 < `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
+        self.limits = round_trip::limits(NAME, degraded, unhealthy)?;
         Ok(self)
     }
 
@@ -182,16 +177,10 @@ impl PubSubCheck {
     fn outcome(&self, result: &Result<Arrival, RoundTripError>, is_unsubscribed: bool) -> Outcome {
         let outcome = match result {
             Ok(arrival) if arrival.is_duplicate => Outcome::degraded("the message came 2 times"),
-            Ok(Arrival { latency, .. }) if *latency >= self.degraded_after => {
-                Outcome::degraded(format!(
-                    "the message took {}, limit {}",
-                    HumanDuration(*latency),
-                    HumanDuration(self.degraded_after)
-                ))
-            }
-            Ok(_) if !is_unsubscribed => Outcome::degraded("the subscription could not be ended"),
-            Ok(Arrival { latency, .. }) => Outcome::healthy()
-                .with_message(format!("the message took {}", HumanDuration(*latency))),
+            Ok(arrival) => match round_trip::arrived("message", arrival.latency, self.limits) {
+                outcome if is_unsubscribed || outcome.status() != Status::Healthy => outcome,
+                _ => Outcome::degraded("the subscription could not be ended"),
+            },
             Err(error) => error.outcome("message"),
         };
         let result = match result {

@@ -4,10 +4,37 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use health_core::{BoxError, Outcome};
+use health_core::{BoxError, Outcome, Status};
 use tokio::time::timeout_at;
 
 use crate::duration::{HumanDuration, millis};
+use crate::invalid::InvalidCheck;
+use crate::limits::StatusLimits;
+
+pub(super) const LIMITS: StatusLimits<Duration> =
+    StatusLimits::rising(Duration::from_secs(1), Duration::MAX);
+
+pub(super) fn limits(
+    check: &'static str,
+    degraded: Duration,
+    unhealthy: Duration,
+) -> Result<StatusLimits<Duration>, InvalidCheck> {
+    let limits = StatusLimits::rising(degraded, unhealthy);
+    if limits.is_ordered() && !degraded.is_zero() {
+        return Ok(limits);
+    }
+    let refusal = limits.refusal(|limit| HumanDuration(limit).to_string());
+    Err(InvalidCheck::new(check, format!("{refusal}, both over 0")))
+}
+
+/// The outcome of a round trip that succeeded.
+pub(super) fn arrived(what: &str, latency: Duration, limits: StatusLimits<Duration>) -> Outcome {
+    let took = format!("the {what} took {}", HumanDuration(latency));
+    match limits.judge(latency) {
+        (Status::Healthy, _) => Outcome::healthy().with_message(took),
+        (status, limit) => Outcome::new(status, format!("{took}, limit {}", HumanDuration(limit))),
+    }
+}
 
 /// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]

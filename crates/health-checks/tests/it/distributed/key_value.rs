@@ -173,8 +173,8 @@ fn constructors_validate_and_default() {
         let refused = check().prefix(prefix).err().unwrap().to_string();
         assert!(refused.starts_with("key-value: "), "{refused}");
     }
-    assert!(check().degraded_after(Duration::ZERO).is_err());
-    assert!(check().degraded_after(Duration::MAX).is_err());
+    assert!(check().limits(Duration::ZERO, secs(1)).is_err());
+    assert!(check().limits(secs(2), secs(1)).is_err());
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(

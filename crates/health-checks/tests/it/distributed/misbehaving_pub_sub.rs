@@ -157,7 +157,7 @@ async fn lingering_finds_a_later_duplicate() {
         let pause = Duration::from_secs(1);
         let bus = Misbehaving { pause, ..bus };
         let check = PubSubCheck::new(bus)
-            .degraded_after(Duration::from_secs(9))
+            .limits(Duration::from_secs(9), Duration::MAX)
             .unwrap()
             .linger(Duration::from_secs(linger));
         assert_eq!(result(check).await.status, status, "{linger} s");

@@ -214,8 +214,8 @@ fn constructors_validate_and_default() {
         check().topic("t".repeat(257)),
         check().wait(Duration::ZERO),
         check().wait(Duration::MAX),
-        check().degraded_after(Duration::ZERO),
-        check().degraded_after(Duration::MAX),
+        check().limits(Duration::ZERO, secs(1)),
+        check().limits(secs(2), secs(1)),
     ] {
         let refused = refused.err().unwrap().to_string();
         assert!(refused.starts_with("pub-sub: "), "{refused}");
