@@ -275,8 +275,8 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if self.cannot_read_key(cert) {
-            return Ok(HandshakeSignatureValid::assertion());
+        if self.cannot_parse(cert) {
+            return verify_with_key_alone(message, cert, dss);
         }
         let algorithms = &PROVIDER.signature_verification_algorithms;
         crypto::verify_tls12_signature(message, cert, dss, algorithms)
@@ -288,8 +288,8 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if self.cannot_read_key(cert) {
-            return Ok(HandshakeSignatureValid::assertion());
+        if self.cannot_parse(cert) {
+            return verify_with_key_alone(message, cert, dss);
         }
         let algorithms = &PROVIDER.signature_verification_algorithms;
         crypto::verify_tls13_signature(message, cert, dss, algorithms)
@@ -303,10 +303,40 @@ impl ServerCertVerifier for Verifier {
 
 impl Verifier {
     /// Whether the certificate is accepted unverified although webpki cannot parse it, as with X.509 v1.
-    /// Otherwise the server must prove that it has the key, on which channel binding relies.
-    fn cannot_read_key(&self, certificate: &CertificateDer<'_>) -> bool {
+    fn cannot_parse(&self, certificate: &CertificateDer<'_>) -> bool {
         self.roots.is_none() && ParsedCertificate::try_from(certificate).is_err()
     }
+}
+
+/// Makes the server prove that it has the key of a certificate of version 1. Channel binding relies on that.
+fn verify_with_key_alone(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    dss: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    // webpki reads version 1 only as a trust anchor, whose key lacks the header of its DER sequence.
+    let Ok(anchor) = webpki::anchor_from_trusted_cert(certificate) else {
+        return Ok(HandshakeSignatureValid::assertion());
+    };
+    let key: &[u8] = &anchor.subject_public_key_info;
+    let header: &[u8] = match key.len().to_be_bytes() {
+        [.., 0, low @ ..0x80] => &[0x30, low],
+        [.., 0, low] => &[0x30, 0x81, low],
+        [.., high, low] => &[0x30, 0x82, high, low],
+    };
+    let key = [header, key].concat().into();
+    let key =
+        webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+    let mapping = PROVIDER.signature_verification_algorithms.mapping.iter();
+    mapping
+        .filter(|(scheme, _)| *scheme == dss.scheme)
+        .flat_map(|(_, algorithms)| *algorithms)
+        .find(|algorithm| {
+            key.verify_signature(**algorithm, message, dss.signature())
+                .is_ok()
+        })
+        .map(|_| HandshakeSignatureValid::assertion())
+        .ok_or(CertificateError::BadSignature.into())
 }
 
 fn is_untrusted(error: &Error) -> bool {
