@@ -4,6 +4,14 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::error::{ErrorKind, ServerError, Stage, within};
+use crate::clock;
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+/// Leaves most of a check's default timeout to the query.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `query` on a connection of a pool, and returns the connection to the pool.
 ///
@@ -56,25 +64,90 @@ impl<C> Drop for Borrowed<C> {
 /// A call takes a connection, and returns it if it still works. If the call fails or is dropped, the
 /// connection is closed.
 #[derive(Debug)]
-pub struct IdleConnections<C>(Mutex<Vec<C>>);
+pub struct IdleConnections<C>(Mutex<Idle<C>>);
+
+#[derive(Debug)]
+struct Idle<C> {
+    connections: Vec<C>,
+    /// When the check last tried to connect.
+    attempted: Instant,
+}
 
 impl<C> Default for IdleConnections<C> {
     fn default() -> Self {
-        Self(Mutex::new(Vec::new()))
+        Self(Mutex::new(Idle {
+            connections: Vec::new(),
+            attempted: clock::instant(),
+        }))
     }
 }
 
 impl<C> IdleConnections<C> {
     /// Takes a connection, if there is one.
     pub fn take(&self) -> Option<C> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).pop()
+        self.lock().connections.pop()
     }
 
     /// Keeps `connection` for a later call.
     pub fn keep(&self, connection: C) {
-        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.push(connection);
+        self.lock().connections.push(connection);
     }
+
+    /// Whether there is no idle connection.
+    pub fn is_empty(&self) -> bool {
+        self.lock().connections.is_empty()
+    }
+
+    /// Once a minute, replaces the idle connections with the one that `connect` opens. A check calls this before
+    /// [`take`](Self::take), because an old connection outlives a changed password or an expired certificate.
+    ///
+    /// The old connections stay if the server is slow or at its limit of connections. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// The server rejects new connections for another reason than load. The old ones are then closed.
+    pub async fn renew(
+        &self,
+        connect: impl Future<Output = Result<C, ServerError>>,
+    ) -> Result<(), ServerError> {
+        let now = clock::instant();
+        if !self.lock().start_renewal(now) {
+            return Ok(());
+        }
+        match within(now + RENEWAL_TIMEOUT, Stage::Connect, connect).await {
+            Ok(Ok(connection)) => self.lock().connections = vec![connection],
+            Ok(Err(error)) if is_rejection(error.kind()) => {
+                self.lock().connections.clear();
+                return Err(error);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Idle<C>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<C> Idle<C> {
+    /// Whether a renewal is due. Without a connection, the caller is about to connect anyway.
+    fn start_renewal(&mut self, now: Instant) -> bool {
+        let is_due = now >= self.attempted + RENEWAL_INTERVAL;
+        if is_due || self.connections.is_empty() {
+            self.attempted = now;
+        }
+        is_due && !self.connections.is_empty()
+    }
+}
+
+/// Whether this error of a new connection has another cause than load.
+fn is_rejection(kind: &ErrorKind) -> bool {
+    kind.is_permanent()
+        || matches!(
+            kind,
+            ErrorKind::Tls | ErrorKind::Refused | ErrorKind::NotReady
+        )
 }
 
 /// A query that owns everything it needs, such as its connection.
@@ -143,7 +216,6 @@ mod tests {
     use std::future::pending;
     use std::sync::Arc;
     use std::sync::mpsc::{Sender, channel};
-    use std::time::Duration;
 
     use tokio::sync::Semaphore;
     use tokio::time::timeout;
@@ -179,6 +251,32 @@ mod tests {
             received.try_iter().collect::<Vec<_>>(),
             ["closed", "dropped"]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_old_connection_is_renewed_unless_the_server_is_overloaded() {
+        for (age, attempt, expected) in [
+            (59, Some(Ok("new")), Some("old")),
+            (60, Some(Ok("new")), Some("new")),
+            (60, Some(Err(ErrorKind::Credentials)), None),
+            (60, Some(Err(ErrorKind::Tls)), None),
+            (60, Some(Err(ErrorKind::TooManyConnections)), Some("old")),
+            (60, Some(Err(ErrorKind::Ended)), Some("old")),
+            (60, None, Some("old")),
+        ] {
+            let idle = IdleConnections::default();
+            idle.keep("old");
+            tokio::time::advance(Duration::from_secs(age)).await;
+            let connect = async {
+                match attempt.clone() {
+                    Some(result) => result.map_err(ServerError::new),
+                    None => pending().await,
+                }
+            };
+            assert_eq!(idle.renew(connect).await.is_ok(), expected.is_some());
+            idle.renew(async { Ok("too soon") }).await.unwrap();
+            assert_eq!(idle.take(), expected, "{age} {attempt:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

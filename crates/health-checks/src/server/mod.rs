@@ -1,4 +1,4 @@
-//! Shared parts of the checks of servers: connections, deadlines, errors with a remedy, and the state of a
+//! Shared parts of the checks of servers: connections, deadlines, errors, and the state of a
 //! database.
 //!
 //! The crates of servers, such as `health-postgres`, use it. For a check of your own,
@@ -7,7 +7,6 @@
 //! # The check of a new server
 //!
 //! ```
-//! use std::io;
 //! use health_checks::server::{self, IdleConnections, Resolver, ServerError, Stage, within};
 //! use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 //! use tokio::{io::{AsyncReadExt, AsyncWriteExt}, net::TcpStream};
@@ -21,10 +20,16 @@
 //! }
 //!
 //! impl EchoCheck {
-//!     async fn connect(&self) -> io::Result<TcpStream> {
+//!     async fn open(&self) -> Result<TcpStream, ServerError> {
+//!         let addresses = self.resolver.addresses(&self.host, self.port).await?;
+//!         Ok(TcpStream::connect(&*addresses).await?)
+//!     }
+//!
+//!     async fn connect(&self) -> Result<TcpStream, ServerError> {
+//!         self.idle.renew(self.open()).await?;
 //!         match self.idle.take() {
 //!             Some(stream) => Ok(stream),
-//!             None => TcpStream::connect(&*self.resolver.addresses(&self.host, self.port).await?).await,
+//!             None => self.open().await,
 //!         }
 //!     }
 //!
