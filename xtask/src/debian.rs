@@ -67,6 +67,7 @@ pub(crate) const POSTGRES: Need = server(
 /// The servers and clients that tests start.
 pub(crate) const PEERS: &[&Need] = &[
     &POSTGRES,
+    &server("openssl", &["openssl", "version"]),
     &server("pgbouncer", &["pgbouncer", "--version"]),
     &server("redis-server", &["redis-server", "--version"]),
     &server("mariadb-server", &["mariadbd", "--version"]),

@@ -23,8 +23,8 @@ const GROUP: &str = "SELECT COUNT(*) AS group_size, \
 
 /// After this time, by default, semi-synchronous replication stops waiting for replicas.
 const DEFAULT_SEMI_SYNC_TIMEOUT_MS: u64 = 10_000;
-const SEMI_SYNC: &str = "commits wait for a semi-synchronous replica; restore the replica";
-const FLOW_CONTROL: &str = "Galera flow control pauses commits; find the node that is behind";
+const SEMI_SYNC: &str = "commits wait for a semi-synchronous replica";
+const FLOW_CONTROL: &str = "Galera flow control pauses commits";
 
 /// System and status variables, by their names in lower case.
 #[derive(Clone, Debug, Default)]
@@ -59,10 +59,10 @@ impl Variables {
         Ok(variables)
     }
 
-    /// Why the server cannot serve, and the remedy.
+    /// Why the server cannot serve.
     pub(crate) fn outage(&self) -> Option<&'static str> {
         if self.is_on("offline_mode") {
-            return Some("refuses ordinary users; turn offline_mode off");
+            return Some("refuses ordinary users: offline_mode is on");
         }
         self.galera_outage().or_else(|| self.group_outage())
     }
@@ -72,11 +72,11 @@ impl Variables {
         if matches!(self.text("wsrep_provider"), "" | "none") || is_off(self.text("wsrep_on")) {
             None
         } else if !matches!(self.text("wsrep_cluster_status"), "" | "Primary") {
-            Some("is a Galera node without quorum; restore the other nodes, or the network")
+            Some("is a Galera node without quorum")
         } else if is_off(self.text("wsrep_ready")) {
-            Some("is a Galera node that is not ready; wait until it has joined, or see its log")
+            Some("is a Galera node that is not ready")
         } else if self.text("wsrep_reject_queries").starts_with("ALL") {
-            Some("rejects queries; set wsrep_reject_queries to NONE")
+            Some("rejects queries: wsrep_reject_queries is set")
         } else {
             None
         }
@@ -86,13 +86,11 @@ impl Variables {
         let has_quorum = self.number("group_unreachable")? < self.number("group_size")?.div_ceil(2);
         match self.text("group_state") {
             "ONLINE" if has_quorum => None,
-            "ONLINE" => Some(
-                "is in a replication group without quorum; restore the other members, or the network",
-            ),
-            "RECOVERING" => Some("is still joining its replication group; wait until it is ONLINE"),
+            "ONLINE" => Some("is in a replication group without quorum"),
+            "RECOVERING" => Some("is still joining its replication group"),
             // A writable server outside of its group runs standalone.
             "OFFLINE" if !self.is_on("read_only") => None,
-            _ => Some("has left its replication group; see its log, and START GROUP_REPLICATION"),
+            _ => Some("has left its replication group"),
         }
     }
 
@@ -101,7 +99,7 @@ impl Variables {
         self.text("group_state") == "ONLINE" && self.is_on("read_only")
     }
 
-    /// Why writes fail or hang although `read_only` is off, and the remedy. `previous` is from the
+    /// Why writes fail or hang although `read_only` is off. `previous` is from the
     /// previous run: short waits are normal, so a wait counts only if nothing was committed since.
     pub(crate) fn write_blocker(&self, previous: &Self) -> Option<&'static str> {
         let is_stuck = |waiting, commits| {
@@ -110,7 +108,7 @@ impl Variables {
                 && self.text(commits) == previous.text(commits)
         };
         if self.is_on("transaction_read_only") || self.is_on("tx_read_only") {
-            Some("transactions are read-only by default; SET GLOBAL TRANSACTION READ WRITE")
+            Some("transactions are read-only by default")
         } else if self.is_on("rpl_semi_sync_source_status")
             && (self.lacks_semi_sync_replicas()
                 || is_stuck(

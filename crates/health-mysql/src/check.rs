@@ -24,8 +24,8 @@ use crate::replication::Channel;
 /// ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group is
 /// checked if the user has `SELECT` on `performance_schema.replication_group_members`.
 ///
-/// The check is unhealthy if there is no connection or no answer. The message says why, and what to do
-/// about it. It is registered as `mysql`: non-critical, every 5 s, with a timeout
+/// The check is unhealthy if there is no connection or no answer. The message says what was observed.
+/// It is registered as `mysql`: non-critical, every 5 s, with a timeout
 /// of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are `latency_ms` (of
 /// `SELECT 1` alone; absent if that was not answered), and, if requested, `writable`, `role`,
 /// `replicating` (of a replica), `connections_used`, `connections_limit` and `connections_used_percent`.
@@ -68,7 +68,7 @@ impl MysqlCheck {
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    /// Fails if the URL, or a file that it names, cannot be used. An unreachable server is not an error here.
     ///
     /// # Examples
     ///
@@ -214,9 +214,9 @@ impl Check for MysqlCheck {
 /// only off allows writes.
 fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str> {
     if !is_off(innodb_read_only) {
-        Err("innodb_read_only is on; check whether it is the server that takes writes")
+        Err("innodb_read_only is on")
     } else if !is_off(read_only) {
-        Err("read_only is on; turn it off, or check whether it failed over")
+        Err("read_only is on")
     } else {
         Ok(())
     }

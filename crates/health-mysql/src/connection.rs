@@ -1,5 +1,7 @@
 //! Sends queries to a server, through a pool of the service or on a connection of its own.
 
+#[cfg(feature = "mysql_async")]
+mod address;
 pub(crate) mod custom;
 #[cfg(feature = "mysql_async")]
 mod mysql_async;
@@ -169,38 +171,25 @@ pub(crate) fn unexpected_answer() -> ServerError {
 }
 
 /// The table, or its database, does not exist.
-pub(crate) const NO_TABLE: ErrorKind =
-    ErrorKind::Specific("has no such table; create it, or correct its name");
+pub(crate) const NO_TABLE: ErrorKind = ErrorKind::Specific("has no such table");
 
 /// Classifies a server error by its number in the error references of MySQL and MariaDB.
 #[cfg(any(feature = "mysql_async", feature = "sqlx", feature = "sqlx08"))]
 fn classify_code(code: u16) -> ErrorKind {
     match code {
-        // Refused, no password, host unknown, password expired, account locked (twice).
-        1045 | 1698 | 1130 | 1820 | 1862 | 3118 | 4151 => ErrorKind::Credentials,
+        // Refused, no password, host blocked or unknown, password expired, account locked (twice).
+        1045 | 1698 | 1129 | 1130 | 1820 | 1862 | 3118 | 4151 => ErrorKind::Credentials,
         1044 | 1049 => ErrorKind::NoDatabase,
         1146 => NO_TABLE,
-        1040 => ErrorKind::TooManyConnections,
-        1203 => ErrorKind::TooManyConnections,
-        1226 => ErrorKind::TooManyConnections,
+        1040 | 1203 => ErrorKind::TooManyConnections,
         1053 | 1077..=1079 => ErrorKind::NotReady,
         // Network errors as the server sees them, killed, idle for too long.
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,
         // Interrupted, or longer than MySQL's or MariaDB's limit.
         1317 | 3024 | 1969 => ErrorKind::Cancelled,
-        1047 => ErrorKind::Specific(
-            "refuses queries, as a Galera node without quorum does; see wsrep_cluster_status and wsrep_reject_queries",
-        ),
+        1047 => ErrorKind::Specific("refuses queries"),
         1205 => ErrorKind::Locked,
-        1129 => ErrorKind::Specific(
-            "blocks this host after too many connection errors; find their cause, and run `mysqladmin flush-hosts`",
-        ),
-        1142 | 1143 => ErrorKind::Permission(
-            "grant it SELECT on the heartbeat table, and CREATE, INSERT and UPDATE to write it",
-        ),
-        1227 => ErrorKind::Permission(
-            "grant it REPLICATION CLIENT, or on MariaDB SLAVE MONITOR and BINLOG MONITOR",
-        ),
+        1142 | 1143 | 1227 => ErrorKind::Permission(""),
         3159 => ErrorKind::Tls,
         _ => ErrorKind::Code(format!("error {code}")),
     }

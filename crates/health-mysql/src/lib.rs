@@ -15,8 +15,7 @@
 //! ```
 //!
 //! For any other client see [`ConnectionSource::new`].
-//! For TLS of a connection of its own, enable `default-rustls-ring` of the crate `mysql_async` in the
-//! service.
+//! A URL selects TLS as in the `mysql` client: see `ConnectionSource::connect`.
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]

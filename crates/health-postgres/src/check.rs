@@ -21,8 +21,8 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 /// Everything is read with one query, in one round trip and without a prepared statement. So the
 /// check works through a pooler such as `PgBouncer`, which it then checks as well.
 ///
-/// The check is unhealthy if there is no connection or no answer. The message says why, and what to
-/// do about it. It is registered as `postgres`: non-critical, every 5 s, with
+/// The check is unhealthy if there is no connection or no answer. The message says what was observed.
+/// It is registered as `postgres`: non-critical, every 5 s, with
 /// a timeout of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are
 /// `latency_ms` (of the query; absent without an answer), `tls` (of a connection of its own: `as
 /// configured` or `none`), and, if requested, `writable`, `role`, `connections_used`,
@@ -65,11 +65,11 @@ impl PostgresCheck {
         }
     }
 
-    /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed or requires TLS.
+    /// Fails if the address, or a file that it names, cannot be used.
     ///
     /// # Examples
     ///
@@ -221,8 +221,8 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
         DatabaseRole::Primary
     });
     state.writable = Some(match (is_replica, is_read_only) {
-        (true, _) => Err("it is a replica; check whether it failed over, or correct the address"),
-        (false, true) => Err("default_transaction_read_only is on; turn it off"),
+        (true, _) => Err("it is a replica"),
+        (false, true) => Err("default_transaction_read_only is on"),
         (false, false) => Ok(()),
     });
     state.connections = match connections {

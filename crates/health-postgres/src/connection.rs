@@ -1,6 +1,8 @@
 //! The ways to reach a server: a pool or a client of the service, or a connection of our own.
 
 #[cfg(feature = "tokio-postgres")]
+mod address;
+#[cfg(feature = "tokio-postgres")]
 mod client;
 mod custom;
 #[cfg(feature = "deadpool")]
@@ -26,9 +28,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// The only query that takes no lock.
 pub(crate) const PING: &str = "SELECT 1";
 
-pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
-    "takes no writes; check whether it is a standby, or `default_transaction_read_only` is on",
-);
+pub(crate) const READ_ONLY: ErrorKind =
+    ErrorKind::Specific("takes no writes: it is a standby, or its transactions are read-only");
 
 /// The source of connections for a check or a lag source. These types convert into it:
 ///
@@ -116,12 +117,8 @@ impl Target {
     /// The error for another kind of server.
     fn mismatch(self) -> ErrorKind {
         match self {
-            Self::Primary => ErrorKind::Specific(
-                "is a standby where a primary is expected; check whether it failed over, or correct the address",
-            ),
-            Self::Standby => ErrorKind::Specific(
-                "is a primary where a standby is expected; check whether it failed over, or correct the address",
-            ),
+            Self::Primary => ErrorKind::Specific("is a standby where a primary is expected"),
+            Self::Standby => ErrorKind::Specific("is a primary where a standby is expected"),
             Self::Any | Self::Writable => READ_ONLY,
         }
     }
@@ -164,9 +161,11 @@ pub(crate) struct ResultSet {
 
 /// Classifies a server error by its SQLSTATE: see appendix A of PostgreSQL's manual.
 #[allow(dead_code, reason = "without a feature there is no connection")]
-fn classify_sqlstate(code: &str) -> ErrorKind {
+fn classify_sqlstate(code: &str, message: &str) -> ErrorKind {
     match code {
         "28000" | "28P01" => ErrorKind::Credentials,
+        // PgBouncer has one code for all of its errors.
+        "08P01" if message.contains("authentication failed") => ErrorKind::Credentials,
         "3D000" => ErrorKind::NoDatabase,
         "53300" => ErrorKind::TooManyConnections,
         "57P03" => ErrorKind::NotReady,
@@ -174,9 +173,7 @@ fn classify_sqlstate(code: &str) -> ErrorKind {
         "57014" => ErrorKind::Cancelled,
         "55P03" => ErrorKind::Locked,
         "25006" => READ_ONLY,
-        "42501" => ErrorKind::Permission(
-            "grant it CONNECT on the database, and pg_monitor to read the replication lag",
-        ),
+        "42501" => ErrorKind::Permission(""),
         // A code is five letters and digits. Anything else that a server sends is not shown.
         _ if code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
             ErrorKind::Code(format!("SQLSTATE {code}"))
@@ -203,9 +200,9 @@ mod tests {
             ("<b>!!", ErrorKind::UnexpectedAnswer),
             ("", ErrorKind::UnexpectedAnswer),
         ] {
-            assert_eq!(classify_sqlstate(code), expected, "{code}");
+            assert_eq!(classify_sqlstate(code, ""), expected, "{code}");
         }
-        let denied = classify_sqlstate("42501");
+        let denied = classify_sqlstate("42501", "");
         assert!(matches!(denied, ErrorKind::Permission(_)), "{denied:?}");
     }
 }

@@ -141,7 +141,7 @@ fn position(row: &TextRow, column: usize) -> Result<Option<u64>, SourceError> {
 fn leader(row: &TextRow) -> Result<(u64, u64), SourceError> {
     let Some(position) = position(row, 0)? else {
         return Err(SourceError::new(
-            "postgres is a standby where a primary is expected; check whether it failed over, or correct the address",
+            "postgres is a standby where a primary is expected",
         ));
     };
     let timeline = text(row, 1)?.and_then(parse_timeline);

@@ -18,7 +18,7 @@
 //! The `connect` constructors also take several hosts: `postgres://user@db1:5432,db2:5432/shop`.
 //! `sqlx` cannot parse such a URL.
 //!
-//! For TLS see [`ConnectionSource::connect_with`]. For any other client, such as diesel, see
+//! They use TLS as the URL says: see [`ConnectionSource::connect`]. For any other client, such as diesel, see
 //! [`ConnectionSource::new`].
 //!
 //! The sources of replication lag are in the module `lag`, behind the feature `lag`. The store of a

@@ -9,10 +9,10 @@ use health_checks::server::{ErrorKind, ServerError};
 use health_cluster::{Record, Records, Store, StoreError, Version, keys};
 #[cfg(feature = "tokio-postgres")]
 use {
-    crate::connection::own::{HostConnector, parse},
+    crate::connection::own::HostConnector,
     health_checks::InvalidCheck,
     tokio_postgres::tls::{MakeTlsConnect, TlsConnect},
-    tokio_postgres::{Config, NoTls, Socket},
+    tokio_postgres::{Config, Socket},
 };
 
 use crate::NAME;
@@ -37,10 +37,10 @@ const UNDEFINED_TABLE: &str = "42P01";
 /// The SQLSTATEs of a `CREATE TABLE` that lost the race with another member.
 const ALREADY_CREATED: [&str; 3] = ["23505", "42710", "42P07"];
 
-const GRANT_CREATE: &str = "the table health_cluster is missing: grant CREATE on the schema, \
-    or create the table as the documentation of PostgresStore shows";
-const GRANT_ACCESS: &str = "grant it CONNECT on the database, \
-    and SELECT, INSERT, UPDATE and DELETE on the table health_cluster";
+/// The SQLSTATEs of a missing schema, and of a table whose columns or primary key differ.
+const WRONG_SCHEMA: [&str; 7] = [
+    "3F000", "22003", "23502", "42703", "42804", "42883", "42P10",
+];
 
 /// The records of a cluster in PostgreSQL. Each call is one round trip.
 ///
@@ -154,15 +154,17 @@ impl PostgresStore {
         }
     }
 
-    /// Connects in the first call, without TLS, to the primary among the hosts of
-    /// `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`.
+    /// Connects in the first call, to the primary among the hosts of
+    /// `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`. For TLS see
+    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect).
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed or requires TLS.
+    /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        Self::connect_with(parse(address)?, NoTls)
+        let connector = Arc::new(HostConnector::parse(address)?);
+        Ok(Self::new(PostgresConnector(connector)))
     }
 
     /// Like [`connect`](Self::connect), with a TLS connector as for
@@ -229,11 +231,14 @@ impl PostgresStore {
             if let Err(error) = self.send(key, CREATE_TABLE).await
                 && !sqlstate(&error).is_some_and(|code| ALREADY_CREATED.contains(&code))
             {
-                return Err(store_error(error, GRANT_CREATE));
+                return Err(store_error(
+                    error,
+                    "cannot create the table health_cluster: postgres",
+                ));
             }
             rows = self.send(key, sql).await;
         }
-        rows.map_err(|error| store_error(error, GRANT_ACCESS))
+        rows.map_err(|error| store_error(error, NAME))
     }
 
     /// Sends one transaction, with the connection and the settings that suit `key`.
@@ -316,29 +321,17 @@ impl Store for PostgresStore {
     }
 }
 
-/// Decides whether an operator must act. `grant` is the remedy for a missing privilege.
-fn store_error(error: ServerError, grant: &'static str) -> StoreError {
-    let kind = match (error.kind(), sqlstate(&error)) {
-        (ErrorKind::Permission(_), _) => ErrorKind::Permission(grant),
-        (kind, _) if kind.is_permanent() => kind.clone(),
+/// Decides whether an operator must act. The message starts with `subject`.
+fn store_error(error: ServerError, subject: &str) -> StoreError {
+    let is_refused = error.kind().is_permanent()
         // A refusal makes the member back off. Each attempt would cost the exhausted server a process.
-        (kind @ ErrorKind::TooManyConnections, _) => kind.clone(),
-        (_, Some("3F000")) => ErrorKind::Specific(
-            "has no schema for the table health_cluster; correct the search_path, or grant USAGE on the schema",
-        ),
-        // A column, a type or the primary key differs.
-        (_, Some("23502" | "22003" | "42703" | "42804" | "42883" | "42P10")) => {
-            ErrorKind::Specific(
-                "has a table health_cluster with another definition; create it as the documentation of PostgresStore shows",
-            )
-        }
-        _ => return StoreError::Unavailable(error.into_error(NAME)),
-    };
-    let refusal = match error.into_parts(NAME) {
-        (_, Some(source)) => ServerError::with_error(kind, source),
-        (_, None) => ServerError::new(kind),
-    };
-    StoreError::Refused(refusal.into_error(NAME))
+        || *error.kind() == ErrorKind::TooManyConnections
+        || sqlstate(&error).is_some_and(|code| WRONG_SCHEMA.contains(&code));
+    if is_refused {
+        StoreError::Refused(error.into_error(subject))
+    } else {
+        StoreError::Unavailable(error.into_error(subject))
+    }
 }
 
 fn unexpected_answer() -> StoreError {

@@ -88,14 +88,16 @@ async fn acquire<DB: Database>(
 
 /// Converts an error of `sqlx`.
 pub fn server_error(error: Error, classify: Classify) -> ServerError {
-    let kind = match &error {
-        Error::Database(error) => classify(error.as_ref()),
-        Error::Io(error) => ErrorKind::from_io(error),
-        Error::Tls(_) => ErrorKind::Tls,
-        Error::Protocol(_) => ErrorKind::UnexpectedAnswer,
-        Error::PoolTimedOut => ErrorKind::TimedOut(Stage::Pool),
-        Error::PoolClosed => ErrorKind::PoolClosed,
-        _ => ErrorKind::Other,
-    };
-    ServerError::with_error(kind, error)
+    match error {
+        Error::Database(error) => {
+            ServerError::new(classify(error.as_ref())).quoting(error.message())
+        }
+        Error::Io(error) => error.into(),
+        Error::Tls(error) => ServerError::new(ErrorKind::Tls).quoting(error),
+        // The text may contain bytes of another protocol.
+        Error::Protocol(_) => ServerError::with_error(ErrorKind::UnexpectedAnswer, error),
+        Error::PoolTimedOut => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
+        Error::PoolClosed => ServerError::new(ErrorKind::PoolClosed),
+        _ => ServerError::new(ErrorKind::Other).quoting(error),
+    }
 }

@@ -35,11 +35,9 @@ pub async fn assert_run_unhealthy(check: impl Into<Registration>, words: &str) {
     }
 }
 
-/// Whether a run failed with `words` in its message. Asserts that the message has no private data.
+/// Whether a run failed with `words` in its message. Asserts that the message has no password.
 pub fn failed_with(state: &CheckState, words: &str) -> bool {
-    for private in [PASSWORD, "app", "127.0.0.1"] {
-        assert!(!state.message.contains(private), "{state:?}");
-    }
+    assert!(!state.message.contains(PASSWORD), "{state:?}");
     !state.healthy() && state.message.contains(words)
 }
 

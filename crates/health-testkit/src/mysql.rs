@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
 
+use crate::authority::Identity;
 use crate::harness::{WAIT_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 use crate::template::DataTemplate;
@@ -65,6 +66,25 @@ pub async fn start_replica(primary: &Server) -> Server {
 
 /// A server with only the superuser, and with additional arguments.
 pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
+    start_with_files(id, arguments, Vec::new())
+}
+
+/// A server with only the superuser. It offers TLS, and accepts client certificates that are issued under `root`.
+pub fn start_with_tls(identity: Identity, root: &str) -> Server {
+    let files = vec![
+        ("ssl-cert", identity.certificate),
+        ("ssl-key", identity.key),
+        ("ssl-ca", root.to_owned()),
+    ];
+    start_with_files(1, &[], files)
+}
+
+/// `files` has options, and the contents of the files that they name.
+fn start_with_files(
+    id: u32,
+    arguments: &'static [&'static str],
+    files: Vec<(&'static str, String)>,
+) -> Server {
     Server::start(move |directory, port| {
         let data = directory.join("data");
         if !data.exists() {
@@ -99,6 +119,11 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", data.join("socket").display()));
         add_common_options(&mut serve, &data).args(arguments);
+        for (option, contents) in &files {
+            let path = directory.join(option);
+            std::fs::write(&path, contents).unwrap();
+            serve.arg(format!("--{option}={}", path.display()));
+        }
         serve
     })
 }

@@ -22,7 +22,7 @@ pub async fn start() -> Server {
     start_with(None).await
 }
 
-/// Like [`start`], with TLS for clients that request it.
+/// Like [`start`], with TLS for clients that request it, and a Unix socket in its directory.
 pub async fn start_with_tls(identity: Identity) -> Server {
     start_with(Some(identity)).await
 }
@@ -57,7 +57,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
                 chown_to_server_user(&path);
                 command.args(["-c", &format!("{option}={}", path.display())]);
             }
-            command.args(["-c", "ssl=on"]);
+            command.args(["-c", "ssl=on", "-k"]).arg(directory);
         }
         command
     });

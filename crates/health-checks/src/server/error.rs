@@ -56,6 +56,13 @@ pub enum ErrorKind {
 impl ErrorKind {
     /// Classifies a socket error.
     pub fn from_io(error: &io::Error) -> Self {
+        #[cfg(feature = "tls")]
+        if error
+            .get_ref()
+            .is_some_and(<dyn std::error::Error + Send + Sync>::is::<tokio_rustls::rustls::Error>)
+        {
+            return Self::Tls;
+        }
         match error.kind() {
             // A missing socket file means that the server is not running.
             io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Self::Refused,

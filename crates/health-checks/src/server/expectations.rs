@@ -49,7 +49,7 @@ impl Expectations {
 pub struct ServerState {
     /// The latency of the query, in milliseconds.
     pub latency_ms: f64,
-    /// Whether it accepts writes, or the reason and the remedy.
+    /// Whether it accepts writes, or the reason why not.
     pub writable: Option<Result<(), &'static str>>,
     /// The role in replication.
     pub role: Option<DatabaseRole>,
@@ -104,14 +104,12 @@ fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assess
     match (state.role, state.replicating) {
         (Some(DatabaseRole::Replica), Some(false)) if expected == DatabaseRole::Replica => (
             Status::Unhealthy,
-            format!("{name} is a replica that does not follow; see its replication status"),
+            format!("{name} is a replica that does not follow"),
         ),
         (Some(role), _) if role == expected => (Status::Healthy, format!("is a {role}")),
         (Some(role), _) => (
             Status::Unhealthy,
-            format!(
-                "{name} is a {role} where a {expected} is expected; check whether it failed over, or correct the address"
-            ),
+            format!("{name} is a {role} where a {expected} is expected"),
         ),
         (None, _) => unknown(name, "its role"),
     }
@@ -135,14 +133,10 @@ fn judge_connections(
         Status::Healthy => String::new(),
         _ => format!("{name} has "),
     };
-    let remedy = match status {
-        Status::Healthy => "",
-        _ => "; close unused connections, or raise max_connections",
-    };
     (
         status,
         format!(
-            "{subject}{count} of {max} connections in use, {} %, limit {} %{remedy}",
+            "{subject}{count} of {max} connections in use, {} %, limit {} %",
             percent(used),
             percent(limit)
         ),
@@ -288,19 +282,19 @@ mod tests {
                 expecting(false, Some(Replica), false),
                 follows(false),
                 Unhealthy,
-                "db is a replica that does not follow; see its replication status",
+                "db is a replica that does not follow",
             ),
             (
                 expecting(false, Some(Primary), false),
                 follows(false),
                 Unhealthy,
-                "db is a replica where a primary is expected; check whether it failed over, or correct the address",
+                "db is a replica where a primary is expected",
             ),
             (
                 expecting(false, Some(Replica), false),
                 role(Primary),
                 Unhealthy,
-                "db is a primary where a replica is expected; check whether it failed over, or correct the address",
+                "db is a primary where a replica is expected",
             ),
             (
                 expecting(true, Some(Replica), true),
@@ -333,20 +327,20 @@ mod tests {
                 80,
                 100,
                 Degraded,
-                "db has 80 of 100 connections in use, 80 %, limit 80 %; close unused connections, or raise max_connections",
+                "db has 80 of 100 connections in use, 80 %, limit 80 %",
             ),
             (
                 95,
                 100,
                 Unhealthy,
-                "db has 95 of 100 connections in use, 95 %, limit 95 %; close unused connections, or raise max_connections",
+                "db has 95 of 100 connections in use, 95 %, limit 95 %",
             ),
             // The reserved connections are in use too.
             (
                 100,
                 97,
                 Unhealthy,
-                "db has 100 of 97 connections in use, 103 %, limit 95 %; close unused connections, or raise max_connections",
+                "db has 100 of 97 connections in use, 103 %, limit 95 %",
             ),
         ] {
             let state = ServerState {

@@ -7,7 +7,7 @@ use std::{fmt, io, iter, thread};
 
 use futures_util::FutureExt as _;
 use health_core::BoxError;
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, error_chain};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
@@ -18,7 +18,7 @@ use super::error::{ErrorKind, ServerError, Stage, within};
 const MAX_IN_FLIGHT: usize = 2;
 const STAGE: Stage = Stage::Answer;
 
-/// The rows of a statement, or the client's error, which only the log shows.
+/// The rows of a statement, or the client's error, which the check's message quotes.
 pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
 
 /// An SQL client or pool, for `ConnectionSource::new` of `health-postgres` and `health-mysql`.
@@ -105,7 +105,7 @@ impl<Row: Send + 'static> CustomClient<Row> {
                 let kind = iter::successors(Some(outermost), |error| (*error).source())
                     .find_map(|error| error.downcast_ref::<io::Error>())
                     .map_or_else(|| classify(outermost), ErrorKind::from_io);
-                ServerError::with_error(kind, error)
+                ServerError::new(kind).quoting(error_chain(outermost))
             })
     }
 
@@ -187,8 +187,8 @@ mod tests {
             CustomClient::from_blocking_fn((), |(), _| panic!("a bug")),
         ] {
             for _ in 0..=MAX_IN_FLIGHT {
-                let (_, error) = run(&client, "").await.unwrap_err().into_parts("db");
-                assert_eq!(error.unwrap().to_string(), "the query panicked: a bug");
+                let (message, _) = run(&client, "").await.unwrap_err().into_parts("db");
+                assert_eq!(message, "db cannot be checked: the query panicked: a bug");
             }
         }
     }

@@ -13,9 +13,10 @@ use health_checks::server::{
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
+use tokio_rustls::rustls::crypto::ring;
 
+use super::address::{self, Mode};
 use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
-use crate::NAME;
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -25,35 +26,45 @@ impl From<Pool> for ConnectionSource {
 
 impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
-        Self(Box::new(OwnConnection {
-            opts,
-            resolver: Resolver::default(),
-            idle: IdleConnections::default(),
-        }))
+        Self(Box::new(OwnConnection::new(opts, false)))
     }
 }
 
 impl ConnectionSource {
-    /// A connection of its own, to `mysql://user:password@host:port/database` with the parameters that
-    /// `mysql_async` knows.
+    /// A dedicated connection to `mysql://user:password@host:port/database?…`. TLS works as in the `mysql` client:
     ///
-    /// The connection is made in the first query and then kept. If the server has closed it, the
-    /// next query makes a new one. Host names are resolved on a thread of its own, so that a name
+    /// | `ssl-mode` | TLS | verifies |
+    /// |---|---|---|
+    /// | `DISABLED` | never | |
+    /// | `PREFERRED`, the default | if it works; otherwise plain text | the authority, if there is an `ssl-ca` |
+    /// | `REQUIRED` | always | the same |
+    /// | `VERIFY_CA`, the default with `ssl-ca` | always | the authority |
+    /// | `VERIFY_IDENTITY` | always | the authority and the host name |
+    ///
+    /// `ssl-ca` is a PEM file. Without it, both `VERIFY` modes use the system's roots, and verify the host name.
+    /// `ssl-cert` and `ssl-key` are the PEM files of a client certificate. The files are read for each new connection.
+    /// A Unix socket uses no TLS. The URL may also have the parameters of `mysql_async`, such as `require_ssl`, and
+    /// those of other clients that hosting providers use, such as `sslaccept=strict` or `tls=true`.
+    ///
+    /// `mysql_async` cannot use a server certificate of X.509 version 1. It also needs a default provider of rustls,
+    /// so the first connection installs *ring* if the process has none.
+    ///
+    /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
+    /// password or an expired certificate is noticed. A server at its limit keeps the old one.
+    /// Host names are resolved on a dedicated thread, so that a name
     /// server that hangs blocks neither the runtime nor its shutdown. The addresses of a name are
     /// tried in order; a silent one delays the next by 250 ms.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, if a file that it names cannot be used, or if it has an unknown parameter.
+    /// An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
-        // The client's error is discarded, because it may contain the password.
-        let opts = Opts::from_url(url).map_err(|_| {
-            InvalidCheck::new(
-                NAME,
-                "cannot use the URL; give mysql://user:password@host:port/database, and for TLS enable it in the crate `mysql_async`",
-            )
-        })?;
-        Ok(opts.into())
+        let (opts, mode) = address::parse(url)?;
+        Ok(Self(Box::new(OwnConnection::new(
+            opts,
+            mode == Mode::Preferred,
+        ))))
     }
 }
 
@@ -83,6 +94,8 @@ fn close(connection: Conn) {
 
 struct OwnConnection {
     opts: Opts,
+    /// Whether plain text is used if TLS fails.
+    is_tls_optional: bool,
     resolver: Resolver,
     idle: IdleConnections<Conn>,
 }
@@ -95,6 +108,7 @@ impl Executor for OwnConnection {
         deadline: Instant,
         keep: Keep,
     ) -> Result<ResultSet, ServerError> {
+        within(deadline, Stage::Connect, self.idle.renew(self.connect())).await??;
         loop {
             let kept = self.idle.take();
             let is_reused = kept.is_some();
@@ -119,17 +133,55 @@ impl Executor for OwnConnection {
 }
 
 impl OwnConnection {
+    fn new(opts: Opts, is_tls_optional: bool) -> Self {
+        Self {
+            opts,
+            is_tls_optional,
+            resolver: Resolver::default(),
+            idle: IdleConnections::default(),
+        }
+    }
+
     async fn connect(&self) -> Result<Conn, ServerError> {
         let opts = self.resolved().await;
-        let opts = opts.map_err(|error| ServerError::with_error(ErrorKind::Unreachable, error))?;
+        let opts = opts.map_err(|error| ServerError::new(ErrorKind::Unreachable).quoting(error))?;
         let Some(addresses) = opts.resolved_ips() else {
-            return Conn::new(opts).await.map_err(server_error);
+            return self.open(opts).await;
         };
         connect_to_any(addresses, |address| {
             let opts = OptsBuilder::from_opts(opts.clone()).resolved_ips(Some(vec![*address]));
-            async { Conn::new(opts).await.map_err(server_error) }
+            self.open(opts.into())
         })
         .await
+    }
+
+    async fn open(&self, opts: Opts) -> Result<Conn, ServerError> {
+        if opts.ssl_opts().is_some() {
+            // The client takes no provider, and panics in a program that is built with two. This fails, as intended,
+            // if the service has installed one.
+            #[allow(
+                deprecated,
+                reason = "the alternative, aws-lc-rs, takes much longer to build"
+            )]
+            let _ = ring::default_provider().install_default();
+        }
+        // New `SslOpts` make the client read their files again.
+        let with = |tls| OptsBuilder::from_opts(opts.clone()).ssl_opts(tls);
+        let error = match Conn::new(with(opts.ssl_opts().cloned())).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => error,
+        };
+        let is_offered = !matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer));
+        let error = server_error(error);
+        if !self.is_tls_optional || *error.kind() != ErrorKind::Tls {
+            return Err(error);
+        }
+        let plain = Conn::new(with(None)).await.map_err(server_error);
+        // A server that requires TLS may report it as a refused login.
+        plain.map_err(|plain| match plain.kind() {
+            ErrorKind::Credentials | ErrorKind::Tls if is_offered => error,
+            _ => plain,
+        })
     }
 
     /// The options with the addresses of the host. The client would look them up in tokio's blocking
@@ -168,16 +220,15 @@ fn row(row: &mysql_async::Row) -> TextRow {
 }
 
 fn server_error(error: Error) -> ServerError {
-    ServerError::with_error(classify(&error), error)
-}
-
-fn classify(error: &Error) -> ErrorKind {
-    match error {
-        Error::Server(error) => classify_code(error.code),
-        Error::Io(IoError::Io(error)) => ErrorKind::from_io(error),
-        // Other variants exist if the service enables TLS.
-        #[allow(unreachable_patterns, reason = "the features of the service decide")]
-        Error::Io(_) | Error::Driver(DriverError::NoClientSslFlagFromServer) => ErrorKind::Tls,
+    let kind = match error {
+        Error::Server(error) => {
+            return ServerError::new(classify_code(error.code)).quoting(error.message);
+        }
+        Error::Io(IoError::Io(error)) => return error.into(),
+        Error::Io(IoError::Tls(error)) => return ServerError::new(ErrorKind::Tls).quoting(error),
+        Error::Driver(DriverError::NoClientSslFlagFromServer) => {
+            return ServerError::new(ErrorKind::Tls).quoting("the server does not support TLS");
+        }
         Error::Driver(DriverError::ConnectionClosed) => ErrorKind::Ended,
         Error::Driver(DriverError::PoolDisconnected) => ErrorKind::PoolClosed,
         Error::Driver(
@@ -185,8 +236,9 @@ fn classify(error: &Error) -> ErrorKind {
             | DriverError::PacketOutOfOrder
             | DriverError::UnexpectedPacket { .. },
         ) => ErrorKind::UnexpectedAnswer,
-        _ => ErrorKind::Other,
-    }
+        _ => return ServerError::new(ErrorKind::Other).quoting(error),
+    };
+    ServerError::with_error(kind, error)
 }
 
 #[cfg(test)]
@@ -194,6 +246,7 @@ mod tests {
     use std::net::IpAddr;
 
     use super::*;
+    use crate::NAME;
 
     #[test]
     fn urls() {
@@ -229,11 +282,7 @@ mod tests {
     #[tokio::test]
     async fn hosts_are_resolved() {
         let resolved = async |url: &str| {
-            let own = OwnConnection {
-                opts: Opts::from_url(url).unwrap(),
-                resolver: Resolver::default(),
-                idle: IdleConnections::default(),
-            };
+            let own = OwnConnection::new(Opts::from_url(url).unwrap(), false);
             own.resolved().await
         };
         for (url, host, port) in [
@@ -256,48 +305,20 @@ mod tests {
     }
 
     #[test]
-    fn each_error_has_a_remedy_and_shows_nothing_private() {
-        let server = |code| {
-            Error::Server(mysql_async::ServerError {
-                code,
-                message: "alice at db01".to_owned(),
-                state: String::new(),
-            })
-        };
-        let io = |kind: io::ErrorKind| Error::Io(IoError::Io(kind.into()));
-        for (error, words) in [
-            (server(1045), "refuses the login"),
-            (server(1049), "no such database"),
-            (server(1146), "no such table"),
-            (server(1040), "raise max_connections"),
-            (server(1053), "shutting down"),
-            (server(1927), "closed the connection"),
-            (server(1969), "cancelled the query"),
-            (server(1129), "flush-hosts"),
-            (server(1142), "heartbeat table"),
-            (server(1227), "SLAVE MONITOR"),
-            (server(3159), "TLS"),
-            (server(1064), "answers with error 1064"),
-            (io(io::ErrorKind::ConnectionRefused), "start it"),
-            (
-                Error::Driver(DriverError::ConnectionClosed),
-                "closed the connection",
-            ),
-            (
-                Error::Driver(DriverError::PoolDisconnected),
-                "the pool is closed",
-            ),
-            (
-                Error::Driver(DriverError::PacketOutOfOrder),
-                "correct its address",
-            ),
-            (Error::Driver(DriverError::PacketTooLarge), "see the log"),
-            (Error::Other("alice at db01".into()), "see the log"),
+    fn the_words_of_the_server_are_quoted() {
+        for (code, observed) in [
+            (1045, "refuses the login"),
+            (1040, "has no connection left"),
+            (1227, "denies this user the permission"),
+            (1064, "answers with error 1064"),
         ] {
+            let error = Error::Server(mysql_async::ServerError {
+                code,
+                message: "its words".to_owned(),
+                state: String::new(),
+            });
             let outcome = server_error(error).outcome(NAME);
-            assert!(outcome.message().contains(words), "{outcome:?}");
-            assert!(!outcome.message().contains("alice"), "{outcome:?}");
-            assert!(outcome.error().is_some());
+            assert_eq!(outcome.message(), format!("mysql {observed}: its words"));
         }
     }
 }

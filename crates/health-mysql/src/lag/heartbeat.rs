@@ -129,18 +129,14 @@ impl MysqlHeartbeat {
     ) -> Result<(Seen, u64), SourceError> {
         let written = self.table.read(&self.primary, primary.id).await?;
         let newest = if !self.writes {
-            written.ok_or_else(|| {
-                SourceError::new(
-                    "the primary has no heartbeat; start its writer, or have this source write it",
-                )
-            })?
+            written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
             self.table
                 .write_next(&self.primary, primary.id, written)
                 .await?
         } else {
             return Err(SourceError::new(
-                "the primary is read-only, and no heartbeat is written; check whether it failed over",
+                "the primary is read-only, and no heartbeat is written",
             ));
         };
         let (last, now) = (written.unwrap_or(0), server::now());
@@ -161,7 +157,7 @@ impl MysqlHeartbeat {
         *self.seen() = Some(seen);
         if now.saturating_duration_since(seen.since) > self.silence {
             return Err(SourceError::new(format!(
-                "the heartbeat on the primary stands still for more than {:?}; check whether its writer is running",
+                "the heartbeat on the primary stands still for more than {:?}",
                 self.silence
             )));
         }
@@ -186,9 +182,7 @@ impl Seen {
         if applied < self.first {
             Ok(sample.reported_lag(reports_distance.then_some(distance)))
         } else if self.last == self.first {
-            Err(SourceError::new(
-                "the last heartbeat may be old; wait for the next one",
-            ))
+            Err(SourceError::new("the last heartbeat may be old"))
         } else {
             // The time between `first` and its successor may be a pause of the writer, not a lag.
             Ok(sample)
@@ -210,9 +204,7 @@ impl LagSource for MysqlHeartbeat {
         let primary = Server::query_primary(&self.primary).await?;
         replica.check_is_not(&primary)?;
         if !self.is_multi_primary && primary.upstream(&replica).is_some() {
-            return Err(SourceError::new(
-                "the primary is itself a replica; give the top of the cascade, or use multi_primary",
-            ));
+            return Err(SourceError::new("the primary is itself a replica"));
         }
         let applied = self.table.read(&self.replica, primary.id).await?;
         let (seen, newest) = self.beat(&primary, previous).await?;

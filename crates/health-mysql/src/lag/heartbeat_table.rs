@@ -14,7 +14,7 @@ use crate::connection::{ConnectionSource, NO_TABLE};
 const FORMAT: &str = "'%Y-%m-%dT%H:%i:%s.%f'";
 const TIME: &str = "CAST(REPLACE(ts, 'T', ' ') AS DATETIME(6))";
 
-pub(super) const NOT_REPLICATED: &str = "no heartbeat of its primary has reached the replica yet; check whether it replicates the table";
+pub(super) const NOT_REPLICATED: &str = "no heartbeat of its primary has reached the replica yet";
 
 /// Database and table, quoted.
 #[derive(Debug)]
@@ -121,7 +121,7 @@ async fn microseconds(source: &ConnectionSource, sql: &str) -> Result<Option<u64
     };
     row.value(0).map(Some).ok_or_else(|| {
         SourceError::new(
-            "the heartbeat is not a timestamp; write the column ts in the format of pt-heartbeat",
+            "the column ts of the heartbeat is not a timestamp in the format of pt-heartbeat",
         )
     })
 }

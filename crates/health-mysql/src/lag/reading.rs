@@ -43,23 +43,19 @@ fn cause(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
         (false, false) => "replication is stopped",
     };
     Some(match channel.error {
-        Some(error) => format!("{stopped} after error {error}; see SHOW REPLICA STATUS"),
-        None => format!("{stopped}; run START REPLICA"),
+        Some(error) => format!("{stopped} after error {error}"),
+        None => stopped.to_owned(),
     })
 }
 
 fn cause_while_running(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
     let cause = match upstream {
-        Some(upstream) if !upstream.runs() => {
-            "its primary is itself a replica, and has stopped; start it, or after a promotion RESET REPLICA ALL"
-        }
-        _ if channel.waits_for_lock => "it waits for a lock; see SHOW PROCESSLIST on the replica",
+        Some(upstream) if !upstream.runs() => "its primary is itself a replica, and has stopped",
+        _ if channel.waits_for_lock => "it waits for a lock",
         _ if channel.delay > 0 => {
             return Some(format!("it is delayed by {} s on purpose", channel.delay));
         }
-        Some(_) => {
-            "its primary is itself a replica; give the top of the cascade, or use multi_primary"
-        }
+        Some(_) => "its primary is itself a replica",
         None => return None,
     };
     Some(cause.to_owned())

@@ -149,9 +149,7 @@ impl MysqlReplica {
     ) -> Result<Sample, SourceError> {
         replica.check_is_not(primary)?;
         if !primary.has_binlog {
-            return Err(SourceError::new(
-                "the primary writes no binary log; set log_bin",
-            ));
+            return Err(SourceError::new("the primary writes no binary log"));
         }
         if let Some(binlogs) = &self.binlogs {
             check_follows(channel, primary)?;
@@ -226,7 +224,7 @@ async fn sample_by_file(
     let position =
         |(file, offset): &(String, u64)| binlogs.position(file, *offset).filter(|it| *it <= leader);
     let applied = position(&channel.applied).ok_or_else(|| {
-        SourceError::new("the replica is at a position of the log that its primary no longer has; check whether it follows this primary")
+        SourceError::new("the replica is at a position of the log that its primary no longer has")
     })?;
     Ok(Sample::new(leader, applied).received(position(&channel.received)))
 }
@@ -237,7 +235,7 @@ fn check_follows(channel: &Channel, primary: &Server) -> Result<(), SourceError>
         return Ok(());
     }
     Err(SourceError::new(format!(
-        "the replica follows server {}, but the configured primary is server {}; check whether it failed over, or correct an address",
+        "the replica follows server {}, but the configured primary is server {}",
         channel.primary_id, primary.id
     )))
 }

@@ -62,9 +62,7 @@ impl Server {
     /// The channel with this name, or the only one.
     pub(super) fn channel(&self, name: Option<&str>) -> Result<&Channel, SourceError> {
         let channel = match (self.channels.as_slice(), name) {
-            ([], _) => {
-                Err("mysql is not a replica; check whether it failed over, or correct the address")
-            }
+            ([], _) => Err("mysql is not a replica"),
             ([only], None) => Ok(only),
             (_, None) => Err(
                 "the replica follows several primaries; add a source for each, and name its channel",
@@ -72,7 +70,7 @@ impl Server {
             (all, Some(name)) => all
                 .iter()
                 .find(|it| it.name.eq_ignore_ascii_case(name))
-                .ok_or("the replica has no channel of this name; correct the name"),
+                .ok_or("the replica has no channel of this name"),
         };
         channel.map_err(SourceError::new)
     }
@@ -94,7 +92,7 @@ impl Server {
     pub(super) fn check_is_not(&self, primary: &Self) -> Result<(), SourceError> {
         if self.id == primary.id {
             return Err(SourceError::new(
-                "the replica is its primary, or has its server_id; correct an address, or give each server a unique id",
+                "the replica is its primary, or has its server_id",
             ));
         }
         Ok(())

@@ -42,7 +42,7 @@ impl Gtids {
         let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;
         if value::<String>(&row, 0)? != "ON" {
             return Err(SourceError::new(
-                "not all transactions have ids; set gtid_mode=ON on both servers, or use MysqlReplica::by_file, or a heartbeat",
+                "not all transactions have ids: gtid_mode is not ON",
             ));
         }
         set(&value::<String>(&row, 1)?).map(Self::Mysql)
@@ -118,13 +118,11 @@ impl Transactions {
             .transactions();
         if of_other_channels.count_in(&leader.written_by(&[channel.primary_id]).transactions()) > 0
         {
-            return Err(SourceError::new(
-                "two channels share a gtid_domain_id; give each primary a unique one, or use MysqlReplica::by_file",
-            ));
+            return Err(SourceError::new("two channels share a gtid_domain_id"));
         }
         if primary.is_some() && server.channels.len() == 1 && foreign.reaches(leader) {
             return Err(SourceError::new(
-                "the replica has replicated transactions that this primary lacks; check whether it failed over, or correct an address",
+                "the replica has replicated transactions that this primary lacks",
             ));
         }
         // A former primary has its own transactions without having replicated them. Local writes

@@ -44,9 +44,7 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
     )
     .await?;
     if !is_off(&value::<String>(&row, 0)?) {
-        return Err(SourceError::new(
-            "the primary is read-only; check whether it failed over",
-        ));
+        return Err(SourceError::new("the primary is read-only"));
     }
     let gtids = Gtids::query(&primary, &value::<String>(&row, 2)?).await?;
     Ok(Position::new(gtids.written().count(), value(&row, 1)?))

@@ -112,7 +112,7 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("mysql://app:{PASSWORD}@127.0.0.1:{closed_port}/service"),
-            "start it",
+            "accepts no connection",
         ),
         (
             format!("mysql://app:{PASSWORD}@db.invalid:{port}/service"),
@@ -172,7 +172,7 @@ async fn connections_run_out(server: &Server) {
     assert_failed_with(&state, "has no connection left");
     let state = monitored
         .run_until("no connection left", |state| {
-            failed_with(state, "raise max_connections")
+            failed_with(state, "connections in use")
         })
         .await;
     assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
@@ -242,4 +242,18 @@ async fn roles(primary: &Server) {
     }
     monitored.stop().await;
     mysql::end(replica);
+}
+
+#[tokio::test]
+async fn a_changed_password_is_noticed() {
+    let server = mysql::start().await;
+    let mut admin = mysql::admin(server.port).await;
+    let check = Monitored::start(connect(server.port).thresholds(1, 1));
+    check.run_until("an answer", CheckState::healthy).await;
+    let rotate = "ALTER USER app IDENTIFIED BY 'rotated'";
+    admin.query_drop(rotate).await.unwrap();
+    admin.disconnect().await.unwrap();
+    assert_failed_with(&*check.run_after_a_minute().await, "Access denied");
+    check.stop().await;
+    mysql::end(server);
 }

@@ -115,7 +115,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.resume();
     gtid.caught_up().await;
     replica.kill();
-    gtid.unknown("accepts no connection; start it").await;
+    gtid.unknown("accepts no connection").await;
     replica.restart();
     // MariaDB starts replication by itself.
     for source in all {
@@ -178,7 +178,7 @@ async fn a_failover_begins_another_epoch() {
     assert_eq!(old.caught_up().await.epoch, 1);
 
     first.kill();
-    old.unknown("accepts no connection; start it").await;
+    old.unknown("accepts no connection").await;
     let alone = by_gtid_alone(&second);
     assert!(alone.remarked("its IO thread does not run").await.stopped);
     let mut on_second = admin(second.port).await;
@@ -190,8 +190,7 @@ async fn a_failover_begins_another_epoch() {
     alone.promoted().await;
     first.restart();
     // Neither follows the other now.
-    old.unknown("is not a replica; check whether it failed over")
-        .await;
+    old.unknown("is not a replica").await;
 
     let mut on_first = admin(first.port).await;
     let follow = format!(

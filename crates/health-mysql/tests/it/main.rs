@@ -18,4 +18,5 @@ mod lag;
 mod locks;
 mod pools;
 mod port_checks;
+mod tls;
 mod topology;

@@ -41,12 +41,12 @@ impl SynchronousCommits {
             .as_ref()
             .map(|(_, since)| now.saturating_duration_since(*since));
         Some(match setting {
-            Some(setting) if !has_quorum(setting, standbys) => Err(
-                "too few synchronous standbys are connected; start them, or change synchronous_standby_names",
-            ),
-            Some(_) if waited >= Some(HANGS_AFTER) => Err(
-                "a commit keeps waiting for a synchronous standby; check whether the standby hangs, or is cut off",
-            ),
+            Some(setting) if !has_quorum(setting, standbys) => {
+                Err("too few synchronous standbys are connected")
+            }
+            Some(_) if waited >= Some(HANGS_AFTER) => {
+                Err("a commit keeps waiting for a synchronous standby")
+            }
             _ => Ok(()),
         })
     }

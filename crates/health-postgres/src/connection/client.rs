@@ -1,6 +1,6 @@
 //! Queries through a `tokio_postgres::Client` of the service, and what its errors mean.
 
-use std::error::Error;
+use std::error::Error as _;
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,6 +10,9 @@ use health_checks::server::{ErrorKind, InFlight, ServerError, Stage, timed, with
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::{ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate};
+
+/// The text of the client's error for a failed handshake.
+pub(super) const TLS_ERROR: &str = "error performing TLS handshake";
 
 impl From<Client> for ConnectionSource {
     fn from(client: Client) -> Self {
@@ -64,35 +67,26 @@ pub(super) fn rows(messages: &[SimpleQueryMessage]) -> Vec<TextRow> {
     messages.iter().filter_map(row).collect()
 }
 
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(super) fn server_error(error: tokio_postgres::Error) -> ServerError {
-    ServerError::with_error(classify(&error), error)
-}
-
-fn classify(error: &tokio_postgres::Error) -> ErrorKind {
-    if let Some(code) = error.code() {
-        return classify_sqlstate(code.code());
+    if let Some(error) = error.as_db_error() {
+        let kind = classify_sqlstate(error.code().code(), error.message());
+        return ServerError::new(kind).quoting(error.message());
     }
     if error.is_closed() {
-        return ErrorKind::Ended;
+        return ServerError::new(ErrorKind::Ended);
     }
+    let cause = error.source().unwrap_or(&error);
+    let socket_error = cause.downcast_ref::<io::Error>().map(ErrorKind::from_io);
     // The kinds of these errors are private; only their texts differ.
-    match error.to_string().as_str() {
-        "error performing TLS handshake" => return ErrorKind::Tls,
-        "authentication error" => return ErrorKind::Credentials,
+    let kind = match error.to_string().as_str() {
+        TLS_ERROR if socket_error != Some(ErrorKind::Ended) => ErrorKind::Tls,
+        "authentication error" => ErrorKind::Credentials,
         "unexpected message from server" | "error parsing response from server" => {
-            return ErrorKind::UnexpectedAnswer;
+            ErrorKind::UnexpectedAnswer
         }
-        _ => {}
-    }
-    let mut next: Option<&(dyn Error + 'static)> = Some(error);
-    while let Some(error) = next {
-        if let Some(error) = error.downcast_ref::<io::Error>() {
-            return ErrorKind::from_io(error);
-        }
-        if error.to_string() == "password missing" {
-            return ErrorKind::Credentials;
-        }
-        next = error.source();
-    }
-    ErrorKind::Other
+        _ if cause.to_string() == "password missing" => ErrorKind::Credentials,
+        _ => socket_error.unwrap_or(ErrorKind::Other),
+    };
+    ServerError::new(kind).quoting(cause)
 }

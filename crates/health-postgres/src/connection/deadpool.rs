@@ -60,7 +60,7 @@ fn pool_error(error: PoolError) -> ServerError {
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
         PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
-        _ => ErrorKind::Pool,
+        _ => return ServerError::new(ErrorKind::Pool).quoting(error),
     };
     ServerError::with_error(kind, error)
 }

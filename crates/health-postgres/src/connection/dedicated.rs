@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
+use health_checks::server::{self, ErrorKind, IdleConnections, ServerError, Stage, within};
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
@@ -66,7 +66,7 @@ struct Slot {
     /// Outlives a cancelled call. Connecting may take longer than a call, and would otherwise start
     /// over each time.
     connecting: JoinSet<Result<Box<dyn Session>, ServerError>>,
-    idle: Option<Box<dyn Session>>,
+    idle: IdleConnections<Box<dyn Session>>,
     busy: JoinSet<(Box<dyn Session>, Response)>,
     missed_target: bool,
 }
@@ -102,8 +102,10 @@ impl DedicatedConnection {
 impl Executor for DedicatedConnection {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
         let mut slot = within(deadline, Stage::Query, self.slot.lock()).await?;
+        let renewal = slot.idle.renew(self.connector.connect(target));
+        within(deadline, Stage::Connect, renewal).await??;
         loop {
-            let is_reused = slot.idle.is_some();
+            let is_reused = !slot.idle.is_empty();
             let session = slot.acquire(&self.connector, target);
             let mut session = within(deadline, Stage::Connect, session).await??;
             let response = within(deadline, Stage::Query, session.send(sql)).await?;
@@ -126,7 +128,7 @@ impl Slot {
             self.release(session, target, &response);
         }
         match self.connecting.join_next().await {
-            Some(Ok(Ok(session))) => self.idle = Some(session),
+            Some(Ok(Ok(session))) => self.idle.keep(session),
             Some(Ok(Err(error))) if error.kind().is_permanent() => return Err(error),
             // Any other error of an earlier call may be out of date.
             _ => {}
@@ -148,7 +150,9 @@ impl Slot {
 
     fn release(&mut self, session: Box<dyn Session>, target: Target, response: &Response) {
         self.missed_target = target.is_missed(response);
-        self.idle = (is_intact(response) && !self.missed_target).then_some(session);
+        if is_intact(response) && !self.missed_target {
+            self.idle.keep(session);
+        }
     }
 }
 

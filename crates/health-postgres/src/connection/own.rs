@@ -1,40 +1,48 @@
 //! Opens connections with `tokio-postgres`, to one of the hosts of an address.
 
 use std::any::TypeId;
-use std::io;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::{env, io};
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any, timed};
-use tokio::task::JoinSet;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
 
-use super::client::{rows, server_error};
+use super::address::{self, Mode, TlsSettings};
+use super::client::{TLS_ERROR, rows, server_error};
 use super::dedicated::{Connect, DedicatedConnection, Session};
 use super::{ConnectionSource, ResultSet, Target};
 use crate::NAME;
 
 impl ConnectionSource {
-    /// A connection of its own without TLS, to `postgres://user:password@host:port/database` or
-    /// `host=… user=… dbname=…`. Otherwise like [`connect_with`](Self::connect_with).
+    /// A dedicated connection to `postgres://user:password@host:port/database?…`, or to
+    /// `host=… user=… dbname=…`. TLS works as in libpq:
     ///
-    /// # Errors
+    /// | `sslmode` | TLS | verifies |
+    /// |---|---|---|
+    /// | `disable` | never | |
+    /// | `allow` | if the server refuses plain text | the authority, if there is an `sslrootcert` |
+    /// | `prefer`, the default | if it works; otherwise plain text | the same |
+    /// | `require` | always | the same |
+    /// | `verify-ca` | always | the authority |
+    /// | `verify-full` | always | the authority and the host name |
     ///
-    /// Fails if the address is malformed or requires TLS.
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        Self::connect_with(parse(address)?, NoTls)
-    }
-
-    /// A connection of its own. `tls` is a connector such as `MakeRustlsConnect` of
-    /// `tokio-postgres-rustls`. It is used as `sslmode` says: with `prefer`, the default, a server
-    /// without TLS is queried without it.
+    /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's roots, and verify
+    /// the host name. `sslcert` and `sslkey` are the PEM files of a client certificate. The files are read for each
+    /// new connection. `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT` and `PGSSLKEY` give the defaults; `~/.postgresql`
+    /// is not read. A Unix socket uses no TLS.
     ///
-    /// The connection is made in the first query and then kept. If the server has closed it, the
-    /// next query makes a new one. The server sees
+    /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
+    /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees
     /// it as `health-check` unless the configuration has an `application_name`. Host names are
     /// resolved on a thread of its own, so that a resolver that hangs blocks neither the runtime
     /// nor its shutdown.
@@ -42,6 +50,17 @@ impl ConnectionSource {
     /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
     /// next by 250 ms. The first that accepts, and has the role that the check or lag source expects,
     /// is used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is malformed, if a file that it names cannot be used, or if it has a parameter that is
+    /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`.
+    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
+        let connector = Arc::new(HostConnector::parse(address)?);
+        Ok(Self(Box::new(DedicatedConnection::new(connector))))
+    }
+
+    /// Like [`connect`](Self::connect), with the service's configuration and TLS connector.
     ///
     /// # Errors
     ///
@@ -58,32 +77,26 @@ impl ConnectionSource {
     }
 }
 
-/// Parses the address of a connection without TLS.
-pub(crate) fn parse(address: &str) -> Result<Config, InvalidCheck> {
-    // The client's error is discarded, because it may hold the password.
-    let config: Config = address.parse().map_err(|_| {
-            InvalidCheck::new(
-                NAME,
-                "cannot use the address; give postgres://user:password@host:port/database, or host=… user=… dbname=…",
-            )
-        })?;
-    if config.get_ssl_mode() == SslMode::Require {
-        return Err(InvalidCheck::new(
-            NAME,
-            "the address requires TLS; give a TLS connector to ConnectionSource::connect_with or PostgresStore::connect_with",
-        ));
-    }
-    Ok(config)
-}
-
 pub(crate) struct HostConnector {
     /// Each host has a resolver, so that a lookup that hangs does not block the others.
     hosts: Vec<(Config, Resolver)>,
     /// Connects to one address.
-    open: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, Error>> + Send + Sync>,
+    open: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, ServerError>> + Send + Sync>,
 }
 
 impl HostConnector {
+    /// Connects with rustls, as `address` says.
+    pub(crate) fn parse(address: &str) -> Result<Self, InvalidCheck> {
+        let (config, tls) = address::parse(address, |name| env::var(name).ok())?;
+        if !config.get_hosts().iter().all(is_socket) || !config.get_hostaddrs().is_empty() {
+            tls.connector()?;
+        }
+        let tls = Arc::new(tls);
+        Self::with_opener(config, move |config| {
+            open_with_fallback(config, Arc::clone(&tls))
+        })
+    }
+
     pub(crate) fn new<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
@@ -91,34 +104,30 @@ impl HostConnector {
         T::TlsConnect: Send,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        if config.get_application_name().is_none() {
-            config.application_name("health-check");
-        }
         // The client skips TLS if the connector is `NoTls`, but `TlsObserver` hides that type.
         if TypeId::of::<T>() == TypeId::of::<NoTls>() && config.get_ssl_mode() == SslMode::Prefer {
             config.ssl_mode(SslMode::Disable);
         }
-        let open = move |config: Config| -> QueryFuture<Result<Connection, Error>> {
-            let is_used = Arc::new(AtomicBool::new(false));
-            let tls = TlsObserver {
-                tls: tls.clone(),
-                is_used: is_used.clone(),
-            };
-            Box::pin(async move {
-                let (client, connection) = config.connect(tls).await?;
-                let mut task = JoinSet::new();
-                task.spawn(connection);
-                Ok(Connection {
-                    client,
-                    task,
-                    uses_tls: is_used.load(Ordering::Relaxed),
-                })
-            })
-        };
+        Self::with_opener(config, move |config| {
+            let connection = Connection::open(config, tls.clone());
+            async { connection.await.map_err(server_error) }
+        })
+    }
+
+    fn with_opener<F>(
+        mut config: Config,
+        open: impl Fn(Config) -> F + Send + Sync + 'static,
+    ) -> Result<Self, InvalidCheck>
+    where
+        F: Future<Output = Result<Connection, ServerError>> + Send + 'static,
+    {
+        if config.get_application_name().is_none() {
+            config.application_name("health-check");
+        }
         let hosts = split_by_host(&config)?.into_iter();
         Ok(Self {
             hosts: hosts.map(|host| (host, Resolver::default())).collect(),
-            open: Box::new(open),
+            open: Box::new(move |config| Box::pin(open(config))),
         })
     }
 
@@ -129,7 +138,7 @@ impl HostConnector {
     ) -> Result<Connection, ServerError> {
         let addresses = resolve(host, resolver)
             .await
-            .map_err(|error| ServerError::with_error(ErrorKind::Unreachable, error))?;
+            .map_err(|error| ServerError::new(ErrorKind::Unreachable).quoting(error))?;
         let has_choice = self.hosts.len() > 1 || addresses.len() > 1;
         let target = if has_choice { target } else { Target::Any };
         connect_to_any(&addresses, |address| {
@@ -143,7 +152,7 @@ impl HostConnector {
         address: &Config,
         target: Target,
     ) -> Result<Connection, ServerError> {
-        let mut connection = (self.open)(address.clone()).await.map_err(server_error)?;
+        let mut connection = (self.open)(address.clone()).await?;
         if target != Target::Any {
             let response = connection.send(target.sql()).await;
             if target.is_missed(&response) {
@@ -161,6 +170,53 @@ impl Connect for HostConnector {
         let connection = connect_to_any(&self.hosts, |host| self.connect_to_host(host, target));
         Ok(Box::new(connection.await?))
     }
+}
+
+/// Connects to one address. With `allow` and `prefer`, a second attempt uses the other transport.
+async fn open_with_fallback(
+    mut config: Config,
+    tls: Arc<TlsSettings>,
+) -> Result<Connection, ServerError> {
+    // Only a Unix socket has no IP address.
+    if tls.mode == Mode::Disable || config.get_hostaddrs().is_empty() {
+        config.ssl_mode(SslMode::Disable);
+        return Connection::open(config, NoTls).await.map_err(server_error);
+    }
+    let connector = tls.connector();
+    let connector = connector.map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
+    let mut open = |mode| Connection::open(config.ssl_mode(mode).clone(), connector.clone());
+    let (first, second) = match tls.mode {
+        Mode::Allow => (SslMode::Disable, SslMode::Require),
+        Mode::Prefer => (SslMode::Prefer, SslMode::Disable),
+        _ => return open(SslMode::Require).await.map_err(server_error),
+    };
+    match open(first).await {
+        Err(first) if may_depend_on_transport(&first) => {
+            let result = open(second).await;
+            result.map_err(|second| {
+                if may_depend_on_transport(&second) {
+                    first
+                } else {
+                    second
+                }
+            })
+        }
+        result => result,
+    }
+    .map_err(server_error)
+}
+
+/// Whether the handshake failed, or the server or a pooler has no rule that admits this connection.
+fn may_depend_on_transport(error: &Error) -> bool {
+    match error.as_db_error() {
+        Some(error) if error.message().contains("authentication failed") => false,
+        Some(error) => matches!(error.code().code(), "28000" | "08P01"),
+        None => error.to_string() == TLS_ERROR,
+    }
+}
+
+fn is_socket(host: &Host) -> bool {
+    !matches!(host, Host::Tcp(_))
 }
 
 /// One configuration for each address of the host. The client would resolve the name in the blocking
@@ -181,8 +237,10 @@ async fn resolve(host: &Config, resolver: &Resolver) -> io::Result<Vec<Config>> 
 
 struct Connection {
     client: Client,
-    /// Reads and writes for the client. It ends when this is dropped.
-    task: JoinSet<Result<(), Error>>,
+    /// Dropped after the client, which ends the task.
+    _stop: oneshot::Sender<()>,
+    /// Reads and writes for the client.
+    task: Option<JoinHandle<Result<(), Error>>>,
     uses_tls: bool,
 }
 
@@ -193,7 +251,6 @@ impl Session for Connection {
         Ok(ResultSet {
             rows: rows(&messages),
             latency_ms,
-            // What the connector of the service verifies is not known here.
             tls: Some(if self.uses_tls {
                 "as configured"
             } else {
@@ -208,12 +265,45 @@ impl Session for Connection {
 }
 
 impl Connection {
+    async fn open<T>(config: Config, tls: T) -> Result<Self, Error>
+    where
+        T: MakeTlsConnect<Socket>,
+        T::Stream: Send + 'static,
+    {
+        let is_used = Arc::new(AtomicBool::new(false));
+        let tls = TlsObserver {
+            tls,
+            is_used: is_used.clone(),
+        };
+        let (client, connection) = config.connect(tls).await?;
+        let (stop, mut stopped) = oneshot::channel();
+        #[allow(clippy::disallowed_methods, reason = "dropping `stop` ends the task")]
+        let task = tokio::spawn(async move {
+            let mut connection = pin!(connection);
+            // The last poll sends `Terminate`. Without it, the server logs a broken connection.
+            poll_fn(|cx| {
+                let is_stopped = Pin::new(&mut stopped).poll(cx).is_ready();
+                match connection.as_mut().poll(cx) {
+                    Poll::Pending if is_stopped => Poll::Ready(Ok(())),
+                    poll => poll,
+                }
+            })
+            .await
+        });
+        Ok(Self {
+            client,
+            _stop: stop,
+            task: Some(task),
+            uses_tls: is_used.load(Ordering::Relaxed),
+        })
+    }
+
     async fn query(&mut self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Error> {
         match self.client.simple_query(sql).await {
             // Only the task knows why the connection has ended.
-            Err(closed) if closed.is_closed() => match self.task.join_next().await {
-                Some(Ok(Err(reason))) => Err(reason),
-                _ => Err(closed),
+            Err(closed) if closed.is_closed() => match self.task.take() {
+                Some(task) => Err(task.await.ok().and_then(Result::err).unwrap_or(closed)),
+                None => Err(closed),
             },
             answer => answer,
         }
@@ -264,11 +354,13 @@ fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidCheck> {
     } else {
         let configs = (0..count).map(|index| {
             let mut one = without_hosts(config);
-            match hosts.get(index) {
-                Some(Host::Tcp(name)) => one.host(name),
+            match (hosts.get(index), addresses.get(index)) {
+                (Some(Host::Tcp(name)), _) => one.host(name),
+                // TLS needs a host name.
+                (_, Some(address)) => one.host(address.to_string()),
                 #[cfg(unix)]
-                Some(Host::Unix(path)) => one.host_path(path),
-                None => &mut one,
+                (Some(Host::Unix(path)), None) => one.host_path(path),
+                (None, None) => &mut one,
             };
             if let Some(address) = addresses.get(index) {
                 one.hostaddr(*address);
@@ -337,6 +429,10 @@ mod tests {
             ("postgres://alice:sw0rdfish@db01/shop", ""),
             ("postgresql://db01", ""),
             ("host=/run/postgresql user=alice", ""),
+            (
+                "host=/run/postgresql sslmode=verify-ca sslrootcert=/missing",
+                "",
+            ),
             ("hostaddr=127.0.0.1 password=sw0rdfish", ""),
             (
                 "postgres://alice:sw0rdfish@db01:port/shop",
@@ -352,8 +448,8 @@ mod tests {
             ("host=a,b hostaddr=::1", "hostaddr"),
             ("host=a,b,c port=1,2", "ports"),
             (
-                "postgres://alice:sw0rdfish@db01/shop?sslmode=require",
-                "connect_with",
+                "postgres://alice:sw0rdfish@db01/shop?sslrootcert=/sw0rdfish",
+                "cannot read sslrootcert",
             ),
         ] {
             let refused = match ConnectionSource::connect(address) {
@@ -375,7 +471,7 @@ mod tests {
             load_balance_hosts=random";
         for (hosts, expected) in [
             ("host=db01", vec!["host=db01"]),
-            ("hostaddr=::1 port=1", vec!["hostaddr=::1 port=1"]),
+            ("hostaddr=::1 port=1", vec!["host=::1 hostaddr=::1 port=1"]),
             (
                 "host=db01,db02 hostaddr=::1,::2 port=1",
                 vec![

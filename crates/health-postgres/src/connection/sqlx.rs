@@ -41,7 +41,7 @@ fn result_set(rows: Vec<PgRow>, latency_ms: f64) -> ResultSet {
 }
 
 fn classify(error: &dyn DatabaseError) -> ErrorKind {
-    classify_sqlstate(&error.code().unwrap_or_default())
+    classify_sqlstate(&error.code().unwrap_or_default(), error.message())
 }
 
 /// The simple protocol sends all values as text.

@@ -93,11 +93,11 @@ impl PostgresPrimary {
         }
     }
 
-    /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed or requires TLS.
+    /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(address).map(Self::new)
@@ -157,7 +157,7 @@ impl PostgresPrimary {
                     .unwrap_or_else(|| (reply_time.to_owned(), now));
                 if now.saturating_duration_since(reply.1) > self.silence {
                     sample = Err(SourceError::new(format!(
-                        "the standby has not replied for more than {:?}; check whether it hangs, or is cut off",
+                        "the standby has not replied for more than {:?}",
                         self.silence
                     )));
                 }
@@ -264,11 +264,11 @@ mod tests {
         for (rows, words) in [
             (vec![row(&[""; 9]), leader()], "GRANT pg_monitor"),
             (vec![row(&["", ""])], "is a standby"),
-            (vec![], "correct its address"),
-            (vec![row(&[""]), leader()], "correct its address"),
+            (vec![], "unexpected answer"),
+            (vec![row(&[""]), leader()], "unexpected answer"),
             (
                 vec![standby("s1", "0-A0", ""), leader()],
-                "correct its address",
+                "unexpected answer",
             ),
         ] {
             let error = source().readings(&rows, server::now()).unwrap_err();

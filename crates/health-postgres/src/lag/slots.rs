@@ -79,11 +79,11 @@ impl PostgresSlots {
         }
     }
 
-    /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed or requires TLS.
+    /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         ConnectionSource::connect(address).map(Self::new)
@@ -177,15 +177,11 @@ impl<'a> Slot<'a> {
             reading = reading.detail("retained_bytes", bytes);
         }
         match (self.wal_status, self.is_active, retained) {
-            (Some("unreserved"), ..) => reading.remark(
-                "the slot is about to lose its log; speed its consumer up, or raise max_slot_wal_keep_size",
-            ),
+            (Some("unreserved"), ..) => reading.remark("the slot is about to lose its log"),
             (_, false, Some(bytes)) => reading.remark(format!(
-                "the slot has no consumer, and {bytes} bytes of the log are kept for it; start its consumer, or drop the slot"
+                "the slot has no consumer, and {bytes} bytes of the log are kept for it"
             )),
-            _ if self.is_copying => reading.remark(
-                "a subscriber of its database copies a table; wait, or drop an abandoned pg_*_sync_* slot",
-            ),
+            _ if self.is_copying => reading.remark("a subscriber of its database copies a table"),
             _ => reading,
         }
     }
@@ -201,17 +197,14 @@ impl<'a> Slot<'a> {
         flush: &FlushPosition,
     ) -> Result<Sample, SourceError> {
         if self.wal_status == Some("lost") {
-            return Err(SourceError::new(
-                "the slot has lost its log; drop it, and set its consumer up again",
-            ));
+            return Err(SourceError::new("the slot has lost its log"));
         }
         let confirmed = if self.is_logical {
             self.confirmed
         } else {
             self.restart
         };
-        let confirmed = confirmed
-            .ok_or_else(|| SourceError::new("the slot was never used; connect its consumer"))?;
+        let confirmed = confirmed.ok_or_else(|| SourceError::new("the slot was never used"))?;
         let is_streamed = !self.is_logical || self.plugin == Some("pgoutput");
         // The server keeps reporting the last lag for a while after the consumer has caught up.
         let reported_lag = self.reported_lag.filter(|_| confirmed < end);
@@ -320,7 +313,7 @@ mod tests {
             ["a", "logical", "t", "0/80", "0/A0", "", "much"],
         ] {
             let error = read(columns).unwrap_err();
-            assert!(error.message().contains("correct its address"), "{error}");
+            assert!(error.message().contains("unexpected answer"), "{error}");
         }
     }
 

@@ -72,11 +72,11 @@ impl PostgresStandby {
         }
     }
 
-    /// Queries through a connection of its own without TLS: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed or requires TLS.
+    /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
     pub fn connect(name: impl Into<String>, address: &str) -> Result<Self, InvalidCheck> {
         Ok(Self::new(name, ConnectionSource::connect(address)?))
@@ -149,7 +149,7 @@ impl PostgresStandby {
         let row = rows.first().ok_or_else(unexpected_answer)?;
         if text(row, 2)? != text(identity, 2)? {
             return Err(SourceError::new(
-                "the standby is not a copy of this primary; correct one of the addresses",
+                "the standby is not a copy of this primary",
             ));
         }
         leader(row).map(Some)
@@ -165,12 +165,12 @@ impl PostgresStandby {
         let was_standby = has_replayed || self.first_position.get().is_some();
         if timeline == 1 || !was_standby {
             return Err(SourceError::new(
-                "postgres is a primary where a standby is expected; check whether it failed over, or correct the address",
+                "postgres is a primary where a standby is expected",
             ));
         }
         match timeout(FORMER_PRIMARY_TIMEOUT, self.query_primary(identity)).await {
             Ok(Ok(Some((_, other)))) if other != timeline => Err(SourceError::new(
-                "the standby was promoted, but its primary still takes writes; stop one of them",
+                "the standby was promoted, but its primary still takes writes",
             )),
             _ => Ok(()),
         }

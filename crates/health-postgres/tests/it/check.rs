@@ -44,7 +44,7 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("postgres://app:{PASSWORD}@127.0.0.1:{closed_port}/service"),
-            "start it",
+            "accepts no connection",
         ),
         (
             format!("postgres://app:{PASSWORD}@db.invalid:{port}/service"),
@@ -106,7 +106,7 @@ async fn connections_run_out(server: &Server) {
         .run_until("no connection left", |state| {
             let details = state.details.as_ref();
             let used = details.map(|details| &details["connections_used"]);
-            failed_with(state, "raise max_connections") && used.is_some_and(|used| *used == 27)
+            failed_with(state, "connections in use") && used.is_some_and(|used| *used == 27)
         })
         .await;
     assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
@@ -175,7 +175,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     until_async("readiness", || health.verdict(Probe::Ready).passing).await;
 
     server.kill();
-    let words = "accepts no connection; start it";
+    let words = "accepts no connection";
     until_async("the first failure in the report", || {
         let report = health.report();
         let state = report.check("postgres").unwrap();

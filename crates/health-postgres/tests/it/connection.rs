@@ -155,7 +155,7 @@ async fn killed(server: &mut Server) {
         .run_until(ended, |state| failed_with(state, ended))
         .await;
     for check in &others {
-        let words = "accepts no connection; start it";
+        let words = "accepts no connection";
         check
             .run_until(words, |state| failed_with(state, words))
             .await;
@@ -203,4 +203,20 @@ async fn servers_that_speak_another_protocol() {
         );
         assert_failed_with(&state, "postgres");
     }
+}
+
+#[tokio::test]
+async fn a_changed_password_is_noticed_and_a_limit_of_connections_is_not() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let check = Monitored::start(connect(server.port).thresholds(1, 1));
+    check.run_until("an answer", CheckState::healthy).await;
+    run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+    assert!(check.run_after_a_minute().await.healthy());
+    assert!(server.log().contains("too many connections"));
+    run(&admin, "ALTER ROLE app PASSWORD 'rotated'").await;
+    let state = check.run_after_a_minute().await;
+    assert_failed_with(&state, "password authentication failed for user \"app\"");
+    check.stop().await;
+    postgres::end(server);
 }

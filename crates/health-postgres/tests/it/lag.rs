@@ -185,7 +185,8 @@ async fn primary_and_standby_report_the_same_lag() {
     }
     let state = both[1].until("a poll", |state| state.error.is_none()).await;
     let remark = reading(&state, STANDBY).unwrap().remark.as_ref().unwrap();
-    assert!(remark.contains("paused"), "{remark}");
+    // A standby can pause itself, and resuming it then shuts it down. So there is no advice.
+    assert_eq!(remark, "replay is paused");
     run(&on_standby, "SELECT pg_wal_replay_resume()").await;
     for polled in &mut both {
         polled.caught_up(STANDBY).await;
@@ -339,7 +340,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
 
     standby.kill();
     from_primary.no_data(STANDBY, "does not name it").await;
-    from_standby.fails("accepts no connection; start it").await;
+    from_standby.fails("accepts no connection").await;
     // The position of the leader is still known.
     let state = from_primary
         .until("a poll", |state| state.error.is_none())
@@ -383,7 +384,7 @@ async fn a_failover_begins_another_epoch() {
     // The children of a suspended server would not end with it.
     primary.resume();
     primary.kill();
-    old.fails("accepts no connection; start it").await;
+    old.fails("accepts no connection").await;
     follower
         .no_data(STANDBY, "is not connected to its primary")
         .await;

@@ -115,7 +115,11 @@ async fn assert_refused(address: &str, words: &str) {
 async fn a_refused_login_is_reported_even_if_it_takes_longer_than_a_call() {
     let server = postgres::start().await;
     let address = address("app", Proxy::start(server.port, SHORT * 2).1);
-    assert_refused(&address.replace('@', "x@"), "correct the credentials").await;
+    assert_refused(
+        &address.replace('@', "x@"),
+        "password authentication failed",
+    )
+    .await;
     assert_refused(&format!("{address}x"), "no such database").await;
     postgres::end(server);
 }
@@ -127,7 +131,11 @@ async fn a_server_without_free_connections_refuses() {
         .await
         .unwrap();
     run(&owner, "ALTER ROLE app CONNECTION LIMIT 0").await;
-    assert_refused(&address("app", server.port), "max_connections").await;
+    assert_refused(
+        &address("app", server.port),
+        "too many connections for role",
+    )
+    .await;
     postgres::end(server);
 }
 
@@ -143,11 +151,11 @@ async fn a_role_without_create_works_after_the_documented_migration() {
     let address = address("app", server.port);
     run(&owner, "ALTER DATABASE service OWNER TO postgres").await;
     run(&owner, "REVOKE ALL ON SCHEMA public FROM PUBLIC").await;
-    assert_refused(&address, "grant USAGE").await;
+    assert_refused(&address, "no schema has been selected").await;
     run(&owner, "GRANT USAGE ON SCHEMA public TO app").await;
-    assert_refused(&address, "grant CREATE").await;
+    assert_refused(&address, "cannot create the table health_cluster").await;
     run(&owner, create).await;
-    assert_refused(&address, "SELECT, INSERT, UPDATE and DELETE").await;
+    assert_refused(&address, "permission denied for table").await;
     run(&owner, grant).await;
     for store in stores(&address) {
         let large = vec![0xff; 256 * 1_024];
@@ -157,7 +165,7 @@ async fn a_role_without_create_works_after_the_documented_migration() {
         store.delete(LEADER, &version).await.unwrap();
     }
     run(&owner, "ALTER TABLE health_cluster DROP version").await;
-    assert_refused(&address, "another definition").await;
+    assert_refused(&address, "column \"version\" does not exist").await;
     postgres::end(server);
 }
 

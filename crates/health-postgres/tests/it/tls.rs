@@ -1,118 +1,211 @@
-//! TLS with the connector of a service: certificates that are verified and refused, and a server
-//! without TLS.
+//! TLS as the address says, for checks, lag sources and stores.
 
-use std::sync::Arc;
+use std::fs;
+use std::process::Command;
 
-use health_core::model::Cause;
-use health_postgres::{ConnectionSource, PostgresCheck};
-use tokio_postgres::config::SslMode;
-use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Config, NoTls, Socket};
-use tokio_postgres_rustls::MakeRustlsConnect;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
-
+use health_checks::tls::Tls;
+use health_cluster::Store as _;
+use health_lag::LagSource as _;
+use health_postgres::lag::PostgresPrimary;
+use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::assertions::{assert_failed_with, detail};
-use health_testkit::authority::Authority;
-use health_testkit::harness::{Monitored, result};
-use health_testkit::postgres;
-use health_testkit::server::PASSWORD;
+use health_testkit::authority::{Authority, Identity};
+use health_testkit::harness::{result, run_command};
+use health_testkit::postgres::{self, address};
+use health_testkit::server::{PASSWORD, Server};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
-/// A connector that trusts one root.
-fn trusting(root: &str) -> MakeRustlsConnect {
-    let mut roots = RootCertStore::empty();
-    let root = CertificateDer::from_pem_slice(root.as_bytes()).unwrap();
-    roots.add(root).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    MakeRustlsConnect::new(config)
+use crate::run;
+
+/// `app` must use TLS, `plain` must not, and `holder` needs a client certificate.
+const RULES: &str = "host all postgres all scram-sha-256
+hostssl all app all scram-sha-256
+hostnossl all plain all scram-sha-256
+hostssl all holder all cert
+local all app scram-sha-256
+";
+
+/// Starts a server with [`RULES`]. Its directory has its socket, and `root` as `right.pem`.
+async fn start(identity: Identity, root: &str) -> Server {
+    let mut server = postgres::start_with_tls(identity).await;
+    let directory = server.directory().display().to_string();
+    fs::write(format!("{directory}/right.pem"), root).unwrap();
+    fs::write(format!("{directory}/data/pg_hba.conf"), RULES).unwrap();
+    let admin = postgres::admin(server.port).await;
+    for sql in [
+        format!("CREATE ROLE plain LOGIN PASSWORD '{PASSWORD}' IN ROLE app"),
+        "CREATE ROLE holder LOGIN IN ROLE app".to_owned(),
+        format!("ALTER SYSTEM SET ssl_ca_file = '{directory}/right.pem'"),
+    ] {
+        run(&admin, &sql).await;
+    }
+    server.kill();
+    server.restart();
+    postgres::admin(server.port).await;
+    server
 }
 
-fn at(host: &str, port: u16, mode: SslMode) -> Config {
-    let mut config = Config::new();
-    config
-        .host(host)
-        .port(port)
-        .user("app")
-        .password(PASSWORD)
-        .dbname("service")
-        .ssl_mode(mode);
-    config
+/// Asserts that a check, a lag source and a store all work, or all fail with these words.
+async fn assert_each(address: &str, expected: Result<(), &str>) {
+    let state = result(PostgresCheck::connect(address).unwrap()).await;
+    let lag = PostgresPrimary::connect(address).unwrap().poll().await;
+    let record = PostgresStore::connect(address).unwrap().get("key").await;
+    for error in [
+        (!state.healthy()).then(|| state.message.to_string()),
+        lag.err().map(|error| error.to_string()),
+        record.err().map(|error| error.to_string()),
+    ] {
+        match (error, expected) {
+            (Some(error), Err(words)) => assert!(error.contains(words), "{address}: {error}"),
+            (error, _) => assert_eq!(error.as_deref(), expected.err(), "{address}"),
+        }
+    }
 }
 
-fn check<T>(config: Config, tls: T) -> PostgresCheck
-where
-    T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
-    T::Stream: Send,
-    T::TlsConnect: Send,
-    <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
-{
-    PostgresCheck::new(ConnectionSource::connect_with(config, tls).unwrap())
+#[tokio::test]
+async fn a_server_that_refuses_plain_text() {
+    let authority = Authority::new();
+    let server = start(authority.issue("localhost", 60), &authority.root).await;
+    let (port, directory) = (server.port, server.directory().display());
+    let holder = authority.issue("holder", 60);
+    for (name, pem) in [
+        ("wrong.pem", Authority::named("Another Root").root),
+        ("holder.pem", holder.certificate),
+        ("holder.key", holder.key),
+    ] {
+        fs::write(server.directory().join(name), pem).unwrap();
+    }
+    let (issuer, name) = (Err("UnknownIssuer"), Err("not valid for name"));
+    for (user, host, query, expected) in [
+        ("app", "127.0.0.1", "", Ok(())),
+        ("app", "127.0.0.1", "sslmode=disable", Err("no encryption")),
+        ("app", "127.0.0.1", "sslmode=allow", Ok(())),
+        (
+            "app",
+            "127.0.0.1",
+            "sslmode=require&channel_binding=require",
+            Ok(()),
+        ),
+        ("app", "", "hostaddr=127.0.0.1&sslmode=require", Ok(())),
+        ("app", "localhost", "sslrootcert=~/wrong.pem", issuer),
+        (
+            "app",
+            "localhost",
+            "sslmode=require&sslrootcert=~/wrong.pem",
+            issuer,
+        ),
+        (
+            "app",
+            "127.0.0.1",
+            "sslmode=verify-ca&sslrootcert=~/right.pem",
+            Ok(()),
+        ),
+        (
+            "app",
+            "localhost",
+            "sslmode=verify-ca&sslrootcert=~/wrong.pem",
+            issuer,
+        ),
+        (
+            "app",
+            "localhost",
+            "sslmode=verify-full&sslrootcert=~/right.pem",
+            Ok(()),
+        ),
+        (
+            "app",
+            "127.0.0.1",
+            "sslmode=verify-full&sslrootcert=~/right.pem",
+            name,
+        ),
+        (
+            "app",
+            "localhost",
+            "sslmode=verify-full&sslrootcert=~/wrong.pem",
+            issuer,
+        ),
+        ("app", "localhost", "sslrootcert=system", issuer),
+        ("app", "", "host=~&sslmode=verify-full", Ok(())),
+        (
+            "app",
+            "",
+            "host=127.0.0.2,localhost&sslmode=verify-full&sslrootcert=~/right.pem",
+            Ok(()),
+        ),
+        ("plain", "localhost", "", Ok(())),
+        ("plain", "localhost", "sslrootcert=~/wrong.pem", Ok(())),
+        (
+            "plain",
+            "localhost",
+            "sslmode=require",
+            Err("refuses the login"),
+        ),
+        (
+            "holder",
+            "localhost",
+            "sslcert=~/holder.pem&sslkey=~/holder.key",
+            Ok(()),
+        ),
+        (
+            "holder",
+            "localhost",
+            "",
+            Err("requires a valid client certificate"),
+        ),
+    ] {
+        let query = query.replace('~', &directory.to_string());
+        let address = match host {
+            "" => format!(
+                "user={user} password={PASSWORD} dbname=service port={port} {}",
+                query.replace('&', " ")
+            ),
+            _ => format!("postgres://{user}:{PASSWORD}@{host}:{port}/service?{query}"),
+        };
+        assert_each(&address, expected).await;
+    }
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn the_connector_of_the_service_is_used() {
+    let authority = Authority::new();
+    let server = start(authority.issue("localhost", 60), &authority.root).await;
+    let tls = Tls::with_roots_pem(&authority.root).unwrap();
+    let tls = MakeRustlsConnect::new(tls.client_config().unwrap());
+    let config = address("app", server.port).replace("127.0.0.1", "localhost");
+    let source = ConnectionSource::connect_with(config.parse().unwrap(), tls);
+    let state = result(PostgresCheck::new(source.unwrap())).await;
+    assert_eq!(detail(&state, "tls"), "\"as configured\"");
+    postgres::end(server);
 }
 
 #[tokio::test]
 async fn a_server_without_tls() {
     let server = postgres::start().await;
-    let connector = trusting(&Authority::new().root);
-    let config = |mode| at("127.0.0.1", server.port, mode);
-    let state = result(check(config(SslMode::Prefer), connector.clone())).await;
-    assert!(state.healthy(), "{state:?}");
+    let address = address("app", server.port);
+    let state = result(PostgresCheck::connect(&address).unwrap()).await;
     assert_eq!(detail(&state, "tls"), "\"none\"");
-    for required in [
-        check(config(SslMode::Require), connector),
-        check(config(SslMode::Require), NoTls),
-    ] {
-        assert_failed_with(&*result(required).await, "no TLS");
-    }
+    let required = PostgresCheck::connect(&format!("{address}?sslmode=require")).unwrap();
+    assert_failed_with(&*result(required).await, "server does not support TLS");
     postgres::end(server);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn certificates_are_verified() {
-    let authority = Authority::new();
-    let server = postgres::start_with_tls(authority.issue("localhost", 60)).await;
-    let port = server.port;
-
-    // The check resolves the name, and the certificate is still verified for it.
-    let trusted = at("localhost", port, SslMode::Require);
-    let monitored = Monitored::start(check(trusted, trusting(&authority.root)));
-    let state = monitored.run_now().await;
-    assert!(state.healthy(), "{state:?}");
-    assert_eq!(detail(&state, "tls"), "\"as configured\"");
-    let admin = postgres::admin(port).await;
-    let sql = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) \
-        WHERE application_name = 'health-check'";
-    let uses_tls: Option<bool> = admin.query_one(sql, &[]).await.unwrap().get(0);
-    assert_eq!(uses_tls, Some(true), "as the server sees it");
-    // The same on the connection that is kept.
-    assert_eq!(
-        detail(&*monitored.run_now().await, "tls"),
-        "\"as configured\""
-    );
-    monitored.stop().await;
-
-    // The certificate is not for this address, or not of this authority.
-    let elsewhere = Authority::named("Another Root");
-    for (host, root) in [
-        ("127.0.0.1", &authority.root),
-        ("localhost", &elsewhere.root),
+/// The recipe in PostgreSQL's manual gives such a certificate with OpenSSL before 3.2.
+#[tokio::test]
+async fn a_self_signed_certificate_of_version_1_is_accepted_unverified() {
+    let directory = tempfile::tempdir().unwrap();
+    for arguments in [
+        "req -new -nodes -subj /CN=db -keyout key -out request",
+        "x509 -req -in request -signkey key -out certificate",
     ] {
-        for mode in [SslMode::Prefer, SslMode::Require] {
-            let state = result(check(at(host, port, mode), trusting(root))).await;
-            assert_failed_with(&state, "no TLS connection");
-            assert_eq!(state.cause, Cause::Reported);
-        }
+        let mut openssl = Command::new("openssl");
+        run_command(openssl.current_dir(&directory).args(arguments.split(' ')));
     }
-
-    // Without a connector.
-    let plain = at("localhost", port, SslMode::Prefer);
-    let state = result(check(plain, NoTls)).await;
-    assert!(state.healthy(), "{state:?}");
-    assert_eq!(detail(&state, "tls"), "\"none\"");
+    let [certificate, key] =
+        ["certificate", "key"].map(|name| fs::read_to_string(directory.path().join(name)).unwrap());
+    let server = start(Identity { certificate, key }, &Authority::new().root).await;
+    for query in ["", "sslmode=require&channel_binding=require"] {
+        assert_each(&format!("{}?{query}", address("app", server.port)), Ok(())).await;
+    }
     postgres::end(server);
 }

@@ -26,7 +26,7 @@ pub(super) const SQL: &str = "SELECT pg_catalog.pg_last_wal_replay_lsn(), \
 /// A link that has carried no new position for this time is idle, and its last delay no longer counts.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
-const NOT_CONNECTED: &str = "the standby is not connected to its primary; check primary_conninfo, the primary and the network";
+const NOT_CONNECTED: &str = "the standby is not connected to its primary";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct StandbyState<'a> {
@@ -79,7 +79,7 @@ impl<'a> StandbyState<'a> {
         let sample = match (primary, &self.link_error) {
             (Some((_, timeline)), None) if self.timeline != Some(timeline) => {
                 return Err(SourceError::new(
-                    "the standby is on another timeline than its primary; check whether it follows a failover",
+                    "the standby is on another timeline than its primary",
                 ));
             }
             (Some((end, timeline)), _) => Sample::new(end, self.applied).epoch(timeline),
@@ -112,15 +112,13 @@ impl<'a> StandbyState<'a> {
     /// Why the standby does not apply the log.
     pub(super) fn cause(&self) -> Option<&str> {
         match self.wait_event {
-            _ if self.is_paused => Some("replay is paused; resume it with pg_wal_replay_resume()"),
+            _ if self.is_paused => Some("replay is paused"),
             _ if self.link_error.is_some() => self.link_error.as_deref(),
             "RecoveryApplyDelay" => Some("replay is delayed by recovery_min_apply_delay"),
             "RecoveryConflictSnapshot"
             | "RecoveryConflictTablespace"
             | "BufferPin"
-            | "relation" => Some(
-                "a query on the standby blocks replay; end it, or lower max_standby_streaming_delay",
-            ),
+            | "relation" => Some("a query on the standby blocks replay"),
             _ => None,
         }
     }
@@ -132,7 +130,7 @@ fn link_error(receiver: &TextRow, silence: Duration) -> Result<Option<String>, S
             "postgres hides its WAL receiver from this user; GRANT pg_monitor TO it",
         )),
         (_, Some("streaming")) if duration(receiver, 6)? > Some(silence) => Ok(Some(format!(
-            "the standby has had no message from its primary for more than {silence:?}; check whether the primary hangs, or is cut off"
+            "the standby has had no message from its primary for more than {silence:?}"
         ))),
         (_, Some("streaming")) => Ok(None),
         _ => Ok(Some(NOT_CONNECTED.to_owned())),

@@ -1,0 +1,224 @@
+//! Reads the parameters of a URL that `mysql_async` does not know: those of TLS, and those of other clients.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use health_checks::InvalidCheck;
+use health_checks::tls::Tls;
+use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
+use tokio_rustls::rustls::RootCertStore;
+use url::Url;
+
+use crate::NAME;
+
+/// Parameters that hosting providers and other clients use. None of them adds security or selects a server.
+const IGNORED: [&str; 10] = [
+    "charset",
+    "collation",
+    "connectionlimit",
+    "connecttimeout",
+    "parsetime",
+    "pooltimeout",
+    "reconnect",
+    "servertimezone",
+    "statementcachecapacity",
+    "timezone",
+];
+
+/// `mysql_async` skips the host name by searching the text of rustls's error for `NotValidForName`, which rustls no
+/// longer writes. But the text quotes the expected name. rustls verifies the authority before the name.
+const ANY_HOST_NAME: &str = "NotValidForName.invalid";
+
+/// The `ssl-mode` of the `mysql` client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Mode {
+    Disabled,
+    Preferred,
+    Required,
+    VerifyCa,
+    VerifyIdentity,
+}
+
+#[derive(Default)]
+struct TlsSettings {
+    mode: Option<Mode>,
+    root: Option<PathBuf>,
+    certificate: Option<PathBuf>,
+    key: Option<PathBuf>,
+}
+
+/// Parses a URL, and validates the files that it names. Errors quote nothing, because any part may be a password.
+pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidCheck> {
+    let mut url = Url::parse(url).map_err(|_| malformed())?;
+    let tls = take_parameters(&mut url)?;
+    let opts = Opts::from_url(url.as_str()).map_err(|_| malformed())?;
+    let mode = match tls.mode {
+        _ if opts.socket().is_some() => Mode::Disabled,
+        Some(mode) => mode,
+        None if tls.root.is_some() => Mode::VerifyCa,
+        None => Mode::Preferred,
+    };
+    let ssl_opts = (mode != Mode::Disabled)
+        .then(|| tls.ssl_opts(mode))
+        .transpose()?;
+    Ok((OptsBuilder::from_opts(opts).ssl_opts(ssl_opts).into(), mode))
+}
+
+/// Leaves only the parameters for `mysql_async` in `url`.
+fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
+    let parameters: Vec<_> = url.query_pairs().into_owned().collect();
+    let mut for_client = url.query_pairs_mut();
+    // Otherwise the client moves to a local socket with the path that the server reports, which has no TLS.
+    for_client.clear().append_pair("prefer_socket", "false");
+    let mut tls = TlsSettings::default();
+    let (mut requires_ssl, mut verification) = (false, Mode::VerifyIdentity);
+    let mut needs_root = false;
+    for (name, value) in parameters {
+        // Clients spell the same names in several ways.
+        let [key, word] = [&name, &value].map(|it| it.to_lowercase().replace(['-', '_'], ""));
+        match (key.as_str(), word.as_str()) {
+            ("sslca", _) => tls.root = Some(value.into()),
+            ("sslcert", _) => tls.certificate = Some(value.into()),
+            ("sslkey", _) => tls.key = Some(value.into()),
+            ("sslmode" | "ssl" | "sslaccept" | "tls" | "usessl", _) => {
+                tls.mode = tls.mode.max(Some(parse_mode(&key, &word)?));
+            }
+            // The parameters of `mysql_async`, which verifies everything unless they say otherwise.
+            ("requiressl", "true") => requires_ssl = true,
+            ("verifyca", "false") => verification = Mode::Required,
+            ("verifyidentity", "false") => verification = verification.min(Mode::VerifyCa),
+            ("verifyca" | "verifyidentity" | "builtinroots", "true") | ("requiressl", "false") => {}
+            ("builtinroots", "false") => needs_root = true,
+            (key, _) if IGNORED.contains(&key) => {}
+            _ => _ = for_client.append_pair(&name, &value),
+        }
+    }
+    if needs_root && tls.root.is_none() && verification > Mode::Required {
+        return Err(invalid("built_in_roots=false needs ssl-ca"));
+    }
+    tls.mode = tls.mode.max(requires_ssl.then_some(verification));
+    Ok(tls)
+}
+
+/// Parses `ssl-mode`, or its equivalent in the clients of Go, Java, Node.js and Prisma.
+fn parse_mode(key: &str, word: &str) -> Result<Mode, InvalidCheck> {
+    Ok(match (key, word) {
+        (_, "disabled" | "disable" | "false") => Mode::Disabled,
+        (_, "preferred" | "prefer") => Mode::Preferred,
+        ("usessl", "true")
+        | (
+            _,
+            "required"
+            | "require"
+            | "skipverify"
+            | "acceptinvalidcerts"
+            | r#"{"rejectunauthorized":false}"#,
+        ) => Mode::Required,
+        (_, "verifyca") => Mode::VerifyCa,
+        (
+            _,
+            "verifyidentity" | "verifyfull" | "true" | "strict" | r#"{"rejectunauthorized":true}"#,
+        ) => Mode::VerifyIdentity,
+        _ => {
+            return Err(invalid(
+                "ssl-mode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY",
+            ));
+        }
+    })
+}
+
+impl TlsSettings {
+    fn ssl_opts(self, mode: Mode) -> Result<SslOpts, InvalidCheck> {
+        let opts = SslOpts::default().with_client_identity(self.identity()?);
+        let Some(root) = self.root else {
+            if mode < Mode::VerifyCa {
+                return Ok(opts.with_danger_accept_invalid_certs(true));
+            }
+            // Anyone can get a certificate from a public authority, so only the host name proves something.
+            return Ok(with_system_roots(opts));
+        };
+        Tls::with_roots_pem(read("ssl-ca", &root)?)?;
+        let is_any_host = mode != Mode::VerifyIdentity;
+        Ok(opts
+            .with_root_certs(vec![root.into()])
+            .with_disable_built_in_roots(true)
+            .with_danger_skip_domain_validation(is_any_host)
+            .with_danger_tls_hostname_override(is_any_host.then_some(ANY_HOST_NAME)))
+    }
+
+    fn identity(&self) -> Result<Option<ClientIdentity>, InvalidCheck> {
+        let Some(certificate) = &self.certificate else {
+            return Ok(None);
+        };
+        let key = self.key.as_ref().unwrap_or(certificate);
+        Tls::default()
+            .client_certificate_pem(read("ssl-cert", certificate)?, read("ssl-key", key)?)?;
+        Ok(Some(ClientIdentity::new(
+            certificate.clone().into(),
+            key.clone().into(),
+        )))
+    }
+}
+
+/// On a system without roots, those that `mysql_async` has built in remain.
+fn with_system_roots(opts: SslOpts) -> SslOpts {
+    let mut roots = rustls_native_certs::load_native_certs().certs;
+    // The client fails on a root that rustls cannot parse.
+    roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    opts.with_disable_built_in_roots(!roots.is_empty())
+        .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect())
+}
+
+fn read(parameter: &str, path: &Path) -> Result<Vec<u8>, InvalidCheck> {
+    fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
+}
+
+fn invalid(problem: impl Into<String>) -> InvalidCheck {
+    InvalidCheck::new(NAME, problem)
+}
+
+fn malformed() -> InvalidCheck {
+    invalid(
+        "cannot use the URL: it is malformed, or has an unknown parameter; give mysql://user:password@host:port/database",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_select_the_mode_or_are_refused() {
+        for (query, expected) in [
+            ("", Some(Mode::Preferred)),
+            (
+                "reconnect=true&charset=utf8mb4&tcp_nodelay=true",
+                Some(Mode::Preferred),
+            ),
+            ("ssl-mode=DISABLED", Some(Mode::Disabled)),
+            ("ssl-mode=REQUIRED", Some(Mode::Required)),
+            ("ssl-mode=REQUIRED&socket=/run/mysql", Some(Mode::Disabled)),
+            ("sslmode=verify_ca", Some(Mode::VerifyCa)),
+            (
+                "sslMode=VERIFY_IDENTITY&useSSL=true",
+                Some(Mode::VerifyIdentity),
+            ),
+            ("sslaccept=strict", Some(Mode::VerifyIdentity)),
+            (
+                r#"ssl={"rejectUnauthorized":true}"#,
+                Some(Mode::VerifyIdentity),
+            ),
+            ("tls=skip-verify", Some(Mode::Required)),
+            ("require_ssl=true", Some(Mode::VerifyIdentity)),
+            ("verify_ca=false&require_ssl=true", Some(Mode::Required)),
+            ("require_ssl=true&built_in_roots=false", None),
+            ("ssl-mode=on", None),
+            ("ssl-mod=REQUIRED", None),
+            ("ssl-crl=revoked.pem", None),
+            ("ssl-ca=/missing", None),
+        ] {
+            let parsed = parse(&format!("mysql://alice@db/shop?{query}")).ok();
+            assert_eq!(parsed.map(|(_, mode)| mode), expected, "{query}");
+        }
+    }
+}

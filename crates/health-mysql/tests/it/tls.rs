@@ -1,0 +1,120 @@
+//! TLS as the URL says, for checks and lag sources.
+
+use std::fs;
+
+use health_lag::LagSource as _;
+use health_mysql::lag::MysqlReplica;
+use health_mysql::{ConnectionSource, MysqlCheck};
+use health_testkit::assertions::assert_failed_with;
+use health_testkit::authority::Authority;
+use health_testkit::harness::result;
+use health_testkit::mysql;
+use health_testkit::server::PASSWORD;
+
+use crate::lag::run;
+
+#[tokio::test]
+async fn a_server_that_refuses_plain_text() {
+    let authority = Authority::new();
+    let server = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let (port, directory) = (server.port, server.directory().display());
+    let mut admin = mysql::admin(port).await;
+    for (user, required) in [("app", "SSL"), ("holder", "X509"), ("any", "NONE")] {
+        let grant = format!(
+            "GRANT SLAVE MONITOR ON *.* TO `{user}` IDENTIFIED BY '{PASSWORD}' REQUIRE {required}"
+        );
+        run(&mut admin, &grant).await;
+    }
+    admin.disconnect().await.unwrap();
+    let holder = authority.issue("holder", 60);
+    for (name, pem) in [
+        ("right.pem", authority.root),
+        ("wrong.pem", Authority::named("Another Root").root),
+        ("holder.pem", holder.certificate),
+        ("holder.key", holder.key),
+    ] {
+        fs::write(server.directory().join(name), pem).unwrap();
+    }
+    let issuer = Err("no TLS connection: invalid peer certificate: UnknownIssuer");
+    let (name, login) = (Err("not valid for name"), Err("refuses the login"));
+    for (user, host, query, expected) in [
+        ("app", "127.0.0.1", "", Ok(())),
+        ("app", "127.0.0.1", "ssl-mode=DISABLED", login),
+        ("app", "127.0.0.1", "ssl-mode=REQUIRED", Ok(())),
+        ("app", "127.0.0.1", "ssl-ca=~/right.pem", Ok(())),
+        ("app", "localhost", "ssl-ca=~/wrong.pem", issuer),
+        (
+            "app",
+            "localhost",
+            "ssl-mode=PREFERRED&ssl-ca=~/wrong.pem",
+            issuer,
+        ),
+        (
+            "app",
+            "localhost",
+            "ssl-mode=VERIFY_IDENTITY&ssl-ca=~/right.pem",
+            Ok(()),
+        ),
+        (
+            "app",
+            "127.0.0.1",
+            "ssl-mode=VERIFY_IDENTITY&ssl-ca=~/right.pem",
+            name,
+        ),
+        (
+            "app",
+            "localhost",
+            "ssl-mode=VERIFY_IDENTITY&ssl-ca=~/wrong.pem",
+            issuer,
+        ),
+        ("app", "localhost", "require_ssl=true", issuer),
+        (
+            "any",
+            "localhost",
+            "ssl-mode=PREFERRED&ssl-ca=~/wrong.pem",
+            Ok(()),
+        ),
+        (
+            "any",
+            "localhost",
+            "ssl-mode=REQUIRED&ssl-ca=~/wrong.pem",
+            issuer,
+        ),
+        (
+            "any",
+            "localhost",
+            "ssl-mode=REQUIRED&socket=~/data/socket",
+            Ok(()),
+        ),
+        (
+            "holder",
+            "localhost",
+            "ssl-cert=~/holder.pem&ssl-key=~/holder.key",
+            Ok(()),
+        ),
+        ("holder", "localhost", "", login),
+    ] {
+        let query = query.replace('~', &directory.to_string());
+        let url = format!("mysql://{user}:{PASSWORD}@{host}:{port}?{query}");
+        let state = result(MysqlCheck::connect(&url).unwrap()).await;
+        match expected {
+            Ok(()) => assert!(state.healthy(), "{url}: {state:?}"),
+            Err(words) => assert_failed_with(&state, words),
+        }
+        // A source that can query this server finds that it is a primary.
+        let source = MysqlReplica::by_gtid("r", ConnectionSource::connect(&url).unwrap());
+        let polled = format!("{:?}", source.poll().await);
+        let words = expected.err().unwrap_or("is not a replica");
+        assert!(polled.contains(words), "{url}: {polled}");
+    }
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn a_server_without_tls() {
+    let server = mysql::start().await;
+    let url = format!("{}?ssl-mode=REQUIRED", mysql::address("app", server.port));
+    let state = result(MysqlCheck::connect(&url).unwrap()).await;
+    assert_failed_with(&state, "the server does not support TLS");
+    mysql::end(server);
+}
