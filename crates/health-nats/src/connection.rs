@@ -128,10 +128,13 @@ impl ConnectionSource {
                 lame_duck: Arc::default(),
             }),
             Source::Shared(_) => Err(server_error(ClientError::Disconnected)),
-            Source::Owned { connector, idle } => match idle.take() {
-                Some(connection) if connected(&connection.client) => Ok(connection),
-                _ => connector.connect().await,
-            },
+            Source::Owned { connector, idle } => {
+                idle.renew(connector.connect()).await?;
+                match idle.take() {
+                    Some(connection) if connected(&connection.client) => Ok(connection),
+                    _ => connector.connect().await,
+                }
+            }
         }
     }
 

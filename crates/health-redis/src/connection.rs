@@ -218,6 +218,18 @@ impl Dedicated {
         Ok(response)
     }
 
+    /// Without a password the client connects to any server, also to one that is full or requires a password.
+    async fn connect_and_ping(&self, node: Option<&Node>) -> Result<Connection, ServerError> {
+        let mut connection = self.connector.connect(node).await?;
+        let response = redis::cmd("PING")
+            .exec_async(&mut connection.commands)
+            .await;
+        match response {
+            Err(error) if error.code() != Some("NOPERM") => Err(server_error(error)),
+            _ => Ok(connection),
+        }
+    }
+
     async fn send_to(
         &self,
         redirect: Option<&Redirect>,
@@ -234,6 +246,7 @@ impl Dedicated {
             idle.keep(connection);
             Ok(response)
         };
+        idle.renew(Box::pin(self.connect_and_ping(node))).await?;
         if let Some(connection) = idle.take().filter(|it| it.node.as_ref() == node)
             && let Ok(response) = send(connection).await
         {

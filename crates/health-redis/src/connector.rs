@@ -184,7 +184,11 @@ async fn handshake(
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let stream = tls.connect(name, stream).await;
-    stream.map_err(|error| failed().quoting(error))
+    // A server at its limit of clients closes the connection before the handshake.
+    stream.map_err(|error| match ErrorKind::from_io(&error) {
+        ErrorKind::Ended => error.into(),
+        _ => failed().quoting(error),
+    })
 }
 
 /// Makes the client connect to one address, while TLS still verifies the name.

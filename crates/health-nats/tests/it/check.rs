@@ -120,3 +120,22 @@ async fn silent_servers_are_skipped() {
     let state = result(NatsCheck::connect(&urls).unwrap()).await;
     assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
 }
+
+#[tokio::test]
+async fn a_server_at_its_limit_keeps_the_connection() {
+    let server = Server::start(|directory, port| {
+        let config = directory.join("config");
+        let settings = format!("listen: 127.0.0.1:{port}\nmax_connections: 1");
+        std::fs::write(&config, settings).unwrap();
+        let mut command = std::process::Command::new("nats-server");
+        command.arg("--config").arg(config);
+        command
+    });
+    let check = Monitored::start(connect(&server).thresholds(1, 1));
+    check
+        .run_until("an answer", health_core::CheckState::healthy)
+        .await;
+    let state = check.run_after_a_minute().await;
+    assert!(state.healthy(), "{state:?}");
+    check.stop().await;
+}

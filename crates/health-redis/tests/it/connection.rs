@@ -132,3 +132,16 @@ async fn a_server_that_echoes_the_password_is_not_quoted_with_it() {
         assert_run_unhealthy(RedisCheck::connect(&url).unwrap(), "redis").await;
     }
 }
+
+#[tokio::test]
+async fn a_new_password_is_noticed_and_a_limit_of_clients_is_not() {
+    let server = start(&[]);
+    let mut admin = connection(&server).await;
+    let check = Monitored::start(connect(&server).thresholds(1, 1));
+    check.run_until("an answer", CheckState::healthy).await;
+    let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
+    assert!(check.run_after_a_minute().await.healthy());
+    let () = execute(&mut admin, "CONFIG SET maxclients 10 requirepass new").await;
+    assert_unhealthy(&*check.run_after_a_minute().await, "NOAUTH");
+    check.stop().await;
+}
