@@ -315,9 +315,8 @@ fn verify_with_key_alone(
     dss: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
     // webpki reads version 1 only as a trust anchor, whose key lacks the header of its DER sequence.
-    let Ok(anchor) = webpki::anchor_from_trusted_cert(certificate) else {
-        return Ok(HandshakeSignatureValid::assertion());
-    };
+    let anchor =
+        webpki::anchor_from_trusted_cert(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let key: &[u8] = &anchor.subject_public_key_info;
     let header: &[u8] = match key.len().to_be_bytes() {
         [.., 0, low @ ..0x80] => &[0x30, low],

@@ -140,6 +140,8 @@ mod tests {
             "",
             ",",
             "http://u:swordfish@localhost",
+            "wss://u:swordfish@localhost",
+            "nats://u:swordfish@localhost?tls=true",
             "nats://u:swordfish@",
             "nats://localhost,nats://local host",
             "nats://localhost:99999",

@@ -227,8 +227,12 @@ impl ServerConfig {
             (None, None) => None,
             (user, password) => Some(Credentials::decode(user.unwrap_or_default(), password)?),
         };
-        // `async-nats` ignores credentials in URLs, and logs them.
         let mut url = address.into_inner();
+        // The client would connect to `wss://` in plain text, and ignore a parameter such as `tls=true`.
+        if !matches!(url.scheme(), "nats" | "tls") || url.query().is_some() {
+            return None;
+        }
+        // `async-nats` ignores credentials in URLs, and logs them.
         url.set_username("")
             .and_then(|()| url.set_password(None))
             .ok()?;

@@ -63,6 +63,15 @@ impl Connector {
         };
         let mut url = redis::parse_redis_url(url).ok_or_else(invalid)?;
         let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
+        // The client would ignore a parameter such as `ssl=true`, and send the password in plain text.
+        let is_about_tls = |name: &str| name.contains("ssl") || name.contains("tls");
+        if !is_tls
+            && url
+                .query_pairs()
+                .any(|(name, _)| is_about_tls(&name.to_lowercase()))
+        {
+            return Err(invalid());
+        }
         let tls = match (is_tls, url.fragment(), tls) {
             (false, _, None) => None,
             (true, None, tls) => Some(tls.unwrap_or_default()),
@@ -232,6 +241,7 @@ mod tests {
             "",
             "redis",
             "http://:swordfish@localhost/",
+            "redis://:swordfish@localhost?ssl=true",
             "redis://:swordfish@localhost/zero",
             "redis://:swordfish@",
             "rediss://:swordfish@localhost/#secure",

@@ -87,7 +87,9 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
             ("requiressl", "true") => requires_ssl = true,
             ("verifyca", "false") => verification = Mode::Required,
             ("verifyidentity", "false") => verification = verification.min(Mode::VerifyCa),
-            ("verifyca" | "verifyidentity" | "builtinroots", "true") | ("requiressl", "false") => {}
+            ("verifyca", "true") => tls.mode = tls.mode.max(Some(Mode::VerifyCa)),
+            ("verifyidentity", "true") => tls.mode = Some(Mode::VerifyIdentity),
+            ("builtinroots", "true") | ("requiressl", "false") => {}
             ("builtinroots", "false") => needs_root = true,
             (key, _) if IGNORED.contains(&key) => {}
             _ => _ = for_client.append_pair(&name, &value),
@@ -211,6 +213,11 @@ mod tests {
             ("tls=skip-verify", Some(Mode::Required)),
             ("require_ssl=true", Some(Mode::VerifyIdentity)),
             ("verify_ca=false&require_ssl=true", Some(Mode::Required)),
+            (
+                "ssl-mode=REQUIRED&verify_identity=true",
+                Some(Mode::VerifyIdentity),
+            ),
+            ("verify_ca=true", Some(Mode::VerifyCa)),
             ("require_ssl=true&built_in_roots=false", None),
             ("ssl-mode=on", None),
             ("ssl-mod=REQUIRED", None),

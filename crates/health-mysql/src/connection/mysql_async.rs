@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Once;
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -96,6 +97,7 @@ struct OwnConnection {
     opts: Opts,
     /// Whether plain text is used if TLS fails.
     is_tls_optional: bool,
+    warning: Once,
     resolver: Resolver,
     idle: IdleConnections<Conn>,
 }
@@ -137,6 +139,7 @@ impl OwnConnection {
         Self {
             opts,
             is_tls_optional,
+            warning: Once::new(),
             resolver: Resolver::default(),
             idle: IdleConnections::default(),
         }
@@ -173,10 +176,16 @@ impl OwnConnection {
         };
         let is_offered = !matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer));
         let error = server_error(error);
-        if !self.is_tls_optional || *error.kind() != ErrorKind::Tls {
+        let verifies = opts.ssl_opts().is_some_and(|it| !it.accept_invalid_certs());
+        if !self.is_tls_optional || *error.kind() != ErrorKind::Tls || is_offered && verifies {
             return Err(error);
         }
         let plain = Conn::new(with(None)).await.map_err(server_error);
+        if is_offered && plain.is_ok() {
+            self.warning.call_once(|| {
+                tracing::warn!("mysql offers TLS, but the handshake fails; using plain text");
+            });
+        }
         // A server that requires TLS may report it as a refused login.
         plain.map_err(|plain| match plain.kind() {
             ErrorKind::Credentials | ErrorKind::Tls if is_offered => error,

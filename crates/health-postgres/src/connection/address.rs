@@ -32,6 +32,18 @@ const IGNORED: [&str; 17] = [
     "workaround",
 ];
 
+/// The environment variables of libpq that concern security, and the parameters whose defaults they are.
+const VARIABLES: [(&str, &str); 8] = [
+    ("PGCHANNELBINDING", "channel_binding"),
+    ("PGREQUIREAUTH", "require_auth"),
+    ("PGREQUIRESSL", "requiressl"),
+    ("PGSSLCERT", "sslcert"),
+    ("PGSSLCRL", "sslcrl"),
+    ("PGSSLKEY", "sslkey"),
+    ("PGSSLMODE", "sslmode"),
+    ("PGSSLROOTCERT", "sslrootcert"),
+];
+
 /// libpq's `sslmode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mode {
@@ -89,11 +101,14 @@ pub(super) fn parse(
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(Config, TlsSettings), InvalidCheck> {
     let (url, parameters) = split(address).ok_or_else(malformed)?;
-    let [mut mode, mut root, mut certificate, mut key] =
-        ["PGSSLMODE", "PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY"].map(variable);
+    let defaults = VARIABLES.iter().filter_map(|(variable_name, name)| {
+        let value = variable(variable_name).filter(|it| !it.is_empty())?;
+        Some(((*name).to_owned(), value))
+    });
+    let (mut mode, mut root, mut certificate, mut key) = (None, None, None, None);
     let (mut requires_tls, mut sends_host_name) = (false, true);
     let mut for_client = Vec::new();
-    for (name, value) in parameters {
+    for (name, value) in defaults.chain(parameters) {
         // The names with a hyphen are those of sqlx.
         match (name.as_str(), value.as_str()) {
             ("sslmode" | "ssl-mode", _) => mode = Some(value),
@@ -133,8 +148,8 @@ pub(super) fn parse(
         }
     }
     let config: Config = join(url, &for_client).parse().map_err(|_| malformed())?;
-    let [mode, root, certificate, key] =
-        [mode, root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
+    let [root, certificate, key] =
+        [root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
     let has_system_roots = root.as_deref() == Some("system");
     let mode = parse_mode(mode.as_deref(), has_system_roots)?;
     let mode = if requires_tls {
@@ -323,5 +338,11 @@ mod tests {
         let mode = |address| parse(address, variable).unwrap().1.mode;
         assert_eq!(mode("host=db"), Mode::VerifyFull);
         assert_eq!(mode("host=db sslmode=disable"), Mode::Disable);
+        assert!(parse("postgres://db?sslmode=", variable).is_err());
+
+        let variable = |name: &str| (name == "PGCHANNELBINDING").then(|| "require".to_owned());
+        let (config, _) = parse("postgres://db", variable).unwrap();
+        let required = tokio_postgres::config::ChannelBinding::Require;
+        assert_eq!(config.get_channel_binding(), required);
     }
 }

@@ -38,7 +38,7 @@ impl ConnectionSource {
     ///
     /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's roots, and verify
     /// the host name. `sslcert` and `sslkey` are the PEM files of a client certificate. The files are read for each
-    /// new connection. `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT` and `PGSSLKEY` give the defaults; `~/.postgresql`
+    /// new connection. Variables such as `PGSSLMODE` and `PGSSLROOTCERT` give the defaults; `~/.postgresql`
     /// is not read. A Unix socket uses no TLS.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
