@@ -37,7 +37,7 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
     }
 
     /// Degraded and unhealthy below these values.
-    pub const fn falling(degraded: N, unhealthy: N) -> Self {
+    pub(crate) const fn falling(degraded: N, unhealthy: N) -> Self {
         Self {
             degraded,
             unhealthy,

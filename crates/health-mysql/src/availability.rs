@@ -153,7 +153,7 @@ async fn optional_rows(
 ) -> Result<Vec<TextRow>, ServerError> {
     let response = source.query(sql, deadline).await;
     match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission(_) | ErrorKind::Code(_) | ErrorKind::Other) => Ok(Vec::new()),
+        Err(ErrorKind::Permission | ErrorKind::Code(_) | ErrorKind::Other) => Ok(Vec::new()),
         _ => Ok(response?.rows),
     }
 }

@@ -189,7 +189,7 @@ fn classify_code(code: u16) -> ErrorKind {
         1317 | 3024 | 1969 => ErrorKind::Cancelled,
         1047 => ErrorKind::Specific("refuses queries"),
         1205 => ErrorKind::Locked,
-        1142 | 1143 | 1227 => ErrorKind::Permission(""),
+        1142 | 1143 | 1227 => ErrorKind::Permission,
         3159 => ErrorKind::Tls,
         _ => ErrorKind::Code(format!("error {code}")),
     }

@@ -173,7 +173,7 @@ fn classify_sqlstate(code: &str, message: &str) -> ErrorKind {
         "57014" => ErrorKind::Cancelled,
         "55P03" => ErrorKind::Locked,
         "25006" => READ_ONLY,
-        "42501" => ErrorKind::Permission(""),
+        "42501" => ErrorKind::Permission,
         // A code is five letters and digits. Anything else that a server sends is not shown.
         _ if code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
             ErrorKind::Code(format!("SQLSTATE {code}"))
@@ -203,6 +203,6 @@ mod tests {
             assert_eq!(classify_sqlstate(code, ""), expected, "{code}");
         }
         let denied = classify_sqlstate("42501", "");
-        assert!(matches!(denied, ErrorKind::Permission(_)), "{denied:?}");
+        assert!(matches!(denied, ErrorKind::Permission), "{denied:?}");
     }
 }

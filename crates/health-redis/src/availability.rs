@@ -116,7 +116,7 @@ pub(crate) fn unless_refused<T>(
     response: Result<T, ServerError>,
 ) -> Result<Option<T>, ServerError> {
     match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission(_) | ErrorKind::Code(_)) => Ok(None),
+        Err(ErrorKind::Permission | ErrorKind::Code(_)) => Ok(None),
         _ => response.map(Some),
     }
 }

@@ -29,7 +29,7 @@ fn error_reply(code: &str, words: &str) -> ServerError {
     let words = without_arguments(words);
     let kind = match code {
         "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
-        "NOPERM" => ErrorKind::Permission(""),
+        "NOPERM" => ErrorKind::Permission,
         _ => return ServerError::new(ErrorKind::Code(code.to_owned())).quoting(words),
     };
     ServerError::new(kind).quoting(format_args!("{code} {words}"))

@@ -4,9 +4,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{Either, select};
-use health_checks::server::{
-    ErrorKind, ServerError, Stage, now, timed, with_connection_kept_if, within,
-};
+use health_checks::server::{ErrorKind, ServerError, Stage, now, timed, with_connection, within};
 use tokio::time::timeout;
 
 use super::raw_sql;
@@ -40,7 +38,7 @@ pub async fn query_and_keep_if<DB: Database, T>(
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let query = with_connection_kept_if(
+    let query = with_connection(
         acquire(pool, deadline, classify).await?,
         |connection| drop(connection.detach()),
         async |connection: &mut PoolConnection<DB>| match timed(connection.fetch_all(raw_sql(sql)))

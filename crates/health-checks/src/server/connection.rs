@@ -12,22 +12,15 @@ use crate::clock;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Leaves most of a check's default timeout to the query.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// After this many renewals in a row without a response, the old connections no longer count as evidence.
+const MAX_FAILED_RENEWALS: u32 = 3;
 
-/// Runs `query` on a connection of a pool, and returns the connection to the pool.
+/// Runs `query` on a connection of a pool, and returns the connection to the pool if `keep` accepts the response.
 ///
 /// If the future is dropped before the answer arrives, for example at a deadline, `close` removes
 /// the connection from the pool. Otherwise the next user of the connection could read the late
 /// answer.
 pub async fn with_connection<C, T>(
-    connection: C,
-    close: fn(C),
-    query: impl AsyncFnOnce(&mut C) -> T,
-) -> T {
-    with_connection_kept_if(connection, close, query, |_| true).await
-}
-
-/// Like [`with_connection`], but also closes the connection unless `keep` accepts the response.
-pub async fn with_connection_kept_if<C, T>(
     connection: C,
     close: fn(C),
     query: impl AsyncFnOnce(&mut C) -> T,
@@ -71,6 +64,7 @@ struct Idle<C> {
     connections: Vec<C>,
     /// When the check last tried to connect.
     attempted: Instant,
+    failed_renewals: u32,
 }
 
 impl<C> Default for IdleConnections<C> {
@@ -78,6 +72,7 @@ impl<C> Default for IdleConnections<C> {
         Self(Mutex::new(Idle {
             connections: Vec::new(),
             attempted: clock::instant(),
+            failed_renewals: 0,
         }))
     }
 }
@@ -101,7 +96,8 @@ impl<C> IdleConnections<C> {
     /// Once a minute, replaces the idle connections with the one that `connect` opens. A check calls this before
     /// [`take`](Self::take), because an old connection outlives a changed password or an expired certificate.
     ///
-    /// The old connections stay if the server is slow or at its limit of connections. Cancel safe.
+    /// The old connections stay if the server is at its limit of connections. If it is slow or unreachable, they stay
+    /// for two more minutes, and then the check has to connect anew. Cancel safe.
     ///
     /// # Errors
     ///
@@ -114,15 +110,8 @@ impl<C> IdleConnections<C> {
         if !self.lock().start_renewal(now) {
             return Ok(());
         }
-        match within(now + RENEWAL_TIMEOUT, Stage::Connect, connect).await {
-            Ok(Ok(connection)) => self.lock().connections = vec![connection],
-            Ok(Err(error)) if is_rejection(error.kind()) => {
-                self.lock().connections.clear();
-                return Err(error);
-            }
-            _ => {}
-        }
-        Ok(())
+        let connected = within(now + RENEWAL_TIMEOUT, Stage::Connect, connect).await;
+        self.lock().end_renewal(connected.and_then(|result| result))
     }
 
     fn lock(&self) -> MutexGuard<'_, Idle<C>> {
@@ -138,6 +127,24 @@ impl<C> Idle<C> {
             self.attempted = now;
         }
         is_due && !self.connections.is_empty()
+    }
+
+    fn end_renewal(&mut self, connected: Result<C, ServerError>) -> Result<(), ServerError> {
+        let failed = std::mem::take(&mut self.failed_renewals) + 1;
+        match connected {
+            Ok(connection) => self.connections = vec![connection],
+            Err(error) => match error.kind() {
+                kind if is_rejection(kind) => {
+                    self.connections.clear();
+                    return Err(error);
+                }
+                // At their limit, some servers close a new connection without a word.
+                ErrorKind::TooManyConnections | ErrorKind::Ended => {}
+                _ if failed == MAX_FAILED_RENEWALS => self.connections.clear(),
+                _ => self.failed_renewals = failed,
+            },
+        }
+        Ok(())
     }
 }
 
@@ -240,11 +247,16 @@ mod tests {
     async fn a_connection_is_returned_after_an_answer_and_closed_without_one() {
         let (events, received) = channel();
         let connection = || Connection(events.clone());
-        let answer = with_connection(connection(), close, async |_| 7).await;
+        let answer = with_connection(connection(), close, async |_| 7, |_| true).await;
         assert_eq!(answer, 7);
         assert_eq!(received.try_iter().collect::<Vec<_>>(), ["dropped"]);
 
-        let hangs = with_connection(connection(), close, async |_| pending::<()>().await);
+        let hangs = with_connection(
+            connection(),
+            close,
+            async |_| pending::<()>().await,
+            |()| true,
+        );
         let late = timeout(Duration::from_secs(1), hangs).await;
         assert!(late.is_err());
         assert_eq!(
@@ -276,6 +288,24 @@ mod tests {
             assert_eq!(idle.renew(connect).await.is_ok(), expected.is_some());
             idle.renew(async { Ok("too soon") }).await.unwrap();
             assert_eq!(idle.take(), expected, "{age} {attempt:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_old_connection_does_not_hide_for_long_that_no_client_can_connect() {
+        for (kind, renewals, is_closed) in [
+            (ErrorKind::Unreachable, 2, false),
+            (ErrorKind::Unreachable, 3, true),
+            (ErrorKind::TooManyConnections, 9, false),
+        ] {
+            let idle = IdleConnections::default();
+            idle.keep("old");
+            for _ in 0..renewals {
+                tokio::time::advance(RENEWAL_INTERVAL).await;
+                let connect = async { Err(ServerError::new(kind.clone())) };
+                idle.renew(connect).await.unwrap();
+            }
+            assert_eq!(idle.is_empty(), is_closed, "{kind:?} {renewals}");
         }
     }
 

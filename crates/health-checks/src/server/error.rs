@@ -33,8 +33,8 @@ pub enum ErrorKind {
     Cancelled,
     /// The server stopped waiting for a lock.
     Locked,
-    /// The user lacks a privilege; the text names it if it is known, and is empty otherwise.
-    Permission(&'static str),
+    /// The user lacks a privilege.
+    Permission,
     /// The TLS handshake failed.
     Tls,
     /// The response does not follow the protocol of the server.
@@ -80,7 +80,7 @@ impl ErrorKind {
     pub fn is_permanent(&self) -> bool {
         matches!(
             self,
-            Self::Credentials | Self::NoDatabase | Self::Permission(_)
+            Self::Credentials | Self::NoDatabase | Self::Permission
         )
     }
 
@@ -94,10 +94,7 @@ impl ErrorKind {
             }
             Self::Tls => return format!("{name}: no TLS connection"),
             Self::Code(code) => return format!("{name} answers with {code}"),
-            Self::Permission("") => "denies this user the permission",
-            Self::Permission(grant) => {
-                return format!("{name} denies this user the permission; {grant}");
-            }
+            Self::Permission => "denies this user the permission",
             Self::Refused => "accepts no connection",
             Self::Unreachable => "cannot be reached",
             Self::Credentials => "refuses the login",

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use health_checks::InvalidCheck;
 use health_checks::server::{
     ErrorKind, IdleConnections, Resolver, ServerError, Stage, connect_to_any, timed,
-    with_connection_kept_if, within,
+    with_connection, within,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
@@ -78,7 +78,7 @@ impl Executor for Pool {
         keep: Keep,
     ) -> Result<ResultSet, ServerError> {
         let connection = within(deadline, Stage::Pool, self.get_conn()).await?;
-        let query = with_connection_kept_if(
+        let query = with_connection(
             connection.map_err(server_error)?,
             close,
             async |connection: &mut Conn| send(connection, sql).await,

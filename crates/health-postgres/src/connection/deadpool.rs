@@ -4,9 +4,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use deadpool_postgres::{Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{
-    ErrorKind, ServerError, Stage, timed, with_connection_kept_if, within,
-};
+use health_checks::server::{ErrorKind, ServerError, Stage, timed, with_connection, within};
 use tokio::time::timeout_at;
 use tokio_postgres::Client;
 
@@ -33,7 +31,7 @@ impl Executor for Pool {
             let stage = if is_full { Stage::Pool } else { Stage::Connect };
             return Err(ServerError::new(ErrorKind::TimedOut(stage)));
         };
-        let query = with_connection_kept_if(
+        let query = with_connection(
             connection.map_err(pool_error)?,
             |connection| drop(Object::take(connection)),
             async |connection: &mut Object| send(connection, sql).await,

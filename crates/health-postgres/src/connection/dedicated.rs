@@ -161,7 +161,7 @@ fn is_intact(response: &Response) -> bool {
     use ErrorKind::{Cancelled, Code, Locked, Permission};
     matches!(
         response.as_ref().map_err(ServerError::kind),
-        Ok(_) | Err(Cancelled | Code(_) | Locked | Permission(_))
+        Ok(_) | Err(Cancelled | Code(_) | Locked | Permission)
     )
 }
 
