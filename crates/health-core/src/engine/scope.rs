@@ -269,17 +269,23 @@ impl Scope {
 
     /// The result of a critical group; `None` while it waits for results of its members.
     ///
-    /// Until the group has passed, a member without a result can neither fail it nor be left out.
+    /// A member in its grace period cannot fail the group. Until the group has passed, neither can any other member
+    /// without a result, nor is it left out.
     pub(super) fn result(&self, has_passed: bool) -> Option<(Status, Arc<str>)> {
         let in_grace = self.countable - self.tallies.total() as usize;
+        let with_those = |status| {
+            (0..in_grace).fold(self.tallies, |tallies, _| {
+                tallies.with(Impact::NonCritical, status)
+            })
+        };
+        let fails =
+            |tallies: &Tallies| self.verdict.aggregation.status(tallies) == Status::Unhealthy;
         let is_waiting = if has_passed {
-            in_grace > 0 && in_grace == self.countable
+            let is_undecided = self.tallies.total() == 0 || fails(&self.tallies);
+            in_grace > 0 && is_undecided && !fails(&with_those(Some(Status::Healthy)))
         } else {
-            let pending = (0..in_grace).fold(self.tallies, |tallies, _| {
-                tallies.with(Impact::NonCritical, None)
-            });
-            pending.counted(None) > 0
-                && self.verdict.aggregation.status(&pending) == Status::Unhealthy
+            let pending = with_those(None);
+            pending.counted(None) > 0 && fails(&pending)
         };
         (!is_waiting).then(|| (self.status_without(&[]), self.describe_checks()))
     }

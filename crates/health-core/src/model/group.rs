@@ -80,7 +80,8 @@ impl Group {
     /// The node is not ready until the group has passed once, and while it is unhealthy.
     ///
     /// The group's status appears as a critical check with the group's name, so it is logged, exported and can start
-    /// a shutdown like any other. It cannot be a member of another critical group. [`Aggregation::All`] takes the place
+    /// a shutdown like any other. That name is also the one to exclude from a probe. The group cannot be a member of
+    /// another critical group. [`Aggregation::All`] takes the place
     /// of [`Aggregation::WorstOf`], by which a non-critical member could never fail the group.
     pub fn critical(mut self) -> Self {
         self.is_critical = true;

@@ -101,6 +101,21 @@ async fn a_group_that_is_added_later_does_not_pass_in_the_grace_period_of_a_memb
 }
 
 #[tokio::test(start_paused = true)]
+async fn replacing_a_healthy_member_keeps_the_quorum() {
+    let health = Health::new();
+    let member = |name: &str| check_fn(name, |_| sleep(secs(1))).tag("dns");
+    health.register(member("east")).unwrap();
+    health.register(member("west")).unwrap();
+    health.group(group(Aggregation::Quorum(2))).unwrap();
+    health.start().unwrap();
+    sleep(secs(2)).await;
+    health.replace(member("west")).unwrap();
+    assert_eq!(readiness(&health), H);
+    health.unregister("west").unwrap();
+    assert_eq!(readiness(&health), U);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_name_is_that_of_a_check_and_cannot_be_listed_by_a_critical_group() {
     let health = Health::new();
     health.register(check_fn("db", |_| async {})).unwrap();

@@ -200,8 +200,7 @@ impl Supervisor {
     fn fail_as_hung(&self) {
         self.all.has_hung.store(true, Ordering::Relaxed);
         self.fail(&format!(
-            "is hung: no progress for {:?}; wait for work in `worker.idle(..)`, \
-             and call `worker.beat()` during a long job",
+            "is hung: no progress for {:?} (no call of `worker.beat()` or `worker.idle(..)`)",
             self.timeout
         ));
     }
