@@ -1,6 +1,6 @@
 //! Reads the parameters of an address that `tokio-postgres` does not know: those of TLS, and those of other clients.
 
-use std::fs;
+use std::{fs, slice};
 
 use health_checks::InvalidCheck;
 use health_checks::tls::Tls;
@@ -95,7 +95,7 @@ fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidCheck> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
-/// Parses an address. `variable` reads the environment. Errors quote nothing, because any part may be a password.
+/// Parses an address. `variable` reads the environment. Errors quote no value, because it may be a password.
 pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
@@ -147,7 +147,10 @@ pub(super) fn parse(
             _ => for_client.push((name, value)),
         }
     }
-    let config: Config = join(url, &for_client).parse().map_err(|_| malformed())?;
+    let mut config: Config = join(url, &for_client)
+        .parse()
+        .map_err(|_| refused(&for_client))?;
+    complete_login(&mut config, variable);
     let [root, certificate, key] =
         [root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
     let has_system_roots = root.as_deref() == Some("system");
@@ -170,6 +173,31 @@ pub(super) fn parse(
         sends_host_name,
     };
     Ok((config, tls))
+}
+
+fn complete_login(config: &mut Config, variable: impl Fn(&str) -> Option<String>) {
+    if let (None, Some(user)) = (config.get_user(), variable("PGUSER")) {
+        config.user(user);
+    }
+    if let (None, Some(password)) = (config.get_password(), variable("PGPASSWORD")) {
+        config.password(password);
+    }
+    if let (None, Some(database)) = (config.get_dbname(), variable("PGDATABASE")) {
+        config.dbname(database);
+    }
+}
+
+/// Names the parameter that the client refuses, unless it may be a part of a password that is not escaped.
+fn refused(parameters: &[Parameter]) -> InvalidCheck {
+    let may_be_secret =
+        |(name, value): &Parameter| name == "password" || name.contains('@') || value.contains('@');
+    let is_refused = |it: &&Parameter| join(None, slice::from_ref(it)).parse::<Config>().is_err();
+    match parameters.iter().find(is_refused) {
+        Some((name, _)) if !parameters.iter().any(may_be_secret) => invalid(format!(
+            "cannot use the address: the parameter `{name}` is unknown, or its value is invalid"
+        )),
+        _ => malformed(),
+    }
 }
 
 fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, InvalidCheck> {
@@ -252,7 +280,8 @@ fn invalid(problem: impl Into<String>) -> InvalidCheck {
 fn malformed() -> InvalidCheck {
     invalid(
         "cannot use the address: it is malformed, or has an unknown parameter; \
-         give postgres://user:password@host:port/database, or host=… user=… dbname=…",
+         give postgres://user:password@host:port/database, or host=… user=… dbname=…; \
+         in a URL, write special characters of a password as %XX",
     )
 }
 
@@ -344,5 +373,17 @@ mod tests {
         let (config, _) = parse("postgres://db", variable).unwrap();
         let required = tokio_postgres::config::ChannelBinding::Require;
         assert_eq!(config.get_channel_binding(), required);
+
+        let variable = |name: &str| (name == "PGPASSWORD").then(|| "secret".to_owned());
+        let (config, _) = parse("postgres://alice@db", variable).unwrap();
+        assert_eq!(config.get_password(), Some(&b"secret"[..]));
+    }
+
+    #[test]
+    fn an_unknown_parameter_is_named_unless_it_may_be_part_of_a_password() {
+        let error = |address| parse(address, |_| None).err().unwrap().to_string();
+        assert!(error("postgres://db?sslmod=require").contains("`sslmod`"));
+        assert!(!error("postgres://alice:a/b?sword=fish@db").contains("`sword`"));
+        assert!(!error("host=db password=a sword=fish").contains("`sword`"));
     }
 }

@@ -38,8 +38,8 @@ impl ConnectionSource {
     ///
     /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's roots, and verify
     /// the host name. `sslcert` and `sslkey` are the PEM files of a client certificate. The files are read for each
-    /// new connection. Variables such as `PGSSLMODE` and `PGSSLROOTCERT` give the defaults; `~/.postgresql`
-    /// is not read. A Unix socket uses no TLS.
+    /// new connection. Variables such as `PGSSLMODE` and `PGPASSWORD` give the defaults, but the host and the port
+    /// come only from the address. `~/.postgresql` is not read. A Unix socket uses no TLS.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
     /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees
@@ -54,7 +54,8 @@ impl ConnectionSource {
     /// # Errors
     ///
     /// Fails if the address is malformed, if a file that it names cannot be used, or if it has a parameter that is
-    /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`.
+    /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`. Parameters that hosting
+    /// providers add for other clients, such as `pgbouncer`, are ignored.
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self(Box::new(DedicatedConnection::new(connector))))
