@@ -1,6 +1,6 @@
 //! Reads the parameters of an address that `tokio-postgres` does not know: those of TLS, and those of other clients.
 
-use std::{fs, slice};
+use std::fs;
 
 use health_checks::InvalidCheck;
 use health_checks::tls::Tls;
@@ -95,7 +95,7 @@ fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidCheck> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
-/// Parses an address. `variable` reads the environment. Errors quote no value, because it may be a password.
+/// Parses an address. `variable` reads the environment. Errors quote nothing, because any part may be a password.
 pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
@@ -147,9 +147,7 @@ pub(super) fn parse(
             _ => for_client.push((name, value)),
         }
     }
-    let mut config: Config = join(url, &for_client)
-        .parse()
-        .map_err(|_| refused(&for_client))?;
+    let mut config: Config = join(url, &for_client).parse().map_err(|_| malformed())?;
     complete_login(&mut config, variable);
     let [root, certificate, key] =
         [root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
@@ -184,19 +182,6 @@ fn complete_login(config: &mut Config, variable: impl Fn(&str) -> Option<String>
     }
     if let (None, Some(database)) = (config.get_dbname(), variable("PGDATABASE")) {
         config.dbname(database);
-    }
-}
-
-/// Names the parameter that the client refuses, unless it may be a part of a password that is not escaped.
-fn refused(parameters: &[Parameter]) -> InvalidCheck {
-    let may_be_secret =
-        |(name, value): &Parameter| name == "password" || name.contains('@') || value.contains('@');
-    let is_refused = |it: &&Parameter| join(None, slice::from_ref(it)).parse::<Config>().is_err();
-    match parameters.iter().find(is_refused) {
-        Some((name, _)) if !parameters.iter().any(may_be_secret) => invalid(format!(
-            "cannot use the address: the parameter `{name}` is unknown, or its value is invalid"
-        )),
-        _ => malformed(),
     }
 }
 
@@ -377,13 +362,5 @@ mod tests {
         let variable = |name: &str| (name == "PGPASSWORD").then(|| "secret".to_owned());
         let (config, _) = parse("postgres://alice@db", variable).unwrap();
         assert_eq!(config.get_password(), Some(&b"secret"[..]));
-    }
-
-    #[test]
-    fn an_unknown_parameter_is_named_unless_it_may_be_part_of_a_password() {
-        let error = |address| parse(address, |_| None).err().unwrap().to_string();
-        assert!(error("postgres://db?sslmod=require").contains("`sslmod`"));
-        assert!(!error("postgres://alice:a/b?sword=fish@db").contains("`sword`"));
-        assert!(!error("host=db password=a sword=fish").contains("`sword`"));
     }
 }
