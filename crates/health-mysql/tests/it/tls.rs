@@ -72,7 +72,7 @@ async fn a_server_that_refuses_plain_text() {
             "any",
             "localhost",
             "ssl-mode=PREFERRED&ssl-ca=~/wrong.pem",
-            Ok(()),
+            issuer,
         ),
         (
             "any",
