@@ -7,8 +7,8 @@ use health_core::integration::duration::deserialize as duration;
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Deserializer};
 
-use crate::follower::valid_name;
 use crate::limits::Limits;
+use crate::monitor::follower::valid_name;
 use crate::policy::LagPolicy;
 
 /// Overrides for the limits of a monitor. The keys are the fields of [`LagPolicy`]. A missing key changes nothing,

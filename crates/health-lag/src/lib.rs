@@ -119,63 +119,42 @@
 //!   be ahead.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod alerts;
-mod breach;
-mod builder;
-mod check;
+mod act;
+mod alert;
 mod clock;
 #[cfg(feature = "deserialize")]
 mod config;
 mod convert;
-mod events;
-mod explain;
-mod extension;
-mod follower;
-mod forecast;
-mod gaps;
-mod level;
 mod limits;
-mod logging;
-mod metrics;
+mod measure;
 mod monitor;
+mod node;
 #[cfg(feature = "openraft")]
 pub mod openraft;
 mod policy;
-mod polling;
-mod position;
-mod rates;
-mod sample;
-mod section;
-mod selection;
-mod shared;
-mod source;
-mod statistics;
-mod status;
-mod throttle;
-mod timeline;
-mod tracker;
-mod wait;
-mod wait_for;
+mod predict;
 
-pub use alerts::log::AlertPage;
-pub use alerts::{ActiveAlert, Alert, AlertEvent, AlertKind};
-pub use builder::LagMonitorBuilder;
+pub use act::selection::Selection;
+pub use act::throttle::Throttle;
+pub use act::wait::{UnprovableLag, WaitError, WaitReason};
+pub use act::wait_for::Position;
+pub use alert::events::{LagEvent, LagSubscription, Transition};
+pub use alert::level::{Condition, Conditions, FollowerState, Level};
+pub use alert::log::AlertPage;
+pub use alert::{ActiveAlert, Alert, AlertEvent, AlertKind};
 #[cfg(feature = "deserialize")]
 pub use config::{LagConfig, PollConfig};
-pub use events::{LagEvent, LagSubscription, Transition};
-pub use follower::{Follower, FollowerSpec, RegisterFollowerError};
-pub use forecast::{Crossing, Forecast};
-pub use level::{Condition, Conditions, FollowerState, Level};
 pub use limits::Limits;
+pub use measure::polling::{PollError, PollWatch, Poller, Polling};
+pub use measure::rates::Rates;
+pub use measure::sample::{Evidence, Lag, Sample, SampleError};
+pub use measure::source::{
+    FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError,
+};
+pub use monitor::follower::{Follower, FollowerSpec, RegisterFollowerError};
+pub use monitor::statistics::Statistics;
+pub use monitor::status::FollowerStatus;
 pub use monitor::{Alerts, LagMonitor};
+pub use node::builder::LagMonitorBuilder;
 pub use policy::{BuildError, LagPolicy};
-pub use polling::{PollError, PollWatch, Poller, Polling};
-pub use rates::Rates;
-pub use sample::{Evidence, Lag, Sample, SampleError};
-pub use selection::Selection;
-pub use source::{FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError};
-pub use statistics::Statistics;
-pub use status::FollowerStatus;
-pub use throttle::Throttle;
-pub use wait::{UnprovableLag, WaitError, WaitReason};
-pub use wait_for::Position;
+pub use predict::forecast::{Crossing, Forecast};

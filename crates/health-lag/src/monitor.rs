@@ -1,19 +1,26 @@
 //! The monitor: registers followers, and reads their statuses and alerts.
 
+pub(crate) mod explain;
+pub(crate) mod follower;
+pub(crate) mod shared;
+pub(crate) mod statistics;
+pub(crate) mod status;
+pub(crate) mod tracker;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::alerts::log::AlertPage;
-use crate::alerts::{ActiveAlert, AlertEvent, AlertKind};
-use crate::events::LagSubscription;
-use crate::follower::{Follower, FollowerSpec, RegisterFollowerError};
-use crate::level::Condition;
+use crate::alert::events::LagSubscription;
+use crate::alert::level::Condition;
+use crate::alert::log::AlertPage;
+use crate::alert::{ActiveAlert, AlertEvent, AlertKind};
+use crate::measure::sample::Lag;
+use crate::monitor::follower::{Follower, FollowerSpec, RegisterFollowerError};
+use crate::monitor::shared::{FollowerEntry, PolledSource, Shared, lock};
+use crate::monitor::statistics::Statistics;
+use crate::monitor::status::FollowerStatus;
 use crate::policy::LagPolicy;
-use crate::sample::Lag;
-use crate::shared::{FollowerEntry, PolledSource, Shared, lock};
-use crate::statistics::Statistics;
-use crate::status::FollowerStatus;
 
 /// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;

@@ -11,9 +11,9 @@ use openraft::{Node, NodeId, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use crate::clock;
-use crate::sample::Sample;
-use crate::source::SourceError;
-use crate::source::{FollowerReading, LagSource, Readings};
+use crate::measure::sample::Sample;
+use crate::measure::source::SourceError;
+use crate::measure::source::{FollowerReading, LagSource, Readings};
 
 /// The followers of this node while it is the leader, from [`RaftMetrics`]: the last entry that
 /// each has stored, against the last one of the leader. What a follower has applied is known only

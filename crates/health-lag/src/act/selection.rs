@@ -1,0 +1,131 @@
+//! Selects followers by leader, name and lag.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::act::wait::{FASTEST_POLL, UnprovableLag};
+use crate::measure::sample::Evidence;
+use crate::monitor::LagMonitor;
+use crate::monitor::follower::{Follower, Snapshot, valid_name};
+
+impl LagMonitor {
+    /// The followers whose lag is proven to be at most `limit`, sorted by name.
+    ///
+    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. If the result is
+    /// empty, read from the leader. To exclude followers, see [`select`](Self::select).
+    ///
+    /// The call does not wait. While it is in use, sources are polled at least four times per `limit`.
+    ///
+    /// # Errors
+    ///
+    /// The source of a follower can never prove its lag, for example because it does not know the primary.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use health_lag::{LagMonitor, Sample};
+    ///
+    /// # let health = health_core::Health::new();
+    /// let monitor = LagMonitor::new(&health)?;
+    /// monitor.follower("current")?.push(Sample::new(700, 700))?;
+    /// monitor.follower("silent")?;
+    ///
+    /// let followers = monitor.followers_within(Duration::from_secs(10))?;
+    /// assert!(followers.iter().map(|it| it.name()).eq(["current"]));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
+        self.select().followers_within(limit)
+    }
+
+    /// Selects all followers. Narrow the selection to route reads or throttle writes by some of them.
+    pub fn select(&self) -> Selection {
+        Selection {
+            monitor: self.clone(),
+            leader: None,
+            excluded: BTreeSet::new(),
+        }
+    }
+}
+
+/// A filter on the followers of a monitor. It also applies to followers that are registered later.
+///
+/// # Examples
+///
+/// ```
+/// # use std::time::Duration;
+/// # let health = health_core::Health::new();
+/// # let monitor = health_lag::LagMonitor::new(&health)?;
+/// let replicas = monitor.select().leader("db1").exclude("delayed");
+/// let readable = replicas.followers_within(Duration::from_secs(2))?;
+/// let throttle = replicas.throttle(Duration::from_secs(2));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "a selection does not change its monitor"]
+pub struct Selection {
+    pub(crate) monitor: LagMonitor,
+    leader: Option<String>,
+    excluded: BTreeSet<String>,
+}
+
+impl Selection {
+    /// Keeps only the followers of this leader.
+    pub fn leader(mut self, name: impl AsRef<str>) -> Self {
+        self.leader = Some(valid_name(name.as_ref()));
+        self
+    }
+
+    /// Leaves out the follower with this [name](Follower::name), which may be spelled as its source does. It
+    /// includes the poller's prefix. Several calls add up.
+    pub fn exclude(mut self, name: impl AsRef<str>) -> Self {
+        self.excluded.insert(valid_name(name.as_ref()));
+        self
+    }
+
+    /// Like [`LagMonitor::followers_within`], for the selected followers.
+    ///
+    /// # Errors
+    ///
+    /// The source of a selected follower can never prove its lag.
+    pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
+        self.request_poll(limit / 4);
+        let mut within = Vec::new();
+        for follower in self.followers() {
+            if let Some(snapshot) = follower.snapshot()
+                && is_within(&snapshot, limit)?
+            {
+                within.push(follower);
+            }
+        }
+        Ok(within)
+    }
+
+    pub(crate) fn followers(&self) -> Vec<Follower> {
+        let mut followers = self.monitor.followers();
+        followers.retain(|it| self.has_leader(it.leader()) && !self.excluded.contains(it.name()));
+        followers
+    }
+
+    pub(crate) fn has_leader(&self, leader: Option<&str>) -> bool {
+        self.leader.is_none() || self.leader.as_deref() == leader
+    }
+
+    pub(crate) fn request_poll(&self, interval: Duration) {
+        let is_selected = |leader: &str| self.has_leader(Some(leader));
+        let shared = &self.monitor.shared;
+        shared.request_poll(is_selected, interval.max(FASTEST_POLL));
+    }
+}
+
+/// Whether the lag is at most `limit`, even if the follower has applied nothing since its last sample.
+pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, UnprovableLag> {
+    let status = &snapshot.status;
+    if status.evidence == Some(Evidence::Unprovable) {
+        let follower = status.follower.clone();
+        return Err(UnprovableLag { follower });
+    }
+    let lag = status.lag_duration().filter(|_| status.is_proven());
+    Ok(lag.is_some_and(|lag| lag.saturating_add(snapshot.age) <= limit))
+}

@@ -1,0 +1,93 @@
+//! Waits for samples, and explains why a wait lasts or fails.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::model::Lifecycle;
+use tokio::time::timeout;
+
+use crate::monitor::shared::Shared;
+
+/// The shortest interval at which callers can have a source polled.
+pub(crate) const FASTEST_POLL: Duration = Duration::from_millis(10);
+/// Changes other than samples, such as a shutdown, are noticed within this time.
+const RECHECK: Duration = Duration::from_millis(50);
+
+/// Calls `is_done` now and after each sample, until it returns true or fails. Cancel safe.
+pub(crate) async fn wait_until(
+    shared: &Shared,
+    mut is_done: impl FnMut(Lifecycle) -> Result<bool, WaitError>,
+) -> Result<(), WaitError> {
+    loop {
+        // Created first, so that no sample is missed.
+        let sampled = shared.sampled.notified();
+        let lifecycle = shared.health.upgrade().map(|health| health.lifecycle());
+        if is_done(lifecycle.unwrap_or(Lifecycle::Stopped))? {
+            return Ok(());
+        }
+        let _ = timeout(RECHECK, sampled).await;
+    }
+}
+
+/// Why [`Throttle::ready`](crate::Throttle::ready) or [`Follower::wait_for`](crate::Follower::wait_for) failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum WaitError {
+    /// The timeout has passed. The call can be repeated.
+    #[error("timed out waiting for replication: {0}")]
+    Timeout(WaitReason),
+    /// The source of a follower can never prove its lag.
+    #[error(transparent)]
+    Unprovable(#[from] UnprovableLag),
+    /// The follower of this name is no longer registered.
+    #[error("the follower `{0}` is no longer registered")]
+    Unregistered(Arc<str>),
+    /// The follower of this name has only a lag, or its samples are not [waitable](crate::Sample::waitable()).
+    #[error("the source of `{0}` does not report which writes are applied; use another source")]
+    NoPositions(Arc<str>),
+    /// The node shuts down, or its last `Health` was dropped.
+    #[error("the node shuts down, or its last `Health` was dropped")]
+    Shutdown,
+}
+
+/// The source of a follower reports only a lower bound of its lag.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the source of `{follower}` cannot prove its lag; use a source that reads the primary and the applied position, or exclude the follower"
+)]
+#[non_exhaustive]
+pub struct UnprovableLag {
+    /// The name of the follower.
+    pub follower: Arc<str>,
+}
+
+/// What a call waits for. It displays as a sentence for operators.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitReason {
+    follower: Option<Arc<str>>,
+    message: String,
+}
+
+impl WaitReason {
+    pub(crate) fn new(follower: Option<&str>, message: impl Into<String>) -> Self {
+        Self {
+            follower: follower.map(Arc::from),
+            message: message.into(),
+        }
+    }
+
+    /// The follower that the call waits for, if it waits for a particular one.
+    pub fn follower(&self) -> Option<&str> {
+        self.follower.as_deref()
+    }
+}
+
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.follower {
+            Some(follower) => write!(f, "{follower}: {}", self.message),
+            None => f.write_str(&self.message),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Waits until a follower has applied a position.
+
+use std::time::Duration;
+
+use health_core::model::Lifecycle;
+use serde::{Deserialize, Serialize};
+
+use crate::act::wait::{FASTEST_POLL, WaitError, WaitReason, wait_until};
+use crate::alert::level::Condition;
+use crate::measure::sample::Evidence;
+use crate::monitor::follower::{Follower, Snapshot};
+
+/// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into a session.
+///
+/// A plain `u64` converts into a position in the follower's current epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    offset: u64,
+    epoch: Option<u64>,
+}
+
+impl Position {
+    /// A position in the unit of [`Sample::applied`](crate::Sample::applied), and the epoch in which it was written.
+    pub fn new(offset: u64, epoch: u64) -> Self {
+        let epoch = Some(epoch);
+        Self { offset, epoch }
+    }
+}
+
+impl From<u64> for Position {
+    fn from(offset: u64) -> Self {
+        let epoch = None;
+        Self { offset, epoch }
+    }
+}
+
+impl Follower {
+    /// Waits until the follower has applied `position`, so that a read from it sees that write.
+    ///
+    /// Only the applied position is needed, so the source need not know the primary. While any call waits, the source
+    /// is polled every 10 ms. On PostgreSQL, `health_postgres::lag::write_position` returns the position of a write.
+    ///
+    /// # Errors
+    ///
+    /// [`WaitError::Timeout`] with the reason. A position of another epoch is never reached, because the failover may
+    /// have lost the write. The call also fails if the follower is unregistered or has no positions, or if the node has
+    /// stopped. It keeps working while the node drains. After an error, read from the leader.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use health_lag::{LagMonitor, Sample};
+    ///
+    /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let health = health_core::Health::new();
+    /// let follower = LagMonitor::new(&health)?.follower("search-index")?;
+    /// follower.push(Sample::new(720, 700))?;
+    ///
+    /// let timeout = Duration::from_millis(50);
+    /// follower.wait_for(700, timeout).await?;
+    /// assert!(follower.wait_for(701, timeout).await.is_err());
+    /// # Ok(()) }
+    /// ```
+    pub async fn wait_for(
+        &self,
+        position: impl Into<Position>,
+        timeout: Duration,
+    ) -> Result<(), WaitError> {
+        let mut position = position.into();
+        let mut reason = None;
+        let applied = wait_until(&self.shared, |lifecycle| {
+            if lifecycle == Lifecycle::Stopped {
+                return Err(WaitError::Shutdown);
+            }
+            reason = self.reason_to_wait(&mut position)?;
+            if reason.is_some() {
+                let is_own = |leader: &str| self.leader() == Some(leader);
+                self.shared.request_poll(is_own, FASTEST_POLL);
+            }
+            Ok(reason.is_none())
+        });
+        let result = tokio::time::timeout(timeout, applied).await;
+        result.unwrap_or_else(|_| {
+            let reason = WaitReason::new(Some(self.name()), reason.unwrap_or_default());
+            Err(WaitError::Timeout(reason))
+        })
+    }
+
+    /// `None` if the position is applied. A position without an epoch gets that of the last sample.
+    fn reason_to_wait(&self, position: &mut Position) -> Result<Option<String>, WaitError> {
+        let Some(Snapshot { status, last, .. }) = self.snapshot() else {
+            return Err(WaitError::Unregistered(self.name().into()));
+        };
+        // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
+        let is_trusted = status.source_error.is_none()
+            && status.evidence != Some(Evidence::Copying)
+            && !status.conditions.has(Condition::NoData)
+            && !status.conditions.has(Condition::FollowerAhead);
+        let Some(last) = last.filter(|_| is_trusted) else {
+            return Ok(Some(status.explain()));
+        };
+        let Some(visible) = last.visible else {
+            // The position of a stopped follower may become known again.
+            if status.stopped {
+                return Ok(Some(status.explain()));
+            }
+            return Err(WaitError::NoPositions(status.follower));
+        };
+        let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);
+        if wanted != actual {
+            return Ok(Some(format!(
+                "is in epoch {actual}, but the position is from epoch {wanted}; read from the leader"
+            )));
+        }
+        let (wanted, actual) = (position.offset, visible);
+        let reason = || format!("has applied {actual} of {wanted}; {}", status.explain());
+        Ok((actual < wanted).then(reason))
+    }
+}

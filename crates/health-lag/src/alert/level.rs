@@ -1,0 +1,560 @@
+//! The state of a follower: the level of its lag, with hysteresis, and its conditions.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::convert::float;
+use crate::measure::sample::{Evidence, Lag};
+use crate::policy::LagPolicy;
+
+/// After this many sampling intervals without progress a follower is stalled, and without a sample
+/// it has no data.
+const MISSED_INTERVALS: u32 = 3;
+/// The interval that is assumed before the second sample.
+const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
+/// A reset is over after this many samples.
+const RESET_SAMPLES: u8 = 3;
+
+/// The severity of a lag.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// Below both limits.
+    #[default]
+    Normal,
+    /// At or above the first limit, 5 s by default.
+    Warning,
+    /// At or above the second limit, 30 s by default.
+    Critical,
+}
+
+impl Level {
+    /// All levels, the worst last.
+    pub const ALL: [Self; 3] = [Self::Normal, Self::Warning, Self::Critical];
+
+    /// `normal`, `warning` or `critical`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Normal => "normal",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
+
+    /// The level of a lag and a backlog, with the limits multiplied by `factor`.
+    fn of(observation: &Observation, policy: &LagPolicy, factor: f64) -> Self {
+        let reaches = |lag: Duration, backlog: Option<u64>| {
+            observation.lag.duration() >= lag.mul_f64(factor)
+                || backlog.is_some_and(|it| float(observation.backlog) >= float(it) * factor)
+        };
+        if reaches(policy.critical, policy.critical_backlog) {
+            Self::Critical
+        } else if reaches(policy.warning, policy.warning_backlog) {
+            Self::Warning
+        } else {
+            Self::Normal
+        }
+    }
+}
+
+/// What is wrong with a follower apart from the size of its lag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Condition {
+    /// The follower is behind and has made no progress for 10 s by default, or for 3 intervals between
+    /// samples if that is longer. A [stopped](crate::Sample::stopped()) follower is stalled at once.
+    Stalled,
+    /// No sample has arrived for 10 s by default, or for 3 intervals if that is longer.
+    NoData,
+    /// The follower has applied more than its leader has: they have different histories, or the leader
+    /// went back.
+    FollowerAhead,
+    /// The leader went back or began a new epoch. Earlier samples no longer count.
+    Reset,
+}
+
+impl Condition {
+    /// All conditions.
+    pub const ALL: [Self; 4] = [
+        Self::Stalled,
+        Self::NoData,
+        Self::FollowerAhead,
+        Self::Reset,
+    ];
+
+    /// `stalled`, `no_data`, `follower_ahead` or `reset`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Stalled => "stalled",
+            Self::NoData => "no_data",
+            Self::FollowerAhead => "follower_ahead",
+            Self::Reset => "reset",
+        }
+    }
+
+    const fn bit(self) -> u8 {
+        1 << self as u8
+    }
+}
+
+/// A set of conditions.
+///
+/// # Examples
+///
+/// ```
+/// use health_lag::{Condition, Conditions};
+///
+/// let conditions = Conditions::default().with(Condition::Stalled);
+/// assert!(conditions.has(Condition::Stalled) && !conditions.has(Condition::NoData));
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Conditions(u8);
+
+impl Conditions {
+    /// The set with `condition`.
+    pub fn with(self, condition: Condition) -> Self {
+        Self(self.0 | condition.bit())
+    }
+
+    /// The set without `condition`.
+    pub fn without(self, condition: Condition) -> Self {
+        Self(self.0 & !condition.bit())
+    }
+
+    fn set(&mut self, condition: Condition, holds: bool) {
+        *self = if holds {
+            self.with(condition)
+        } else {
+            self.without(condition)
+        };
+    }
+
+    /// Whether `condition` is in the set.
+    pub fn has(self, condition: Condition) -> bool {
+        self.0 & condition.bit() != 0
+    }
+
+    /// Whether the set is empty.
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// The conditions in the set.
+    pub fn iter(self) -> impl Iterator<Item = Condition> {
+        Condition::ALL.into_iter().filter(move |it| self.has(*it))
+    }
+}
+
+impl Serialize for Conditions {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(self.iter())
+    }
+}
+
+/// The state of a follower.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FollowerState {
+    /// The severity of the lag.
+    pub level: Level,
+    /// What else is wrong.
+    pub conditions: Conditions,
+}
+
+/// The values of a sample that determine the state.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub(crate) struct Observation {
+    pub(crate) at: Duration,
+    pub(crate) lag: Lag,
+    pub(crate) evidence: Evidence,
+    pub(crate) backlog: u64,
+    pub(crate) applied: u64,
+    /// Only a move of `applied` by more than this is progress.
+    pub(crate) tolerance: u64,
+    pub(crate) is_behind: bool,
+    pub(crate) is_ahead: bool,
+    pub(crate) is_stopped: bool,
+    /// Earlier samples no longer count.
+    pub(crate) reset: bool,
+}
+
+/// Keeps the state of one follower.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StateTracker {
+    state: FollowerState,
+    since: Duration,
+    /// The time of the last sample, or of the registration.
+    last_sample: Duration,
+    /// Since when the follower is behind and makes no progress.
+    no_progress: Option<Duration>,
+    applied: u64,
+    /// The number of samples since the last reset, up to [`RESET_SAMPLES`].
+    samples: Option<u8>,
+}
+
+impl StateTracker {
+    pub(crate) fn new(now: Duration) -> Self {
+        Self {
+            state: FollowerState::default(),
+            since: now,
+            last_sample: now,
+            no_progress: None,
+            applied: 0,
+            samples: None,
+        }
+    }
+
+    pub(crate) fn state(&self) -> FollowerState {
+        self.state
+    }
+
+    /// When the state last changed.
+    pub(crate) fn since(&self) -> Duration {
+        self.since
+    }
+
+    /// The time of the last sample, or of the registration.
+    pub(crate) fn last_sample(&self) -> Duration {
+        self.last_sample
+    }
+
+    /// Since when the follower is behind and makes no progress.
+    pub(crate) fn no_progress(&self) -> Option<Duration> {
+        self.no_progress
+    }
+
+    /// Adds a sample. `interval` is the usual time between samples.
+    pub(crate) fn observe(
+        &mut self,
+        observation: &Observation,
+        interval: Option<Duration>,
+        policy: &LagPolicy,
+    ) {
+        let is_first = observation.reset || self.samples.is_none();
+        self.observe_progress(observation, is_first);
+        self.last_sample = observation.at;
+        self.samples = match self.samples {
+            Some(count) if !is_first => Some(count.saturating_add(1).min(RESET_SAMPLES)),
+            _ => Some(0),
+        };
+
+        let is_known = observation.evidence != Evidence::Incomplete && !observation.is_ahead;
+        let reached = Level::of(observation, policy, 1.0);
+        let level = match self.state.level {
+            _ if observation.reset => reached,
+            // A level ends below its limit, and only if the lag is known.
+            level if is_known => {
+                reached.max(level.min(Level::of(observation, policy, 1.0 - policy.hysteresis)))
+            }
+            level => reached.max(level),
+        };
+        let stalled = policy.stalled.max(
+            interval
+                .unwrap_or_default()
+                .saturating_mul(MISSED_INTERVALS),
+        );
+        let is_stalled = observation.lag.duration() >= policy.delay
+            && self
+                .no_progress
+                .is_some_and(|since| observation.at.saturating_sub(since) >= stalled);
+        let mut conditions = self.state.conditions.without(Condition::NoData);
+        conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);
+        conditions.set(Condition::FollowerAhead, observation.is_ahead);
+        if observation.reset {
+            conditions = conditions.with(Condition::Reset);
+        } else if is_known && self.samples >= Some(RESET_SAMPLES) {
+            conditions = conditions.without(Condition::Reset);
+        }
+        self.set(FollowerState { level, conditions }, observation.at);
+    }
+
+    fn observe_progress(&mut self, observation: &Observation, is_first: bool) {
+        let has_moved =
+            is_first || observation.applied > self.applied.saturating_add(observation.tolerance);
+        if has_moved || observation.applied < self.applied {
+            self.applied = observation.applied;
+        }
+        self.no_progress = if !observation.is_behind {
+            None
+        } else if has_moved {
+            Some(observation.at)
+        } else {
+            self.no_progress.or(Some(observation.at))
+        };
+    }
+
+    /// Checks whether samples are missing at `now`.
+    pub(crate) fn advance(
+        &mut self,
+        now: Duration,
+        interval: Option<Duration>,
+        policy: &LagPolicy,
+    ) {
+        let silence = policy.silence.max(
+            interval
+                .unwrap_or(UNKNOWN_INTERVAL)
+                .saturating_mul(MISSED_INTERVALS),
+        );
+        if now.saturating_sub(self.last_sample) >= silence {
+            let conditions = self.state.conditions.with(Condition::NoData);
+            self.set(
+                FollowerState {
+                    conditions,
+                    ..self.state
+                },
+                now,
+            );
+        }
+    }
+
+    fn set(&mut self, state: FollowerState, now: Duration) {
+        if state != self.state {
+            self.state = state;
+            self.since = now;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn at(seconds: f64) -> Duration {
+        Duration::from_secs_f64(seconds)
+    }
+
+    fn secs(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// A follower that is sampled at an interval.
+    struct Follower {
+        tracker: StateTracker,
+        interval: Option<Duration>,
+        policy: LagPolicy,
+    }
+
+    impl Follower {
+        fn new(interval: Option<Duration>) -> Self {
+            Self {
+                tracker: StateTracker::new(Duration::ZERO),
+                interval,
+                policy: LagPolicy::default(),
+            }
+        }
+
+        fn observe(&mut self, observation: &Observation) -> &Self {
+            self.tracker
+                .observe(observation, self.interval, &self.policy);
+            self
+        }
+
+        fn at(&mut self, now: Duration) -> &Self {
+            self.tracker.advance(now, self.interval, &self.policy);
+            self
+        }
+
+        fn level(&self) -> Level {
+            self.tracker.state().level
+        }
+
+        fn conditions(&self) -> String {
+            let conditions = self.tracker.state().conditions.iter();
+            conditions
+                .map(Condition::name)
+                .collect::<Vec<_>>()
+                .join("|")
+        }
+    }
+
+    fn observation(at: Duration, leader: u64, applied: u64, lag: Lag) -> Observation {
+        Observation {
+            at,
+            lag,
+            applied,
+            evidence: match lag {
+                Lag::Exact(_) => Evidence::Leader,
+                Lag::AtLeast(_) => Evidence::Incomplete,
+            },
+            backlog: 0,
+            is_stopped: false,
+            tolerance: 0,
+            is_behind: leader > applied,
+            is_ahead: applied > leader,
+            reset: false,
+        }
+    }
+
+    /// Second, leader, applied.
+    type Samples = Vec<(u64, u64, u64)>;
+
+    /// A follower after these samples, each with a lag of 1 s if it is behind.
+    fn after(samples: &[(u64, u64, u64)], interval: Option<Duration>) -> Follower {
+        let mut follower = Follower::new(interval);
+        for (second, leader, applied) in samples {
+            let lag = if leader > applied {
+                SECOND
+            } else {
+                Duration::ZERO
+            };
+            follower.observe(&observation(
+                secs(*second),
+                *leader,
+                *applied,
+                Lag::Exact(lag),
+            ));
+        }
+        follower
+    }
+
+    #[test]
+    fn a_level_begins_at_its_limit_and_ends_below_it() {
+        use Lag::{AtLeast, Exact};
+        use Level::{Critical, Normal, Warning};
+        let mut follower = Follower::new(Some(SECOND));
+        for (second, (lag, expected)) in (0..).zip([
+            (Exact(at(0.0)), Normal),
+            (Exact(at(4.9)), Normal),
+            (Exact(at(5.0)), Warning),
+            (Exact(at(4.6)), Warning),
+            (Exact(at(4.4)), Normal),
+            (Exact(at(30.0)), Critical),
+            (Exact(at(28.0)), Critical),
+            (Exact(at(26.9)), Warning),
+            (AtLeast(at(31.0)), Critical),
+            // A lower bound does not end a level.
+            (AtLeast(at(3.0)), Critical),
+            (Exact(at(3.0)), Normal),
+            (AtLeast(at(6.0)), Warning),
+        ]) {
+            follower.observe(&observation(secs(second), 2, 1, lag));
+            assert_eq!(follower.level(), expected, "{lag:?}");
+        }
+    }
+
+    #[test]
+    fn a_follower_that_is_behind_and_makes_no_progress_is_stalled() {
+        let still = |from, to| (from..=to).map(|second| (second, 1_000, 5));
+        let cases: &[(&str, Samples, &str)] = &[
+            ("the first sample", vec![(0, 101, 0)], ""),
+            ("for 9 s", still(0, 9).collect(), ""),
+            ("for 10 s", still(0, 10).collect(), "stalled"),
+            (
+                "a steady backlog",
+                (0..60).map(|n| (n, 10_000 * n + 500, 10_000 * n)).collect(),
+                "",
+            ),
+            (
+                "stopped after it had caught up",
+                (0..5)
+                    .map(|n| (n, 1_000, 200 * n))
+                    .chain((5..30).map(|n| (n, 1_000 + n, 1_000)))
+                    .collect(),
+                "stalled",
+            ),
+            ("idle", (0..60).map(|n| (n, 7, 7)).collect(), ""),
+            (
+                "behind for 5 s, idle before",
+                (0..60)
+                    .map(|n| (n, if n < 55 { 7 } else { 9 }, 7))
+                    .collect(),
+                "",
+            ),
+            (
+                "one step every 9 s",
+                (0..60).map(|n| (n, 1_000, n / 9)).collect(),
+                "",
+            ),
+            (
+                "progress after a stall",
+                still(0, 20).chain([(21, 1_000, 6)]).collect(),
+                "",
+            ),
+        ];
+        for (case, samples, expected) in cases {
+            let follower = after(samples, Some(SECOND));
+            assert_eq!(follower.conditions(), *expected, "{case}");
+        }
+        let slow: Vec<_> = (0..4).map(|n| (5 * n, 100, 1)).collect();
+        let interval = Some(secs(5));
+        assert_eq!(after(&slow[..3], interval).conditions(), "", "2 intervals");
+        assert_eq!(
+            after(&slow, interval).conditions(),
+            "stalled",
+            "3 intervals"
+        );
+    }
+
+    #[test]
+    fn moves_within_the_tolerance_do_not_count_as_progress() {
+        let mut follower = Follower::new(Some(SECOND));
+        for second in 0..12 {
+            follower.observe(&Observation {
+                tolerance: 10,
+                ..observation(secs(second), 1_000, second % 7, Lag::Exact(SECOND))
+            });
+        }
+        assert_eq!(follower.conditions(), "stalled");
+    }
+
+    #[test]
+    fn a_follower_without_samples_has_no_data() {
+        // Before the second sample an interval of 10 s is assumed.
+        let mut new = Follower::new(None);
+        assert_eq!(new.at(at(29.9)).conditions(), "");
+        assert_eq!(new.at(secs(30)).conditions(), "no_data");
+        new.observe(&observation(secs(40), 1, 1, Lag::Exact(Duration::ZERO)));
+        assert_eq!(new.conditions(), "");
+
+        let mut follower = after(&[(0, 100, 1), (1, 100, 2)], Some(SECOND));
+        assert_eq!(follower.at(at(10.9)).conditions(), "");
+        assert_eq!(follower.at(secs(11)).conditions(), "no_data");
+        assert_eq!(follower.tracker.since(), secs(11));
+        follower.observe(&observation(secs(12), 100, 3, Lag::Exact(SECOND)));
+        assert_eq!(follower.conditions(), "");
+    }
+
+    #[test]
+    fn a_follower_ahead_of_its_leader_keeps_its_level() {
+        use Level::{Critical, Normal};
+        let mut follower = Follower::new(Some(SECOND));
+        for (second, applied, lag, conditions, level) in [
+            (0, 50, secs(40), "", Critical),
+            (1, 101, Duration::ZERO, "follower_ahead", Critical),
+            (2, 100, Duration::ZERO, "", Normal),
+            (3, 101, Duration::ZERO, "follower_ahead", Normal),
+        ] {
+            follower.observe(&observation(secs(second), 100, applied, Lag::Exact(lag)));
+            assert_eq!(follower.level(), level, "{second}");
+            assert_eq!(follower.conditions(), conditions, "{second}");
+        }
+    }
+
+    #[test]
+    fn a_reset_ends_level_and_stall_and_lasts_for_three_samples() {
+        let stalled: Vec<_> = (0..20).map(|second| (second, 1_000, 1)).collect();
+        let mut follower = after(&stalled, Some(SECOND));
+        follower.observe(&observation(secs(20), 1_000, 1, Lag::Exact(secs(40))));
+        assert_eq!(follower.level(), Level::Critical);
+        follower.observe(&Observation {
+            reset: true,
+            ..observation(secs(21), 5, 1, Lag::AtLeast(Duration::ZERO))
+        });
+        assert_eq!(follower.level(), Level::Normal);
+        assert_eq!(follower.conditions(), "reset");
+        for (second, lag, expected) in [
+            (22, Lag::Exact(SECOND), "reset"),
+            (23, Lag::Exact(SECOND), "reset"),
+            (24, Lag::AtLeast(SECOND), "reset"),
+            (25, Lag::Exact(SECOND), ""),
+        ] {
+            follower.observe(&observation(secs(second), 10 * second, 9 * second, lag));
+            assert_eq!(follower.conditions(), expected, "{second}");
+        }
+    }
+}

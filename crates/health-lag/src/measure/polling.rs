@@ -1,0 +1,371 @@
+//! Polls a source, and pushes what it returns into a monitor.
+
+mod followers;
+mod group;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use health_core::integration::catch_panic;
+use health_core::model::{Cause, Lifecycle};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep_until, timeout, timeout_at};
+
+use self::followers::PolledFollowers;
+use crate::clock;
+#[cfg(feature = "deserialize")]
+use crate::config::PollConfig;
+use crate::measure::source::{LagSource, PollState, Readings, SourceError};
+use crate::monitor::LagMonitor;
+use crate::monitor::follower::RegisterFollowerError;
+use crate::monitor::shared::{PolledSource, lock};
+use crate::monitor::tracker::PollTiming;
+use crate::node::logging::FailureLog;
+
+/// The longest interval and timeout.
+const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
+const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+impl LagMonitor {
+    /// Polls a source for the followers of a leader.
+    ///
+    /// A follower is registered when the source names it for the first time. A follower that the source no
+    /// longer names is lost: it has no data until it returns, or until
+    /// [`Follower::unregister`](crate::Follower::unregister) or [`Poller::retire_after`] retires it. Followers
+    /// that share a name are monitored as one: the slowest counts, and losing one of them is noticed.
+    ///
+    /// While polls fail, the followers have no data, and their
+    /// status shows the reason. In names, characters that the monitor does not allow become `_`.
+    /// A source may have 10,000 followers. Further ones, and those whose name is taken, degrade the check.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use async_trait::async_trait;
+    /// # use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+    /// # struct Queue;
+    /// # #[async_trait]
+    /// # impl LagSource for Queue {
+    /// #     async fn poll(&self) -> Result<Readings, SourceError> {
+    /// #         Ok(Readings::new().follower(FollowerReading::new("worker", Ok(Sample::new(7, 7)))))
+    /// #     }
+    /// # }
+    /// use health_lag::LagMonitor;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(async {
+    /// let health = health_core::Health::new();
+    /// let monitor = LagMonitor::new(&health)?;
+    /// let polling = monitor.poll("queue", Queue).expect("worker").start()?;
+    /// health.start()?;
+    /// polling.watch().next().await;
+    /// assert_eq!(monitor.get("worker").and_then(|it| it.status()).unwrap().explain(), "caught up");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn poll(&self, leader: impl AsRef<str>, source: impl LagSource) -> Poller {
+        Poller {
+            followers: PolledFollowers::new(self.clone(), leader.as_ref()),
+            expected: BTreeSet::new(),
+            source: Arc::new(source),
+            interval: Duration::from_secs(1),
+            requested: watch::Sender::default(),
+            timeout: Duration::from_secs(5),
+            max_backoff: None,
+            #[cfg(feature = "deserialize")]
+            configs: Vec::new(),
+        }
+    }
+}
+
+/// Sets up the polling of a source. By default it is polled every second, each poll may take 5 s, and
+/// after failures in a row the interval doubles up to 10 s.
+#[must_use = "a poller does nothing until it is started"]
+pub struct Poller {
+    followers: PolledFollowers,
+    expected: BTreeSet<String>,
+    source: Arc<dyn LagSource>,
+    interval: Duration,
+    requested: watch::Sender<Duration>,
+    timeout: Duration,
+    max_backoff: Option<Duration>,
+    #[cfg(feature = "deserialize")]
+    configs: Vec<PollConfig>,
+}
+
+impl Poller {
+    /// Adds a required follower. It has no data while the source does not name it, and stays
+    /// registered unless it is [promoted](Readings::promoted).
+    pub fn expect(mut self, follower: impl Into<String>) -> Self {
+        self.expected.insert(follower.into());
+        self
+    }
+
+    /// Requires this many followers, whatever their names; none by default. While the source names fewer, the
+    /// monitor has a follower `missing:<leader>` without data, which fails the check and raises an alert.
+    pub fn min_followers(mut self, count: usize) -> Self {
+        self.followers.min_followers = count;
+        self
+    }
+
+    /// Retires a follower that has been lost for this time; never by default. Use it together with
+    /// [`min_followers`](Self::min_followers) where replacements get new names.
+    pub fn retire_after(mut self, time: Duration) -> Self {
+        self.followers.retire_after = time;
+        self
+    }
+
+    /// A prefix for the name of each follower, to distinguish the followers of several sources.
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.followers.prefix = prefix.into();
+        self
+    }
+
+    /// The time from the start of a poll to that of the next. Calls that [act on lag](crate#acting-on-lag) shorten it
+    /// while they are in use.
+    pub fn interval(mut self, interval: Duration) -> Self {
+        self.interval = interval;
+        self
+    }
+
+    /// How long a poll may take.
+    pub fn timeout(mut self, limit: Duration) -> Self {
+        self.timeout = limit;
+        self
+    }
+
+    /// The longest pause after a failed poll; from the interval to a day.
+    pub fn max_backoff(mut self, pause: Duration) -> Self {
+        self.max_backoff = Some(pause);
+        self
+    }
+
+    /// Overrides options with those of the service's configuration, including options that are set after this call.
+    #[cfg(feature = "deserialize")]
+    pub fn configure(mut self, config: &PollConfig) -> Self {
+        self.configs.push(config.clone());
+        self
+    }
+
+    /// Polls while the node runs: from [`Health::start`](health_core::Health::start) on, or at once if the node
+    /// was started. The returned handle may be dropped.
+    ///
+    /// # Errors
+    ///
+    /// A time is out of range, an expected follower cannot be registered, or the node has stopped.
+    pub fn start(mut self) -> Result<Polling, PollError> {
+        #[cfg(feature = "deserialize")]
+        for config in &self.configs {
+            self.interval = config.interval.unwrap_or(self.interval);
+            self.timeout = config.timeout.unwrap_or(self.timeout);
+            self.max_backoff = config.max_backoff.or(self.max_backoff);
+            let followers = &mut self.followers;
+            followers.retire_after = config.retire_after.unwrap_or(followers.retire_after);
+            followers.min_followers = config.min_followers.unwrap_or(followers.min_followers);
+        }
+        for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
+            if time.is_zero() || time > MAX_DURATION {
+                return Err(PollError::Time(what, time));
+            }
+        }
+        if let Some(pause) = self.max_backoff
+            && !(self.interval..=MAX_DURATION).contains(&pause)
+        {
+            return Err(PollError::Backoff(pause));
+        }
+        let monitor = self.followers.monitor.clone();
+        let health = monitor.shared.health.upgrade();
+        let health = health
+            .filter(|health| health.lifecycle() != Lifecycle::Stopped)
+            .ok_or(PollError::Stopped)?;
+        for name in &self.expected {
+            let registered = self.followers.expect(name, clock::instant());
+            registered.inspect_err(|_| self.followers.unregister_all())?;
+        }
+        let (publish, state) = watch::channel(Arc::default());
+        let source = PolledSource {
+            leader: self.followers.leader().to_owned(),
+            state: state.clone(),
+            requested: self.requested.clone(),
+        };
+        lock(&monitor.shared.sources).push(source);
+        let stop = watch::Sender::new(false);
+        health.spawn(self.run(publish, stop.clone()));
+        Ok(Polling { stop, state })
+    }
+
+    async fn run(mut self, publish: watch::Sender<Arc<PollState>>, stop: watch::Sender<bool>) {
+        // `Polling::stop` waits until this receiver is dropped, so it never waits for an unstarted node.
+        let mut stopped = stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+            () = self.poll_forever(&publish) => {}
+        }
+        self.followers.unregister_all();
+        let state = publish.subscribe();
+        lock(&self.followers.monitor.shared.sources).retain(|it| !it.state.same_channel(&state));
+    }
+
+    async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
+        let shared = Arc::clone(&self.followers.monitor.shared);
+        let mut state = PollState::default();
+        let mut log = FailureLog::default();
+        let mut running = JoinSet::new();
+        let mut failures = 0_u32;
+        loop {
+            self.requested.send_replace(self.interval);
+            let begin = clock::instant();
+            let result = poll(&mut running, &self.source, self.timeout).await;
+            let end = clock::instant();
+            state.polls += 1;
+            let (interval, latency) = (self.interval, end - begin);
+            self.followers.timing = PollTiming { interval, latency };
+            match result {
+                Ok(readings) => {
+                    failures = 0;
+                    state.error = None;
+                    state.leader = readings.leader.or(state.leader);
+                    state.promoted = readings
+                        .promoted_follower()
+                        .map(|it| shared.redaction.line(it));
+                    state.succeeded_at = Some(shared.now());
+                    (state.followers, state.unmonitored) = self.followers.update(readings, end);
+                }
+                Err(error) => {
+                    failures = failures.saturating_add(1);
+                    state.failed += 1;
+                    let error = error.redacted(&shared.redaction);
+                    state.followers = self.followers.fail(&error);
+                    state.error = Some(error);
+                }
+            }
+            log.write(
+                self.followers.leader(),
+                state.error.as_ref(),
+                &shared.redaction,
+                end,
+            );
+            publish.send_replace(Arc::new(state.clone()));
+            match failures {
+                0 => self.pause(begin, latency).await,
+                _ => sleep_until((end + self.backoff(failures)).into()).await,
+            }
+        }
+    }
+
+    /// Waits for the end of the interval, or of a shorter one that is requested. Requests keep the source busy for at
+    /// most half of the time.
+    async fn pause(&self, begin: Instant, latency: Duration) {
+        let mut requested = self.requested.subscribe();
+        loop {
+            let interval = (2 * latency).max(*requested.borrow_and_update());
+            let next = begin + interval.min(self.interval);
+            if timeout_at(next.into(), requested.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The pause after this many failures in a row.
+    fn backoff(&self, failures: u32) -> Duration {
+        let doubled = 1 << failures.saturating_sub(1).min(20);
+        let longest = self
+            .max_backoff
+            .unwrap_or(DEFAULT_MAX_BACKOFF)
+            .max(self.interval);
+        self.interval.saturating_mul(doubled).min(longest)
+    }
+}
+
+type PollResult = Result<Readings, SourceError>;
+
+/// Polls once, in a task of its own: a poll that blocks its thread is abandoned too. No poll begins
+/// before the previous one has ended.
+async fn poll(
+    running: &mut JoinSet<Result<PollResult, String>>,
+    source: &Arc<dyn LagSource>,
+    limit: Duration,
+) -> PollResult {
+    if !running.is_empty() {
+        let ended = timeout(limit, running.join_next()).await;
+        ended.map_err(|_| {
+            let message = "an earlier poll still blocks its thread";
+            SourceError::with_cause(message, Cause::Timeout)
+        })?;
+    }
+    let source = Arc::clone(source);
+    running.spawn(async move { catch_panic(|| source.poll()).await });
+    match timeout(limit, running.join_next()).await {
+        Ok(Some(Ok(Ok(result)))) => result,
+        Ok(Some(Ok(Err(panic)))) => {
+            let message = format!("panicked: {panic}");
+            Err(SourceError::with_cause(message, Cause::Panic))
+        }
+        Ok(_) => Err(SourceError::new("the runtime ended the poll")),
+        Err(_) => {
+            running.abort_all();
+            let message = format!("gave no answer within {limit:?}");
+            Err(SourceError::with_cause(message, Cause::Timeout))
+        }
+    }
+}
+
+/// Why polling cannot start.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PollError {
+    /// The interval or the timeout is out of range.
+    #[error("the {0} is {1:?}; it must be more than zero and at most a day")]
+    Time(&'static str, Duration),
+    /// An expected follower cannot be registered.
+    #[error(transparent)]
+    Register(#[from] RegisterFollowerError),
+    /// The longest pause after a failure is out of range.
+    #[error("max_backoff is {0:?}; it must be at least the interval and at most a day")]
+    Backoff(Duration),
+    /// The node has stopped, or was dropped.
+    #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
+    Stopped,
+}
+
+/// A handle on a polled source. Polling continues when the handle is dropped.
+#[derive(Debug)]
+pub struct Polling {
+    stop: watch::Sender<bool>,
+    state: watch::Receiver<Arc<PollState>>,
+}
+
+impl Polling {
+    /// The result of the last poll.
+    pub fn state(&self) -> Arc<PollState> {
+        self.state.borrow().clone()
+    }
+
+    /// Subscribes to the results of polls.
+    pub fn watch(&self) -> PollWatch {
+        PollWatch(self.state.clone())
+    }
+
+    /// Stops polling, and removes the source and its followers from the monitor. Nothing is pushed after this
+    /// returns. Cancel safe: once the future was polled, polling stops.
+    pub async fn stop(self) {
+        self.stop.send_replace(true);
+        self.stop.closed().await;
+    }
+}
+
+/// Waits for the results of polls.
+#[derive(Clone, Debug)]
+pub struct PollWatch(watch::Receiver<Arc<PollState>>);
+
+impl PollWatch {
+    /// The result of the next poll, or of the last one if several have ended since the previous call;
+    /// `None` once polling has ended. Cancel safe.
+    pub async fn next(&mut self) -> Option<Arc<PollState>> {
+        self.0.changed().await.ok()?;
+        Some(self.0.borrow_and_update().clone())
+    }
+}

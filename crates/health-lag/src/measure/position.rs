@@ -1,0 +1,317 @@
+//! Turns positions into lag, with the history of the leader that its followers share.
+
+use std::time::Duration;
+
+use crate::measure::gaps::Gaps;
+use crate::measure::sample::{Evidence, Lag, Sample};
+use crate::measure::timeline::PositionTimeline;
+
+/// A history that no sample has confirmed for this long is replaced by that of the next sample.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The previous sample of a follower, and the history of the leader that it belongs to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PreviousSample {
+    generation: u64,
+    epoch: u64,
+    leader: u64,
+    applied: u64,
+    /// The follower has applied all entries that end before this position.
+    reached: u64,
+}
+
+/// The lag at a sample.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MeasuredLag {
+    pub(crate) lag: Lag,
+    pub(crate) evidence: Evidence,
+    /// The sample begins a new history: the follower's earlier samples no longer count.
+    pub(crate) reset: bool,
+}
+
+/// The history of one leader, from the samples of its followers.
+#[derive(Debug, Default)]
+pub(crate) struct Leader {
+    /// The usual time between samples; zero if it is not known.
+    pub(crate) interval: Duration,
+    timeline: PositionTimeline,
+    gaps: Gaps,
+    epoch: Option<u64>,
+    /// When the current history began, and when a sample last agreed with it.
+    started: Duration,
+    confirmed: Duration,
+    /// The number of histories before the current one.
+    generation: u64,
+}
+
+impl Leader {
+    /// Adds a sample of a follower. `previous` is its previous one.
+    pub(crate) fn measure(
+        &mut self,
+        previous: &mut Option<PreviousSample>,
+        sample: &Sample,
+        at: Duration,
+    ) -> MeasuredLag {
+        if self.epoch.is_none() {
+            self.epoch = Some(sample.epoch);
+            self.started = at;
+            self.confirmed = at;
+        }
+        let before = *previous;
+        let changed_epoch = before.is_some_and(|it| it.epoch != sample.epoch);
+        if self.epoch != Some(sample.epoch) {
+            if changed_epoch || self.is_unconfirmed(at) {
+                self.restart(sample.epoch, at);
+            }
+        } else if !changed_epoch
+            // The samples of one follower are in order. Those of different followers may not be.
+            && before.is_some_and(|it| it.generation == self.generation && sample.leader < it.leader)
+        {
+            self.restart(sample.epoch, at);
+        }
+        let is_current = self.epoch == Some(sample.epoch);
+        if is_current {
+            self.observe(sample, at);
+        }
+        let reset = before.is_some_and(|it| {
+            changed_epoch || it.generation != self.generation || sample.applied < it.applied
+        });
+        // The age of a partial entry counts from when the leader completes it.
+        let reached = match before {
+            _ if sample.partial_entry => sample.leader,
+            Some(before) if !reset => before.reached.max(sample.applied),
+            _ => sample.applied,
+        };
+        *previous = Some(PreviousSample {
+            generation: self.generation,
+            epoch: sample.epoch,
+            leader: sample.leader,
+            applied: sample.applied,
+            reached,
+        });
+        let by_positions = if is_current {
+            match self.gaps.end_of(reached) {
+                Some(end) => Lag::AtLeast(at.saturating_sub(end)),
+                None => self.timeline.lag(reached, at),
+            }
+        } else {
+            // The follower has not applied anything of the current history.
+            Lag::AtLeast(at.saturating_sub(self.started))
+        };
+        let (lag, evidence) = weigh_evidence(by_positions, sample);
+        MeasuredLag {
+            lag,
+            evidence,
+            reset,
+        }
+    }
+
+    fn observe(&mut self, sample: &Sample, at: Duration) {
+        if self.timeline.observe(sample.leader, at) {
+            self.confirmed = at;
+        } else if self.is_unconfirmed(at) {
+            self.restart(sample.epoch, at);
+            self.timeline.observe(sample.leader, at);
+        }
+        self.gaps.observe(sample.leader, at, self.interval);
+    }
+
+    fn is_unconfirmed(&self, at: Duration) -> bool {
+        at.saturating_sub(self.confirmed) >= CONFIRMATION_TIMEOUT
+    }
+
+    fn restart(&mut self, epoch: u64, at: Duration) {
+        self.timeline.clear();
+        self.gaps = Gaps::default();
+        self.epoch = Some(epoch);
+        self.started = at;
+        self.confirmed = at;
+        self.generation += 1;
+    }
+}
+
+/// Combines the lag that follows from the positions with what the server reports.
+fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
+    match (by_positions, sample.reported_lag) {
+        (lag, reported) if sample.unproven => {
+            let bound = lag.duration().max(reported.unwrap_or_default());
+            (Lag::AtLeast(bound), Evidence::Unprovable)
+        }
+        (lag, _) if sample.copying => (Lag::AtLeast(lag.duration()), Evidence::Copying),
+        (Lag::Exact(_), _) => (by_positions, Evidence::Leader),
+        (Lag::AtLeast(bound), Some(reported)) if reported > bound => {
+            (Lag::AtLeast(reported), Evidence::Reported)
+        }
+        (Lag::AtLeast(_), _) => (by_positions, Evidence::Incomplete),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// One leader with three followers.
+    #[derive(Default)]
+    struct Cluster {
+        leader: Leader,
+        followers: [Option<PreviousSample>; 3],
+    }
+
+    impl Cluster {
+        /// The lag in seconds, whether it is exact, and whether the follower was reset.
+        fn measure(&mut self, follower: usize, second: u64, sample: Sample) -> (f64, bool, bool) {
+            let measured = self
+                .leader
+                .measure(&mut self.followers[follower], &sample, at(second));
+            let exact = matches!(measured.lag, Lag::Exact(_));
+            (measured.lag.duration().as_secs_f64(), exact, measured.reset)
+        }
+    }
+
+    #[test]
+    fn only_the_positions_of_the_leader_give_an_exact_lag() {
+        use Evidence::{Incomplete, Leader, Reported, Unprovable};
+        use Lag::{AtLeast, Exact};
+        for (by_positions, unproven, reported, expected) in [
+            (Exact(at(5)), false, Some(99), (Exact(at(5)), Leader)),
+            (AtLeast(at(3)), false, None, (AtLeast(at(3)), Incomplete)),
+            (AtLeast(at(3)), false, Some(1), (AtLeast(at(3)), Incomplete)),
+            (AtLeast(at(3)), false, Some(90), (AtLeast(at(90)), Reported)),
+            (Exact(at(0)), true, None, (AtLeast(at(0)), Unprovable)),
+            (Exact(at(0)), true, Some(70), (AtLeast(at(70)), Unprovable)),
+            (Exact(at(5)), true, Some(1), (AtLeast(at(5)), Unprovable)),
+        ] {
+            let sample = Sample::new(0, 0)
+                .unproven(unproven)
+                .reported_lag(reported.map(at));
+            assert_eq!(weigh_evidence(by_positions, &sample), expected);
+        }
+    }
+
+    #[test]
+    fn a_partial_entry_ages_once_it_is_complete() {
+        let mut cluster = Cluster::default();
+        cluster.measure(0, 0, Sample::new(90, 90));
+        for second in 1..15 {
+            let sample = Sample::new(100, 90).partial_entry(true);
+            assert_eq!(cluster.measure(0, second, sample), (0.0, true, false));
+        }
+        assert_eq!(
+            cluster.measure(0, 15, Sample::new(110, 90)),
+            (1.0, true, false)
+        );
+    }
+
+    #[test]
+    fn followers_share_the_history_of_their_leader() {
+        let mut cluster = Cluster::default();
+        cluster.measure(0, 0, Sample::new(0, 0));
+        cluster.measure(0, 10, Sample::new(100, 100));
+        assert_eq!(
+            cluster.measure(1, 20, Sample::new(200, 50)),
+            (15.0, true, false)
+        );
+    }
+
+    #[test]
+    fn samples_of_different_followers_may_arrive_out_of_order() {
+        let mut cluster = Cluster::default();
+        cluster.measure(0, 0, Sample::new(100, 100));
+        cluster.measure(1, 0, Sample::new(100, 100));
+        cluster.measure(0, 1, Sample::new(300, 300));
+        assert!(!cluster.measure(1, 2, Sample::new(290, 290)).2);
+        assert!(!cluster.measure(0, 3, Sample::new(400, 400)).2);
+    }
+
+    #[test]
+    fn a_leader_that_goes_back_resets_each_follower_once() {
+        let mut cluster = Cluster::default();
+        for second in 0..5 {
+            cluster.measure(0, second, Sample::new(1_000 + second, 1_000));
+            cluster.measure(1, second, Sample::new(1_000 + second, 990));
+        }
+        assert_eq!(
+            cluster.measure(0, 5, Sample::new(10, 10)),
+            (0.0, true, true)
+        );
+        assert_eq!(
+            cluster.measure(1, 5, Sample::new(11, 9)),
+            (0.0, false, true)
+        );
+        assert_eq!(
+            cluster.measure(0, 6, Sample::new(20, 11)),
+            (1.0, true, false)
+        );
+        assert!(!cluster.measure(1, 6, Sample::new(20, 11)).2);
+    }
+
+    #[test]
+    fn a_new_epoch_resets_followers_and_one_in_the_old_epoch_falls_behind() {
+        let mut cluster = Cluster::default();
+        for second in 0..5 {
+            cluster.measure(0, second, Sample::new(1_000 + second, 1_000).epoch(1));
+            cluster.measure(1, second, Sample::new(1_000 + second, 990).epoch(1));
+        }
+        assert!(cluster.measure(0, 5, Sample::new(2_000, 2_000).epoch(2)).2);
+        let outdated = Sample::new(1_004, 1_004).epoch(1);
+        assert_eq!(cluster.measure(1, 8, outdated), (3.0, false, true));
+        assert_eq!(cluster.measure(1, 9, outdated), (4.0, false, false));
+        assert!(!cluster.measure(0, 9, Sample::new(2_010, 2_010).epoch(2)).2);
+        assert!(cluster.measure(1, 10, Sample::new(2_010, 2_010).epoch(2)).2);
+        assert!(!cluster.measure(1, 11, Sample::new(2_010, 2_010).epoch(2)).2);
+    }
+
+    #[test]
+    fn a_new_follower_changes_the_epoch_only_if_it_is_unconfirmed() {
+        let mut cluster = Cluster::default();
+        cluster.measure(0, 0, Sample::new(10, 10).epoch(1));
+        cluster.measure(1, 5, Sample::new(10, 10).epoch(2));
+        assert_eq!(cluster.leader.epoch, Some(1));
+        cluster.measure(1, 10, Sample::new(10, 10).epoch(2));
+        assert_eq!(cluster.leader.epoch, Some(2));
+    }
+
+    #[test]
+    fn a_position_that_is_never_confirmed_is_dropped() {
+        let mut cluster = Cluster::default();
+        cluster.measure(0, 0, Sample::new(u64::MAX, 5));
+        cluster.measure(1, 1, Sample::new(10, 10));
+        assert_eq!(cluster.leader.generation, 0);
+        assert_eq!(
+            cluster.measure(1, 11, Sample::new(20, 20)),
+            (0.0, true, true)
+        );
+    }
+
+    #[test]
+    fn a_follower_that_goes_back_is_reset_and_no_other() {
+        let mut cluster = Cluster::default();
+        for second in 0..5 {
+            cluster.measure(0, second, Sample::new(100 + second, 100));
+            cluster.measure(1, second, Sample::new(100 + second, 90));
+        }
+        assert!(cluster.measure(0, 5, Sample::new(105, 50)).2);
+        assert!(!cluster.measure(1, 5, Sample::new(105, 95)).2);
+    }
+
+    #[test]
+    fn the_age_of_an_entry_from_a_gap_is_a_lower_bound() {
+        let mut cluster = Cluster::default();
+        cluster.leader.interval = at(1);
+        for (case, second, leader, applied, lag, is_exact) in [
+            ("start", 0, 0, 0, 0.0, true),
+            ("after the gap", 60, 100, 99, 0.0, false),
+            ("still inside", 61, 110, 99, 1.0, false),
+            ("beyond it", 62, 120, 110, 1.0, true),
+            ("an idle gap", 120, 120, 120, 0.0, true),
+            ("the next write", 121, 130, 120, 1.0, true),
+        ] {
+            let measured = cluster.measure(0, second, Sample::new(leader, applied));
+            assert_eq!(measured, (lag, is_exact, false), "{case}");
+        }
+    }
+}

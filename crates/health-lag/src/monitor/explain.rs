@@ -1,0 +1,398 @@
+//! Describes statuses and alerts for operators.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::alert::level::{Condition, Level};
+use crate::alert::{AlertEvent, AlertKind};
+use crate::measure::sample::{Evidence, Lag};
+use crate::monitor::status::FollowerStatus;
+use crate::predict::forecast::Crossing;
+
+/// A lag that changes by less than this per second is steady, in seconds.
+const STEADY_GROWTH: f64 = 0.01;
+/// For a lag below this the time to catch up is left out.
+const SMALL_LAG: Duration = Duration::from_secs(1);
+
+/// A time as people read it: `0.3 s`, `12.3 s`, `14 min`.
+pub(crate) struct DisplayDuration(pub(crate) Duration);
+
+impl fmt::Display for DisplayDuration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.0.as_secs_f64();
+        match seconds {
+            _ if seconds < 0.05 => write!(f, "{:.0} ms", seconds * 1e3),
+            _ if seconds < 99.95 => {
+                let text = format!("{seconds:.1}");
+                write!(f, "{} s", text.strip_suffix(".0").unwrap_or(&text))
+            }
+            _ if seconds < 600.0 => write!(f, "{seconds:.0} s"),
+            _ if seconds < 36_000.0 => write!(f, "{:.0} min", seconds / 60.0),
+            _ if seconds < 864_000.0 => write!(f, "{:.0} h", seconds / 3_600.0),
+            _ => write!(f, "{:.0} days", seconds / 86_400.0),
+        }
+    }
+}
+
+/// A crossing that lies ahead: `in 29 s (22–41 s)`.
+fn ahead(crossing: Crossing) -> Option<String> {
+    let Crossing::In {
+        earliest,
+        likely,
+        latest,
+    } = crossing
+    else {
+        return None;
+    };
+    let whole = |time: Duration| Duration::from_secs_f64(time.as_secs_f64().round());
+    let round = |time: Duration| {
+        let is_short = time < Duration::from_secs(10);
+        DisplayDuration(if is_short { time } else { whole(time) })
+    };
+    let range = match latest {
+        Some(latest) if latest < Duration::from_secs(10 * 60) => {
+            match (whole(earliest).as_secs(), whole(latest).as_secs()) {
+                (from, to) if from == to => String::new(),
+                (from, to) => format!(" ({from}–{to} s)"),
+            }
+        }
+        Some(latest) => format!(" ({} to {})", round(earliest), DisplayDuration(latest)),
+        None if whole(earliest) >= whole(likely) => String::new(),
+        None => format!(" ({} at the earliest)", round(earliest)),
+    };
+    Some(format!("in {}{range}", round(likely)))
+}
+
+impl FollowerStatus {
+    /// The status in words: `lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)`.
+    pub fn explain(&self) -> String {
+        let has = |condition| self.conditions.has(condition);
+        let because = self
+            .cause()
+            .map_or_else(String::new, |cause| format!(" ({cause})"));
+        if self.samples == 0 {
+            return if has(Condition::NoData) {
+                format!(
+                    "no sample for {}{because}, and none before",
+                    DisplayDuration(self.silence)
+                )
+            } else {
+                format!("no sample yet{because}")
+            };
+        }
+        let mut words = Vec::new();
+        if self.stopped {
+            words.push("stopped".to_owned());
+        } else if has(Condition::Stalled) {
+            let quiet = self.no_progress.unwrap_or_default();
+            words.push(format!("stalled for {}", DisplayDuration(quiet)));
+        }
+        if has(Condition::FollowerAhead) {
+            words.push("ahead of its leader".to_owned());
+        }
+        if has(Condition::Reset) {
+            words.push("reset".to_owned());
+        }
+        let caught_up =
+            !self.stopped && (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0));
+        words.extend(self.lag.map(|lag| match lag {
+            _ if caught_up => "caught up".to_owned(),
+            Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
+            Lag::AtLeast(bound) if self.evidence == Some(Evidence::Unprovable) => {
+                format!("lag at least {}, unproven", DisplayDuration(bound))
+            }
+            Lag::AtLeast(Duration::ZERO) => {
+                let behind = self.behind.unwrap_or(0);
+                format!("{behind} behind, lag not known yet")
+            }
+            Lag::AtLeast(bound) => format!("lag at least {}", DisplayDuration(bound)),
+        }));
+        if let Some((backlog, limit)) = self.backlog.zip(self.backlog_limit) {
+            words.push(format!("backlog {backlog}, limit {limit}"));
+        }
+        if self.is_lost() {
+            let age = self.last_sample_age.unwrap_or(self.silence);
+            let last = words.join(", ");
+            return format!(
+                "no sample for {}{because}, the last one had {last}",
+                DisplayDuration(age)
+            );
+        }
+        // Just after a catch-up the forecast may still be based on earlier samples.
+        if !caught_up || self.breach_predicted {
+            words.extend(self.trend());
+        }
+        words.join(", ") + &because
+    }
+
+    fn cause(&self) -> Option<&str> {
+        let is_blocked = self.conditions.has(Condition::Stalled)
+            && !self.stopped
+            && self.not_received == Some(0);
+        let blocked = "it receives the log but does not apply it";
+        let reported = self.source_error.as_deref().or(self.remark.as_deref());
+        reported.or(is_blocked.then_some(blocked))
+    }
+
+    fn trend(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        match self.growth {
+            Some(growth) if growth >= STEADY_GROWTH => {
+                words.push(format!("growing {growth:.2} s/s"));
+            }
+            Some(growth) if growth <= -STEADY_GROWTH => {
+                words.push(format!("shrinking {:.2} s/s", -growth));
+            }
+            _ => {}
+        }
+        if let Some(ahead) = ahead(self.breach) {
+            words.push(format!(
+                "reaches {} {ahead}",
+                DisplayDuration(self.critical)
+            ));
+        } else if self.lag_duration() >= Some(SMALL_LAG)
+            && let Some(ahead) = ahead(self.catch_up)
+        {
+            words.push(format!("caught up {ahead}"));
+        }
+        words
+    }
+}
+
+impl fmt::Display for FollowerStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.follower, self.explain())
+    }
+}
+
+/// The message of an alert.
+pub(crate) fn alert(
+    kind: AlertKind,
+    event: AlertEvent,
+    level: Level,
+    status: &FollowerStatus,
+) -> String {
+    let follower = &status.follower;
+    let what = match kind {
+        AlertKind::Lag => format!("lag is {}", level.name()),
+        AlertKind::Stalled => "stalled".to_owned(),
+        AlertKind::NoData => "no data".to_owned(),
+        AlertKind::FollowerAhead => "ahead of its leader".to_owned(),
+        AlertKind::PredictedBreach => format!("will reach {}", DisplayDuration(status.critical)),
+    };
+    let over = match event {
+        AlertEvent::Resolved if kind == AlertKind::PredictedBreach => ", no longer a forecast",
+        AlertEvent::Resolved => ", over",
+        AlertEvent::Pending => ", not confirmed yet",
+        AlertEvent::Firing | AlertEvent::Escalated => "",
+    };
+    format!("{follower}: {what}{over}: {}", status.explain())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::alert::level::Conditions;
+
+    fn secs(seconds: f64) -> Duration {
+        Duration::from_secs_f64(seconds)
+    }
+
+    fn status(lag: Option<Lag>) -> FollowerStatus {
+        FollowerStatus {
+            follower: Arc::from("b"),
+            leader: None,
+            level: Level::Normal,
+            conditions: Conditions::default(),
+            lasted: Duration::ZERO,
+            lag,
+            evidence: None,
+            stopped: false,
+            behind: Some(7),
+            backlog: Some(7),
+            backlog_limit: None,
+            not_received: None,
+            rates: None,
+            growth: None,
+            no_progress: None,
+            last_sample_age: Some(secs(42.0)),
+            silence: secs(42.0),
+            source_error: None,
+            remark: None,
+            warning: secs(5.0),
+            critical: secs(30.0),
+            breach: Crossing::Never,
+            breach_predicted: false,
+            catch_up: Crossing::Unknown,
+            samples: u64::from(lag.is_some()),
+            refused: 0,
+        }
+    }
+
+    fn exact(seconds: f64) -> FollowerStatus {
+        status(Some(Lag::Exact(secs(seconds))))
+    }
+
+    fn within(earliest: f64, likely: f64, latest: Option<f64>) -> Crossing {
+        Crossing::In {
+            earliest: secs(earliest),
+            likely: secs(likely),
+            latest: latest.map(secs),
+        }
+    }
+
+    fn with(condition: Condition, status: FollowerStatus) -> FollowerStatus {
+        FollowerStatus {
+            conditions: Conditions::default().with(condition),
+            no_progress: Some(secs(14.04)),
+            ..status
+        }
+    }
+
+    fn caught_up() -> FollowerStatus {
+        FollowerStatus {
+            behind: Some(0),
+            growth: Some(0.31),
+            ..exact(0.0)
+        }
+    }
+
+    #[test]
+    fn a_status_is_explained() {
+        for (status, words) in [
+            (
+                FollowerStatus {
+                    growth: Some(0.6100),
+                    breach: within(22.2, 29.0, Some(40.9)),
+                    ..exact(12.3)
+                },
+                "lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)",
+            ),
+            (
+                FollowerStatus {
+                    growth: Some(1.0),
+                    breach: within(3.1, 4.2, None),
+                    ..exact(25.8)
+                },
+                "lag 25.8 s, growing 1.00 s/s, reaches 30 s in 4.2 s (3.1 s at the earliest)",
+            ),
+            (
+                FollowerStatus {
+                    growth: Some(-0.5),
+                    catch_up: within(20.0, 25.0, Some(4_000.0)),
+                    ..exact(12.0)
+                },
+                "lag 12 s, shrinking 0.50 s/s, caught up in 25 s (20 s to 67 min)",
+            ),
+            (caught_up(), "caught up"),
+            (
+                FollowerStatus {
+                    growth: Some(-0.31),
+                    ..caught_up()
+                },
+                "caught up",
+            ),
+            (
+                FollowerStatus {
+                    breach: within(20.0, 25.0, Some(30.0)),
+                    breach_predicted: true,
+                    ..caught_up()
+                },
+                "caught up, growing 0.31 s/s, reaches 30 s in 25 s (20–30 s)",
+            ),
+            (exact(0.004), "lag 4 ms"),
+            (
+                status(Some(Lag::AtLeast(Duration::ZERO))),
+                "7 behind, lag not known yet",
+            ),
+            (status(Some(Lag::AtLeast(secs(3.25)))), "lag at least 3.2 s"),
+            (
+                with(Condition::Stalled, exact(13.0)),
+                "stalled for 14 s, lag 13 s",
+            ),
+            (
+                with(
+                    Condition::FollowerAhead,
+                    FollowerStatus {
+                        samples: 1,
+                        ..status(None)
+                    },
+                ),
+                "ahead of its leader",
+            ),
+        ] {
+            assert_eq!(status.explain(), words);
+        }
+    }
+
+    #[test]
+    fn missing_data_is_explained() {
+        let failed = |status: FollowerStatus| FollowerStatus {
+            source_error: Some(Arc::from("db1 refuses the login")),
+            ..status
+        };
+        for (status, words) in [
+            (status(None), "no sample yet"),
+            (
+                with(Condition::NoData, status(None)),
+                "no sample for 42 s, and none before",
+            ),
+            (
+                failed(status(None)),
+                "no sample yet (db1 refuses the login)",
+            ),
+            (
+                failed(with(Condition::NoData, status(None))),
+                "no sample for 42 s (db1 refuses the login), and none before",
+            ),
+            (
+                failed(with(Condition::NoData, exact(12.3))),
+                "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
+            ),
+            (
+                failed(exact(12.3)),
+                "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
+            ),
+            (
+                with(Condition::NoData, exact(12.3)),
+                "no sample for 42 s, the last one had lag 12.3 s",
+            ),
+            (
+                with(Condition::NoData, caught_up()),
+                "no sample for 42 s, the last one had caught up",
+            ),
+        ] {
+            assert_eq!(status.explain(), words);
+        }
+    }
+
+    #[test]
+    fn times_as_people_read_them() {
+        for (seconds, text) in [
+            (0.0, "0 ms"),
+            (0.3, "0.3 s"),
+            (12.34, "12.3 s"),
+            (30.0, "30 s"),
+            (99.96, "100 s"),
+            (599.0, "599 s"),
+            (7_200.0, "120 min"),
+            (86_400.0, "24 h"),
+            (1e7, "116 days"),
+        ] {
+            assert_eq!(DisplayDuration(secs(seconds)).to_string(), text);
+        }
+    }
+
+    #[test]
+    fn the_message_of_an_alert_names_the_follower_and_its_status() {
+        let message = alert(
+            AlertKind::Lag,
+            AlertEvent::Resolved,
+            Level::Critical,
+            &exact(3.0),
+        );
+        assert_eq!(message, "b: lag is critical, over: lag 3 s");
+    }
+}

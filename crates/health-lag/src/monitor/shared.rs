@@ -1,0 +1,236 @@
+//! The state that the handles of a monitor and of its followers share.
+//!
+//! Locks are taken in this order: the registry, a follower, its leader, the log of alerts. None is held
+//! across an await.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant, SystemTime};
+
+use health_core::Health;
+use health_core::integration::{Redaction, WeakHealth, redaction};
+use tokio::sync::{Notify, broadcast, watch};
+
+use crate::alert::events::{CAPACITY, LagEvent, Transition};
+use crate::alert::log::AlertLog;
+use crate::alert::{Alert, AlertKind};
+use crate::clock;
+use crate::measure::position::Leader;
+use crate::measure::source::PollState;
+use crate::monitor::explain;
+use crate::monitor::status::FollowerStatus;
+use crate::monitor::tracker::{Changes, FollowerTracker};
+use crate::policy::LagPolicy;
+
+/// Locks a mutex. Poisoning is ignored: a panic cannot leave this data half changed.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What all handles of a monitor share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    origin: Instant,
+    pub(crate) started: SystemTime,
+    pub(crate) policy: Arc<LagPolicy>,
+    pub(crate) registry: Mutex<Registry>,
+    alerts: Mutex<AlertLog>,
+    pub(crate) events: broadcast::Sender<LagEvent>,
+    /// Notified after each sample.
+    pub(crate) sampled: Notify,
+    pub(crate) samples: AtomicU64,
+    pub(crate) refused: AtomicU64,
+    pub(crate) level_changes: AtomicU64,
+    /// Weak, because the node owns the monitor.
+    pub(crate) health: WeakHealth,
+    pub(crate) redaction: Redaction,
+    pub(crate) sources: Mutex<Vec<PolledSource>>,
+}
+
+/// A source that is being polled.
+#[derive(Clone, Debug)]
+pub(crate) struct PolledSource {
+    pub(crate) leader: String,
+    pub(crate) state: watch::Receiver<Arc<PollState>>,
+    /// The shortest interval that was requested since the last poll started.
+    pub(crate) requested: watch::Sender<Duration>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Registry {
+    pub(crate) followers: BTreeMap<Arc<str>, Arc<FollowerEntry>>,
+    pub(crate) leaders: HashMap<Arc<str>, Weak<Mutex<Leader>>>,
+}
+
+impl Registry {
+    /// The leader of this name, which its followers share. Without a name, creates a new leader.
+    pub(crate) fn leader(&mut self, name: Option<&Arc<str>>) -> Arc<Mutex<Leader>> {
+        let known = name.and_then(|name| self.leaders.get(name)?.upgrade());
+        known.unwrap_or_else(|| {
+            let leader = Arc::default();
+            if let Some(name) = name {
+                self.leaders
+                    .insert(Arc::clone(name), Arc::downgrade(&leader));
+            }
+            leader
+        })
+    }
+}
+
+impl Shared {
+    pub(crate) fn new(health: &Health, policy: LagPolicy, alert_log: usize) -> Self {
+        Self {
+            origin: clock::instant(),
+            started: clock::wall(),
+            policy: Arc::new(policy),
+            registry: Mutex::default(),
+            alerts: Mutex::new(AlertLog::new(alert_log)),
+            events: broadcast::channel(CAPACITY).0,
+            sampled: Notify::new(),
+            samples: AtomicU64::new(0),
+            refused: AtomicU64::new(0),
+            level_changes: AtomicU64::new(0),
+            health: WeakHealth::new(health),
+            redaction: redaction(health),
+            sources: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn unregister(&self, entry: &FollowerEntry, now: Duration) {
+        let mut registry = lock(&self.registry);
+        if !entry.close(self, now) {
+            return;
+        }
+        registry.followers.remove(&entry.name);
+        if let Some(name) = &entry.leader
+            && registry
+                .leaders
+                .get(name)
+                .is_some_and(|it| it.strong_count() == 0)
+        {
+            registry.leaders.remove(name);
+        }
+    }
+
+    /// Requests that the next poll of the matching leaders starts `interval` after the previous one, at the latest.
+    pub(crate) fn request_poll(&self, matches: impl Fn(&str) -> bool, interval: Duration) {
+        for source in lock(&self.sources).iter().filter(|it| matches(&it.leader)) {
+            source.requested.send_if_modified(|requested| {
+                let is_shorter = interval < *requested;
+                *requested = interval.min(*requested);
+                is_shorter
+            });
+        }
+    }
+
+    /// The time since the monitor was created.
+    pub(crate) fn now(&self) -> Duration {
+        clock::instant().saturating_duration_since(self.origin)
+    }
+
+    pub(crate) fn alerts(&self) -> MutexGuard<'_, AlertLog> {
+        lock(&self.alerts)
+    }
+
+    /// Reports what changed. The caller holds the lock of the follower, so that reports are in order.
+    pub(crate) fn report(
+        &self,
+        entry: &FollowerEntry,
+        tracker: &FollowerTracker,
+        changes: &Changes,
+        at: Duration,
+    ) {
+        if changes.from != changes.to {
+            let is_new_level = changes.from.level != changes.to.level;
+            self.level_changes
+                .fetch_add(u64::from(is_new_level), Ordering::Relaxed);
+            self.send(|| {
+                LagEvent::Transition(Arc::new(Transition {
+                    follower: Arc::clone(&entry.name),
+                    at,
+                    from: changes.from,
+                    to: changes.to,
+                }))
+            });
+        }
+        if changes.alerts.iter().all(Option::is_none) {
+            return;
+        }
+        let status = entry.status(tracker, at);
+        for (kind, report) in AlertKind::ALL.into_iter().zip(changes.alerts) {
+            let Some((event, level)) = report else {
+                continue;
+            };
+            let alert = Alert {
+                sequence: 0,
+                follower: Arc::clone(&entry.name),
+                kind,
+                event,
+                level,
+                at,
+                message: explain::alert(kind, event, level, &status),
+            };
+            // Sent under the lock of the log: subscribers receive alerts in the order of their numbers.
+            let mut log = self.alerts();
+            let alert = log.append(alert);
+            self.send(|| LagEvent::Alert(alert));
+        }
+    }
+
+    fn send(&self, event: impl FnOnce() -> LagEvent) {
+        if self.events.receiver_count() > 0 {
+            // Fails if the last subscriber has just been dropped.
+            let _ = self.events.send(event());
+        }
+    }
+}
+
+/// A follower in the registry of a monitor.
+#[derive(Debug)]
+pub(crate) struct FollowerEntry {
+    pub(crate) name: Arc<str>,
+    pub(crate) leader: Option<Arc<str>>,
+    pub(crate) policy: Arc<LagPolicy>,
+    /// `None` once the follower is unregistered.
+    pub(crate) state: Mutex<Option<RegisteredState>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RegisteredState {
+    pub(crate) tracker: FollowerTracker,
+    pub(crate) leader: Arc<Mutex<Leader>>,
+}
+
+impl FollowerEntry {
+    pub(crate) fn new(
+        name: Arc<str>,
+        leader_name: Option<Arc<str>>,
+        leader: Arc<Mutex<Leader>>,
+        policy: Arc<LagPolicy>,
+        now: Duration,
+    ) -> Self {
+        let tracker = FollowerTracker::new(now);
+        Self {
+            name,
+            leader: leader_name,
+            policy,
+            state: Mutex::new(Some(RegisteredState { tracker, leader })),
+        }
+    }
+
+    /// Ends the alerts of the follower and forgets its state. Returns false if that was done already.
+    pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
+        let mut state = lock(&self.state);
+        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
+            return false;
+        };
+        let changes = tracker.end_alerts();
+        shared.report(self, &tracker, &changes, now);
+        true
+    }
+
+    pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {
+        FollowerStatus::new(&self.name, self.leader.as_ref(), tracker, now, &self.policy)
+    }
+}

@@ -1,0 +1,100 @@
+//! Statistics over all followers of a monitor.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::alert::level::{Condition, FollowerState, Level};
+use crate::convert::{optional_seconds, seconds};
+
+/// Statistics over the followers of a monitor.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Statistics {
+    /// The number of followers.
+    pub followers: u64,
+    /// Followers with a normal lag.
+    pub normal: u64,
+    /// Followers with a lag of the level warning.
+    pub warning: u64,
+    /// Followers with a critical lag.
+    pub critical: u64,
+    /// Followers whose lag is not known: without data, or ahead of their leader.
+    pub unknown: u64,
+    /// Followers that are stalled.
+    pub stalled: u64,
+    /// Followers without data.
+    pub no_data: u64,
+    /// Followers ahead of their leader.
+    pub follower_ahead: u64,
+    /// Followers that were reset a few samples ago.
+    pub reset: u64,
+    /// The mean of the known lags; `None` if there are none.
+    #[serde(serialize_with = "optional_seconds", rename = "mean_lag_seconds")]
+    pub mean: Option<Duration>,
+    /// The maximum.
+    #[serde(serialize_with = "optional_seconds", rename = "max_lag_seconds")]
+    pub max: Option<Duration>,
+    /// The median.
+    #[serde(serialize_with = "optional_seconds", rename = "p50_lag_seconds")]
+    pub p50: Option<Duration>,
+    /// The 99th percentile.
+    #[serde(serialize_with = "optional_seconds", rename = "p99_lag_seconds")]
+    pub p99: Option<Duration>,
+    /// The number of samples, with those of followers that are no longer registered.
+    pub samples: u64,
+    /// The number of refused samples.
+    pub refused: u64,
+    /// How often a level changed.
+    pub level_changes: u64,
+    /// The number of alerts that the log dropped because it was full.
+    pub alerts_dropped: u64,
+    /// The age of the monitor.
+    #[serde(serialize_with = "seconds", rename = "uptime_seconds")]
+    pub uptime: Duration,
+}
+
+impl Statistics {
+    /// Counts followers, each by its state and its lag, if that is known.
+    pub(crate) fn count(
+        followers: impl IntoIterator<Item = (FollowerState, Option<Duration>)>,
+    ) -> Self {
+        let mut statistics = Self::default();
+        let mut lags = Vec::new();
+        for (state, lag) in followers {
+            statistics.followers += 1;
+            let level = match (lag, state.level) {
+                (None, _) => &mut statistics.unknown,
+                (_, Level::Normal) => &mut statistics.normal,
+                (_, Level::Warning) => &mut statistics.warning,
+                (_, Level::Critical) => &mut statistics.critical,
+            };
+            *level += 1;
+            for condition in state.conditions.iter() {
+                let count = match condition {
+                    Condition::Stalled => &mut statistics.stalled,
+                    Condition::NoData => &mut statistics.no_data,
+                    Condition::FollowerAhead => &mut statistics.follower_ahead,
+                    Condition::Reset => &mut statistics.reset,
+                };
+                *count += 1;
+            }
+            lags.extend(lag);
+        }
+        lags.sort_unstable();
+        let percentile = |percent: usize| {
+            let rank = (lags.len() * percent).div_ceil(100);
+            lags.get(rank.checked_sub(1)?).copied()
+        };
+        statistics.p50 = percentile(50);
+        statistics.p99 = percentile(99);
+        statistics.max = percentile(100);
+        let sum = lags
+            .iter()
+            .fold(Duration::ZERO, |sum, lag| sum.saturating_add(*lag));
+        statistics.mean = u32::try_from(lags.len())
+            .ok()
+            .and_then(|count| sum.checked_div(count));
+        statistics
+    }
+}

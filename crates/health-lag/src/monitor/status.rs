@@ -1,0 +1,147 @@
+//! The status of a follower at a moment: a plain value.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::alert::level::{Condition, Conditions, Level};
+use crate::convert::{optional_seconds, seconds};
+use crate::measure::rates::Rates;
+use crate::measure::sample::{Evidence, Lag};
+use crate::monitor::tracker::FollowerTracker;
+use crate::policy::LagPolicy;
+use crate::predict::forecast::{Crossing, Trend};
+
+/// The status of a follower. As JSON, all times are in seconds, as their keys say.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct FollowerStatus {
+    /// The name of the follower.
+    pub follower: Arc<str>,
+    /// The name of its leader; `None` if it shares its leader with no other follower.
+    pub leader: Option<Arc<str>>,
+    /// The severity of the lag, as far as it is known; see [`is_proven`](Self::is_proven).
+    pub level: Level,
+    /// What is wrong apart from the lag.
+    pub conditions: Conditions,
+    /// The time since the level or a condition last changed.
+    #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
+    pub lasted: Duration,
+    /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
+    /// its leader.
+    pub lag: Option<Lag>,
+    /// What the lag is based on; `None` before the first sample.
+    pub evidence: Option<Evidence>,
+    /// Whether the server reports that the follower does not receive, or does not apply.
+    pub stopped: bool,
+    /// The number of positions or entries that are not applied yet.
+    pub behind: Option<u64>,
+    /// The larger of `behind` and the log that the leader retains for the follower.
+    pub backlog: Option<u64>,
+    /// The highest limit on the backlog that it has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backlog_limit: Option<u64>,
+    /// The number of positions that the follower has not received yet, if the source reports it.
+    pub not_received: Option<u64>,
+    /// How fast leader and follower move; `None` before the second sample, and if no positions are known.
+    pub rates: Option<Rates>,
+    /// By how many seconds the lag grows per second: negative if it shrinks, 0 unless the samples clearly
+    /// show a change, `None` if the lag is not known.
+    pub growth: Option<f64>,
+    /// For how long the follower has been behind without progress.
+    #[serde(serialize_with = "optional_seconds", rename = "no_progress_seconds")]
+    pub no_progress: Option<Duration>,
+    /// The age of the last sample.
+    #[serde(
+        serialize_with = "optional_seconds",
+        rename = "last_sample_age_seconds"
+    )]
+    pub last_sample_age: Option<Duration>,
+    /// The time since the last sample or, before the first one, since the registration.
+    #[serde(serialize_with = "seconds", rename = "silence_seconds")]
+    pub silence: Duration,
+    /// Why there has been no sample since the last one, as the source reported it; up to 256 bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_error: Option<Arc<str>>,
+    /// A cause that the source knows, such as paused replay; up to 256 bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remark: Option<Arc<str>>,
+    /// The warning limit of this follower.
+    #[serde(serialize_with = "seconds", rename = "warning_seconds")]
+    pub warning: Duration,
+    /// The critical limit of this follower.
+    #[serde(serialize_with = "seconds", rename = "critical_seconds")]
+    pub critical: Duration,
+    /// When the lag reaches the critical limit, at the current pace.
+    pub breach: Crossing,
+    /// Whether a breach of the critical limit is predicted; see
+    /// [`LagPolicy::prediction`](crate::LagPolicy::prediction).
+    pub breach_predicted: bool,
+    /// When the follower will have caught up, at the current pace.
+    pub catch_up: Crossing,
+    /// The number of samples.
+    pub samples: u64,
+    /// The number of refused samples.
+    pub refused: u64,
+}
+
+impl FollowerStatus {
+    pub(crate) fn new(
+        follower: &Arc<str>,
+        leader: Option<&Arc<str>>,
+        tracker: &FollowerTracker,
+        now: Duration,
+        policy: &LagPolicy,
+    ) -> Self {
+        let state = tracker.state.state();
+        let last = tracker.last;
+        let since = |at: Duration| now.saturating_sub(at);
+        let backlog = last.map(|last| last.backlog);
+        let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
+        Self {
+            follower: Arc::clone(follower),
+            leader: leader.cloned(),
+            level: state.level,
+            conditions: state.conditions,
+            lasted: since(tracker.state.since()),
+            lag: tracker.lag(),
+            evidence: last.map(|last| last.evidence),
+            stopped: last.is_some_and(|last| last.is_stopped),
+            backlog,
+            backlog_limit: reached(policy.critical_backlog).or(reached(policy.warning_backlog)),
+            behind: last.map(|last| last.behind),
+            not_received: last.and_then(|last| last.not_received),
+            rates: tracker.rates(),
+            growth: tracker.trend().map(Trend::growth),
+            no_progress: tracker.state.no_progress().map(since),
+            last_sample_age: last.map(|last| since(last.at)),
+            silence: since(tracker.state.last_sample()),
+            source_error: tracker.source_error.clone(),
+            remark: tracker.remark.clone(),
+            warning: policy.warning,
+            critical: policy.critical,
+            breach: tracker.breach(policy),
+            breach_predicted: tracker.is_breach_predicted(),
+            catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
+            samples: tracker.samples,
+            refused: tracker.refused,
+        }
+    }
+
+    /// Whether the lag is proven: a recent sample gives the exact lag, the source has reported no error since,
+    /// and the follower is not stopped.
+    pub fn is_proven(&self) -> bool {
+        matches!(self.lag, Some(Lag::Exact(_))) && !self.is_lost() && !self.stopped
+    }
+
+    /// Whether the last sample is out of date.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.conditions.has(Condition::NoData) || self.source_error.is_some()
+    }
+
+    /// The lag, or its lower bound.
+    pub fn lag_duration(&self) -> Option<Duration> {
+        self.lag.map(Lag::duration)
+    }
+}

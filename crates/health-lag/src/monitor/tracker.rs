@@ -1,0 +1,348 @@
+//! The state of one follower. Pure: time is an argument, and the monitor holds the lock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
+use crate::alert::state::AlertState;
+use crate::alert::{AlertEvent, AlertKind};
+use crate::measure::position::{Leader, PreviousSample};
+use crate::measure::rates::{RateMeter, Rates};
+use crate::measure::sample::{Evidence, Lag, Sample, SampleError};
+use crate::policy::LagPolicy;
+use crate::predict::breach::BreachPredictor;
+use crate::predict::forecast::{Crossing, Trend};
+
+/// A measured lag jitters with the clocks. Only more progress than this counts, in microseconds.
+const MEASURED_TOLERANCE: u64 = 100_000;
+
+/// What a caller pushes for a follower.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Measurement {
+    Positions(Sample),
+    /// A lag that was measured elsewhere, and the number of entries that are not applied yet.
+    Lag {
+        lag: Duration,
+        entries: u64,
+    },
+}
+
+/// What changed, and what to report.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Changes {
+    pub(crate) from: FollowerState,
+    pub(crate) to: FollowerState,
+    /// The event of each alert, in the order of [`AlertKind::ALL`].
+    pub(crate) alerts: [Option<(AlertEvent, Level)>; AlertKind::ALL.len()],
+}
+
+/// The last sample.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastSample {
+    pub(crate) at: Duration,
+    pub(crate) behind: u64,
+    pub(crate) not_received: Option<u64>,
+    pub(crate) backlog: u64,
+    pub(crate) evidence: Evidence,
+    pub(crate) is_stopped: bool,
+    pub(crate) applied: u64,
+    pub(crate) has_positions: bool,
+    /// A read sees all writes up to this position; `None` if the sample is not waitable.
+    pub(crate) visible: Option<u64>,
+    /// By how much the true lag may exceed the measured one.
+    pub(crate) uncertainty: Duration,
+    pub(crate) epoch: u64,
+    lag: Lag,
+}
+
+/// How the last sample was polled; zero if samples are pushed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PollTiming {
+    /// The configured interval. Polls may be more frequent for a while.
+    pub(crate) interval: Duration,
+    /// How long the poll took. Its positions may be that much older than the sample.
+    pub(crate) latency: Duration,
+}
+
+#[derive(Debug)]
+pub(crate) struct FollowerTracker {
+    pub(crate) poll: PollTiming,
+    pub(crate) last: Option<LastSample>,
+    pub(crate) state: StateTracker,
+    pub(crate) samples: u64,
+    pub(crate) refused: u64,
+    /// Why there has been no sample since the last one.
+    pub(crate) source_error: Option<Arc<str>>,
+    /// What the source said about the follower in its last reading.
+    pub(crate) remark: Option<Arc<str>>,
+    /// The history of unproven samples. In the shared history they would hide the lag of other followers.
+    unproven_history: Option<Leader>,
+    previous: Option<PreviousSample>,
+    rates: RateMeter,
+    /// `None` while the lag is not known.
+    trend: Option<Trend>,
+    breach: BreachPredictor,
+    alerts: [AlertState; AlertKind::ALL.len()],
+}
+
+impl FollowerTracker {
+    pub(crate) fn new(now: Duration) -> Self {
+        Self {
+            poll: PollTiming::default(),
+            last: None,
+            state: StateTracker::new(now),
+            samples: 0,
+            refused: 0,
+            source_error: None,
+            remark: None,
+            unproven_history: None,
+            previous: None,
+            rates: RateMeter::default(),
+            trend: None,
+            breach: BreachPredictor::default(),
+            alerts: Default::default(),
+        }
+    }
+
+    /// Adds a measurement. A refused one is counted, and changes nothing else.
+    pub(crate) fn observe(
+        &mut self,
+        at: Duration,
+        measurement: &Measurement,
+        leader: &mut Leader,
+        policy: &LagPolicy,
+    ) -> Result<Changes, SampleError> {
+        if let Some(last) = self.last.filter(|last| at <= last.at) {
+            self.refused += 1;
+            return Err(SampleError::OutOfOrder(last.at.saturating_sub(at)));
+        }
+        let from = self.state.state();
+        let (observation, last) = match measurement {
+            Measurement::Positions(sample) => self.observe_positions(at, sample, leader),
+            Measurement::Lag { lag, entries } => self.observe_lag(at, *lag, *entries),
+        };
+        self.state.observe(&observation, self.interval(), policy);
+        self.observe_trend(&observation, policy);
+        self.breach
+            .observe(at, observation.lag.duration(), self.breach(policy), policy);
+        self.last = Some(last);
+        self.samples += 1;
+        self.source_error = None;
+        Ok(self.update_alerts(from, at, policy))
+    }
+
+    fn observe_positions(
+        &mut self,
+        at: Duration,
+        sample: &Sample,
+        leader: &mut Leader,
+    ) -> (Observation, LastSample) {
+        if sample.unproven != self.unproven_history.is_some() {
+            self.unproven_history = sample.unproven.then(Leader::default);
+            self.previous = None;
+        }
+        let interval = self.interval().unwrap_or(self.poll.interval);
+        let leader = self.unproven_history.as_mut().unwrap_or(leader);
+        leader.interval = interval;
+        let measured = leader.measure(&mut self.previous, sample, at);
+        let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
+        if reset {
+            self.rates = RateMeter::default();
+        }
+        self.rates.observe(at, sample.leader, sample.applied);
+        let observation = Observation {
+            at,
+            lag: measured.lag,
+            applied: sample.applied,
+            evidence: measured.evidence,
+            backlog: sample.backlog(),
+            is_stopped: sample.stopped,
+            tolerance: 0,
+            // A follower of an earlier history is behind at any position.
+            is_behind: sample.behind() > 0
+                || matches!(measured.evidence, Evidence::Incomplete | Evidence::Reported),
+            is_ahead: sample.applied > sample.leader,
+            reset,
+        };
+        let last = LastSample {
+            at,
+            behind: sample.behind(),
+            not_received: sample.received.map(|it| sample.leader.saturating_sub(it)),
+            lag: measured.lag,
+            applied: sample.applied,
+            evidence: measured.evidence,
+            backlog: sample.backlog(),
+            is_stopped: sample.stopped,
+            has_positions: true,
+            visible: sample
+                .waitable
+                .then_some(sample.contiguous.unwrap_or(sample.applied)),
+            uncertainty: sample.possible_lag.saturating_sub(measured.lag.duration()),
+            epoch: sample.epoch,
+        };
+        (observation, last)
+    }
+
+    /// Turns the lag into positions, as if the leader wrote one entry per microsecond.
+    fn observe_lag(
+        &mut self,
+        at: Duration,
+        lag: Duration,
+        entries: u64,
+    ) -> (Observation, LastSample) {
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        // The first position lies 35 years back, so that no lag reaches before it.
+        let leader = micros(at).saturating_add(1 << 50);
+        let applied = leader.saturating_sub(micros(lag));
+        self.rates.observe(at, leader, applied);
+        let observation = Observation {
+            at,
+            lag: Lag::Exact(lag),
+            applied,
+            evidence: Evidence::Leader,
+            backlog: entries,
+            is_stopped: false,
+            tolerance: MEASURED_TOLERANCE,
+            is_behind: entries > 0,
+            is_ahead: false,
+            reset: self.last.is_some_and(|last| last.has_positions),
+        };
+        let last = LastSample {
+            at,
+            behind: entries,
+            not_received: None,
+            lag: observation.lag,
+            applied,
+            evidence: Evidence::Leader,
+            backlog: entries,
+            is_stopped: false,
+            has_positions: false,
+            visible: None,
+            uncertainty: Duration::ZERO,
+            epoch: 0,
+        };
+        (observation, last)
+    }
+
+    fn observe_trend(&mut self, observation: &Observation, policy: &LagPolicy) {
+        // The server's report is too coarse for a trend, and differs from the exact lag that follows it.
+        if matches!(
+            observation.evidence,
+            Evidence::Incomplete | Evidence::Reported
+        ) {
+            self.trend = None;
+            return;
+        }
+        let time = observation.at.as_secs_f64();
+        let lag = observation.lag.duration().as_secs_f64();
+        let is_still = observation.is_behind
+            && self
+                .last
+                .is_some_and(|last| last.applied == observation.applied);
+        match &mut self.trend {
+            _ if observation.is_ahead => self.trend = None,
+            Some(trend) if !observation.reset => trend.observe(time, lag, is_still),
+            trend => *trend = Some(Trend::new(time, lag, policy.tolerance())),
+        }
+    }
+
+    /// Updates the state at `now` without a sample.
+    pub(crate) fn advance(&mut self, now: Duration, policy: &LagPolicy) -> Changes {
+        let from = self.state.state();
+        // After an error the sample is known to be missing, whatever the interval is.
+        let after_error = self.source_error.as_ref().map(|_| Duration::ZERO);
+        self.state
+            .advance(now, self.interval().or(after_error), policy);
+        self.update_alerts(from, now, policy)
+    }
+
+    /// The time until the next sample is due; `None` before the second one.
+    fn interval(&self) -> Option<Duration> {
+        Some(self.rates.interval()?.max(self.poll.interval))
+    }
+
+    fn update_alerts(&mut self, from: FollowerState, now: Duration, policy: &LagPolicy) -> Changes {
+        let to = self.state.state();
+        let mut alerts = [None; AlertKind::ALL.len()];
+        for ((kind, state), report) in AlertKind::ALL
+            .into_iter()
+            .zip(&mut self.alerts)
+            .zip(&mut alerts)
+        {
+            let condition = condition(kind, to, self.breach.is_predicted());
+            let event = state.update(kind, condition, now, policy);
+            *report = event.map(|event| (event, state.level()));
+        }
+        Changes { from, to, alerts }
+    }
+
+    /// Ends all alerts.
+    pub(crate) fn end_alerts(&mut self) -> Changes {
+        let state = self.state.state();
+        Changes {
+            from: state,
+            to: state,
+            alerts: self
+                .alerts
+                .each_mut()
+                .map(|alert| Some((alert.end()?, alert.level()))),
+        }
+    }
+
+    /// The alerts that are pending or firing: the kind, since when, whether it fires, and its
+    /// level.
+    pub(crate) fn active_alerts(&self) -> impl Iterator<Item = (AlertKind, Duration, bool, Level)> {
+        let alerts = AlertKind::ALL.into_iter().zip(&self.alerts);
+        alerts.filter_map(|(kind, alert)| {
+            let (since, is_firing) = alert.active()?;
+            Some((kind, since, is_firing, alert.level()))
+        })
+    }
+
+    /// The lag at the last sample. That of a follower ahead of its leader is not known: it has applied
+    /// entries that the leader never wrote.
+    pub(crate) fn lag(&self) -> Option<Lag> {
+        let conditions = self.state.state().conditions;
+        let last = self
+            .last
+            .filter(|_| !conditions.has(Condition::FollowerAhead));
+        last.map(|last| last.lag)
+    }
+
+    /// `None` before the second sample, and if no positions are known.
+    pub(crate) fn rates(&self) -> Option<Rates> {
+        let has_positions = self.last.is_some_and(|last| last.has_positions);
+        self.rates.rates().filter(|_| has_positions)
+    }
+
+    /// `None` while the lag is not known.
+    pub(crate) fn trend(&self) -> Option<&Trend> {
+        self.trend.as_ref()
+    }
+
+    /// When the lag will be critical.
+    pub(crate) fn breach(&self, policy: &LagPolicy) -> Crossing {
+        let trend = self.trend.as_ref();
+        trend.map_or(Crossing::Unknown, |it| it.breach(policy.critical))
+    }
+
+    pub(crate) fn is_breach_predicted(&self) -> bool {
+        self.breach.is_predicted()
+    }
+}
+
+/// The level of the alert of this kind; `None` if its condition does not hold.
+fn condition(kind: AlertKind, state: FollowerState, is_breach_predicted: bool) -> Option<Level> {
+    let has = |condition| state.conditions.has(condition);
+    let level = match kind {
+        AlertKind::Lag => state.level,
+        AlertKind::Stalled if has(Condition::Stalled) => Level::Critical,
+        AlertKind::NoData if has(Condition::NoData) => Level::Critical,
+        AlertKind::FollowerAhead if has(Condition::FollowerAhead) => Level::Critical,
+        AlertKind::PredictedBreach if is_breach_predicted && !has(Condition::NoData) => {
+            Level::Warning
+        }
+        _ => Level::Normal,
+    };
+    (level > Level::Normal).then_some(level)
+}

@@ -1,0 +1,233 @@
+//! The monitor's check: the worst of its sources and followers.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::alert::level::{Condition, Conditions, Level};
+use crate::measure::sample::Evidence;
+use crate::measure::source::PollState;
+use crate::monitor::LagMonitor;
+use crate::monitor::status::FollowerStatus;
+
+/// How long a run waits for the first poll of new sources, so that a normal start reports no failure.
+const FIRST_POLL_WAIT: Duration = Duration::from_secs(2);
+
+pub(crate) fn registration(name: &str, monitor: LagMonitor) -> Registration {
+    check_fn(name, move |_| run(monitor.clone()))
+        .description("replication lag")
+        .interval(Duration::from_secs(1))
+        .passive()
+}
+
+async fn run(monitor: LagMonitor) -> Outcome {
+    let first_polls = async {
+        for mut source in monitor.sources() {
+            let _ = source.state.wait_for(|state| state.polls > 0).await;
+        }
+    };
+    let _ = timeout(FIRST_POLL_WAIT, first_polls).await;
+    let now = monitor.now();
+    outcome(&failing_sources(&monitor, now), &monitor.statuses_at(now))
+}
+
+/// A source that is not healthy.
+pub(crate) struct FailingSource {
+    pub(crate) leader: String,
+    pub(crate) status: Status,
+    pub(crate) message: String,
+}
+
+pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<FailingSource> {
+    let failing = monitor.sources().into_iter().filter_map(|source| {
+        let (status, message) =
+            source_problem(&source.state.borrow(), now, monitor.policy().silence)?;
+        Some(FailingSource {
+            leader: source.leader,
+            status,
+            message,
+        })
+    });
+    failing.collect()
+}
+
+/// What is wrong with a source. Like its followers, it is unhealthy only after `silence` without data.
+fn source_problem(state: &PollState, now: Duration, silence: Duration) -> Option<(Status, String)> {
+    let has_data = state.succeeded_at.is_some_and(|at| now < at + silence);
+    match (&state.error, state.unmonitored) {
+        _ if state.polls == 0 => Some((Status::Unhealthy, "no response yet".to_owned())),
+        (Some(error), _) if has_data => Some((Status::Degraded, error.to_string())),
+        (Some(error), _) => Some((Status::Unhealthy, error.to_string())),
+        (None, 0) => None,
+        (None, count) => Some((
+            Status::Degraded,
+            format!(
+                "{count} of its followers cannot be monitored; each needs a unique name \
+             (see `Poller::prefix`), and at most 10000 are allowed"
+            ),
+        )),
+    }
+}
+
+/// Sorts by health. Equally healthy followers keep their order.
+pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStatus> {
+    statuses.sort_by_cached_key(|status| Reverse(health_status(status)));
+    statuses
+}
+
+/// What the status of a follower means for the health of the node.
+pub(crate) fn health_status(status: &FollowerStatus) -> Status {
+    let has = |condition| status.conditions.has(condition);
+    let failing = [
+        Condition::Stalled,
+        Condition::NoData,
+        Condition::FollowerAhead,
+    ];
+    if status.lag.is_none() || status.level == Level::Critical || failing.into_iter().any(has) {
+        return Status::Unhealthy;
+    }
+    let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_lost();
+    if status.level == Level::Warning
+        || status.breach_predicted
+        || unknown
+        || status.conditions != Conditions::default()
+    {
+        return Status::Degraded;
+    }
+    Status::Healthy
+}
+
+fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
+    let source = sources.iter().max_by_key(|it| it.status);
+    let follower = followers
+        .iter()
+        .max_by_key(|it| (health_status(it), it.lag_duration()));
+    let (status, worst) = match (source, follower) {
+        // A failing source is the reason why its followers have no data.
+        (Some(source), _) if Some(source.status) >= follower.map(health_status) => (
+            source.status,
+            format!("{}: {}", source.leader, source.message),
+        ),
+        (_, Some(follower)) => (health_status(follower), follower.to_string()),
+        (_, None) => (Status::Healthy, "no followers".to_owned()),
+    };
+    let failing = followers
+        .iter()
+        .filter(|it| health_status(it) != Status::Healthy)
+        .count();
+    let message = match failing {
+        0 | 1 => worst,
+        _ => format!(
+            "{worst}; {failing} of {} followers are not healthy",
+            followers.len()
+        ),
+    };
+    let outcome = Outcome::new(status, message);
+    let outcome = match follower {
+        Some(follower) => outcome.with_details(follower),
+        // Clients recognise a lag check by this key.
+        None => outcome.detail("lag", Value::Null),
+    };
+    outcome
+        .detail("followers", followers.len())
+        .detail("failing_followers", failing)
+        .detail("failing_sources", sources.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::measure::sample::Sample;
+    use crate::measure::source::SourceError;
+
+    fn secs(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// Second, leader, applied.
+    type Samples = Vec<(u64, u64, u64)>;
+
+    /// The health at a second.
+    fn health_after(samples: &[(u64, u64, u64)], now: u64) -> Status {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
+        for (second, leader, applied) in samples {
+            let sample = Sample::new(*leader, *applied);
+            follower.push_at(secs(*second), sample).unwrap();
+        }
+        health_status(&follower.status_at(secs(now)).unwrap())
+    }
+
+    #[test]
+    fn only_a_small_lag_that_is_known_is_healthy() {
+        use Status::{Degraded, Healthy, Unhealthy};
+        // The leader writes one position per second. The follower applies it `lag` seconds later.
+        let late = |lag: u64| {
+            let samples = (0..100_u64).map(|second| (second, second, second.saturating_sub(lag)));
+            samples.collect::<Samples>()
+        };
+        let cases: &[(&str, Samples, u64, Status)] = &[
+            ("no sample", vec![], 1, Unhealthy),
+            ("caught up", vec![(0, 7, 7)], 1, Healthy),
+            ("behind, lag unknown", vec![(0, 101, 0)], 1, Degraded),
+            ("small lag", late(1), 99, Healthy),
+            ("warning", late(7), 99, Degraded),
+            ("silent", late(1), 120, Unhealthy),
+            ("ahead", vec![(0, 7, 8)], 1, Unhealthy),
+            ("reset", vec![(0, 7, 7), (1, 3, 3)], 1, Degraded),
+            (
+                "stalled",
+                (0..20).map(|second| (second, 100 + second, 100)).collect(),
+                19,
+                Unhealthy,
+            ),
+        ];
+        for (case, samples, now, expected) in cases {
+            assert_eq!(health_after(samples, *now), *expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_source_is_unhealthy_without_recent_data() {
+        use Status::{Degraded, Unhealthy};
+        for (case, polls, fails, succeeded_at, unmonitored, expected) in [
+            ("not polled", 0, false, None, 0, Some(Unhealthy)),
+            ("never worked", 1, true, None, 0, Some(Unhealthy)),
+            ("works, long interval", 1, false, Some(0), 0, None),
+            ("short failure", 2, true, Some(51), 0, Some(Degraded)),
+            ("long failure", 2, true, Some(50), 0, Some(Unhealthy)),
+            ("refused follower", 1, false, Some(60), 1, Some(Degraded)),
+        ] {
+            let state = PollState {
+                polls,
+                error: fails.then(|| SourceError::new("refused")),
+                succeeded_at: succeeded_at.map(secs),
+                unmonitored,
+                ..PollState::default()
+            };
+            let problem = source_problem(&state, secs(60), secs(10));
+            assert_eq!(problem.map(|(status, _)| status), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn details_name_their_units() {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
+        follower.push_at(secs(0), Sample::new(10, 0)).unwrap();
+        follower.push_at(secs(2), Sample::new(20, 10)).unwrap();
+        let outcome = outcome(&[], &monitor.statuses_at(secs(3)));
+        let details = outcome.details();
+        assert_eq!(details["lag"]["seconds"], 2.0);
+        assert_eq!(details["last_sample_age_seconds"], 1.0);
+        assert_eq!(details["behind"], 10);
+        assert!(
+            outcome.message().starts_with("b: lag 2 s"),
+            "{}",
+            outcome.message()
+        );
+    }
+}

@@ -1,0 +1,88 @@
+//! The monitor as an extension of its node, and its background task.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use health_core::extension::{
+    Command, CommandError, Extension, ExtensionState, Metric, Role, Section,
+};
+use serde::Deserialize;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::monitor::LagMonitor;
+use crate::monitor::shared::lock;
+use crate::node::check::worst_first;
+use crate::node::logging::AlertLogger;
+use crate::node::metrics::metrics;
+use crate::node::section::{RecentLags, section};
+
+const TICK: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(crate) struct LagExtension {
+    monitor: LagMonitor,
+    followers_in_metrics: usize,
+    recent: Arc<Mutex<RecentLags>>,
+}
+
+impl LagExtension {
+    pub(crate) fn new(monitor: LagMonitor, followers_in_metrics: usize) -> Self {
+        Self {
+            monitor,
+            followers_in_metrics,
+            recent: Arc::default(),
+        }
+    }
+
+    /// Records the points of the charts, and logs the alerts, so that pushing a sample does neither.
+    pub(crate) async fn run(self) {
+        let mut logger = AlertLogger::new(self.monitor.clone());
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let now = self.monitor.now();
+            // Reading the statuses also detects missing samples and due alerts.
+            let statuses = worst_first(self.monitor.statuses_at(now));
+            lock(&self.recent).observe(now, &statuses);
+            logger.write(now);
+        }
+    }
+}
+
+/// The arguments of the command `retire-follower`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Retirement {
+    follower: String,
+}
+
+impl Extension for LagExtension {
+    fn commands(&self) -> Vec<Command> {
+        let monitor = self.monitor.clone();
+        let retire = move |_, Retirement { follower }| {
+            let follower = monitor.get(&follower);
+            async move {
+                let lost = follower.filter(|it| it.status().is_some_and(|it| it.is_lost()));
+                let error = || CommandError::new("no lost follower has this name");
+                let lost = lost.ok_or_else(error)?;
+                lost.unregister();
+                Ok(serde_json::json!({ "retired": lost.name() }))
+            }
+        };
+        vec![Command::new("retire-follower", Role::Operator, retire)]
+    }
+
+    fn state(&self, state: &mut ExtensionState) {
+        state.lag = state.lag.max(self.monitor.statistics().max);
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        metrics(&self.monitor, self.followers_in_metrics)
+    }
+
+    fn section(&self) -> Option<Section> {
+        let section = section(&self.monitor, self.monitor.now(), &mut lock(&self.recent));
+        (!section.rows.is_empty()).then_some(section)
+    }
+}

@@ -1,0 +1,100 @@
+//! Logs alerts and failing sources, with a rate limit.
+
+use std::time::{Duration, Instant};
+
+use health_core::integration::Redaction;
+
+use crate::alert::AlertEvent;
+use crate::measure::source::SourceError;
+use crate::monitor::LagMonitor;
+
+/// Within this time the log gets one line for each source, and [`MAX_ALERT_LINES`] alerts.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_ALERT_LINES: u32 = 20;
+
+/// Logs the alerts that fire, escalate or resolve, and counts those over the limit.
+pub(crate) struct AlertLogger {
+    monitor: LagMonitor,
+    /// The sequence number of the next alert.
+    next: u64,
+    window_end: Duration,
+    written: u32,
+    suppressed: u64,
+}
+
+impl AlertLogger {
+    pub(crate) fn new(monitor: LagMonitor) -> Self {
+        Self {
+            monitor,
+            next: 1,
+            window_end: Duration::ZERO,
+            written: 0,
+            suppressed: 0,
+        }
+    }
+
+    /// Logs the alerts since the previous call.
+    pub(crate) fn write(&mut self, now: Duration) {
+        if now >= self.window_end {
+            let count = std::mem::take(&mut self.suppressed);
+            if count > 0 {
+                tracing::warn!("{count} more replication alerts were not logged; see the metrics");
+            }
+            self.window_end = now + LOG_INTERVAL;
+            self.written = 0;
+        }
+        let page = self.monitor.alerts().since(self.next);
+        self.next = page.next;
+        self.suppressed += page.missed;
+        for alert in page
+            .alerts
+            .iter()
+            .filter(|it| it.event != AlertEvent::Pending)
+        {
+            if self.written == MAX_ALERT_LINES {
+                self.suppressed += 1;
+                continue;
+            }
+            self.written += 1;
+            let (kind, event) = (alert.kind.name(), alert.event.name());
+            let message = self.monitor.shared.redaction.line(&alert.message);
+            if alert.event == AlertEvent::Resolved {
+                tracing::info!(kind, event, "replication of {message}");
+            } else {
+                tracing::warn!(kind, event, "replication of {message}");
+            }
+        }
+    }
+}
+
+/// Writes to the log when a source fails, fails differently, or answers again.
+#[derive(Debug, Default)]
+pub(crate) struct FailureLog {
+    /// The failure that was written last; `None` if the source answered.
+    failure: Option<String>,
+    at: Option<Instant>,
+}
+
+impl FailureLog {
+    pub(crate) fn write(
+        &mut self,
+        leader: &str,
+        error: Option<&SourceError>,
+        redaction: &Redaction,
+        now: Instant,
+    ) {
+        let failure = error.map(SourceError::message);
+        let is_recent = self.at.is_some_and(|at| now < at + LOG_INTERVAL);
+        if failure == self.failure.as_deref() || is_recent {
+            return;
+        }
+        if let Some(error) = error {
+            let private = error.error().map(|it| redaction.line(&it.to_string()));
+            tracing::warn!(%leader, error = private, "the replication lag is not known: {error}");
+        } else {
+            tracing::info!(%leader, "the replication lag is known again");
+        }
+        self.failure = failure.map(str::to_owned);
+        self.at = Some(now);
+    }
+}

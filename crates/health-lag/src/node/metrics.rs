@@ -1,0 +1,162 @@
+//! The metrics of a monitor, read at each scrape. The crate's front page lists them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use health_core::extension::Metric;
+
+use crate::alert::level::{Condition, Level};
+use crate::alert::{AlertEvent, AlertKind};
+use crate::convert::float;
+use crate::monitor::LagMonitor;
+use crate::monitor::status::FollowerStatus;
+use crate::node::check::worst_first;
+use crate::predict::forecast::Crossing;
+
+/// How far ahead the exported forecast is.
+const HORIZON: Duration = Duration::from_secs(60);
+
+pub(crate) fn metrics(monitor: &LagMonitor, max_followers: usize) -> Vec<Metric> {
+    let statuses = worst_first(monitor.statuses());
+    let (shown, rest) = statuses.split_at(statuses.len().min(max_followers));
+    let mut metrics = followers(monitor, shown);
+    metrics.extend(totals(monitor, rest.len()));
+    metrics.push(sources(monitor));
+    metrics
+}
+
+/// The lag, unless the follower has no data.
+fn current_lag(status: &FollowerStatus) -> Option<Duration> {
+    status
+        .lag_duration()
+        .filter(|_| !status.conditions.has(Condition::NoData))
+}
+
+fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
+    let gauge = |name, help, value: fn(&FollowerStatus) -> Option<f64>| {
+        let series = statuses
+            .iter()
+            .filter_map(|it| Some(([&*it.follower], value(it)?)));
+        Metric::gauge(name, help).series(["follower"], series)
+    };
+    let conditions = statuses.iter().flat_map(|it| {
+        Condition::ALL.map(|condition| {
+            let holds = it.conditions.has(condition);
+            ([&*it.follower, condition.name()], f64::from(holds))
+        })
+    });
+    let forecasts = statuses.iter().filter_map(|it| {
+        current_lag(it)?;
+        let forecast = monitor.get(&it.follower)?.forecast(HORIZON)?;
+        let bounds = [
+            ("lower", forecast.lower),
+            ("likely", forecast.lag),
+            ("upper", forecast.upper),
+        ];
+        Some(bounds.map(|(bound, lag)| ([&*it.follower, bound], lag.as_secs_f64())))
+    });
+    vec![
+        gauge("health_lag_seconds", "The lag at the last sample.", |it| {
+            Some(current_lag(it)?.as_secs_f64())
+        }),
+        gauge(
+            "health_lag_behind",
+            "Positions or entries not applied yet.",
+            |it| it.behind.map(float),
+        ),
+        gauge(
+            "health_lag_level",
+            "0 normal, 1 warning, 2 critical.",
+            |it| Some(f64::from(it.level as u8)),
+        ),
+        gauge(
+            "health_lag_last_sample_age_seconds",
+            "How old the last sample is.",
+            |it| Some(it.last_sample_age?.as_secs_f64()),
+        ),
+        gauge(
+            "health_lag_breach_predicted",
+            "1 while a breach of the critical limit is predicted.",
+            |it| Some(it.breach_predicted.into()),
+        ),
+        gauge(
+            "health_lag_breach_in_seconds",
+            "The time until the lag is critical, at the present pace.",
+            |it| {
+                current_lag(it).and(match it.breach {
+                    Crossing::Already => Some(0.0),
+                    Crossing::In { likely, .. } => Some(likely.as_secs_f64()),
+                    Crossing::Never | Crossing::Unknown => None,
+                })
+            },
+        ),
+        Metric::gauge("health_lag_condition", "1 while the condition holds.")
+            .series(["follower", "condition"], conditions),
+        Metric::gauge(
+            "health_lag_forecast_seconds",
+            "The lag 60 s after the last sample.",
+        )
+        .series(["follower", "bound"], forecasts.flatten()),
+    ]
+}
+
+fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
+    let statistics = monitor.statistics();
+    let levels = [
+        ([Level::Normal.name()], float(statistics.normal)),
+        ([Level::Warning.name()], float(statistics.warning)),
+        ([Level::Critical.name()], float(statistics.critical)),
+        (["unknown"], float(statistics.unknown)),
+    ];
+    let alerts = monitor.alerts();
+    let events = AlertKind::ALL.into_iter().flat_map(|kind| {
+        AlertEvent::ALL.map(|event| {
+            (
+                [kind.name(), event.name()],
+                float(alerts.count(kind, event)),
+            )
+        })
+    });
+    vec![
+        Metric::gauge("health_lag_followers", "Followers by level.").series(["level"], levels),
+        Metric::gauge("health_lag_max_seconds", "The maximum of the known lags.")
+            .value(statistics.max.unwrap_or_default().as_secs_f64()),
+        Metric::gauge(
+            "health_lag_followers_not_shown",
+            "Followers without series of their own.",
+        )
+        .value(float(not_shown as u64)),
+        Metric::counter("health_lag_samples_total", "Samples taken.")
+            .value(float(statistics.samples)),
+        Metric::counter("health_lag_samples_refused_total", "Samples refused.")
+            .value(float(statistics.refused)),
+        Metric::counter(
+            "health_lag_level_changes_total",
+            "How often a level changed.",
+        )
+        .value(float(statistics.level_changes)),
+        Metric::counter("health_lag_alerts_total", "Events of alerts.")
+            .series(["kind", "event"], events),
+        Metric::counter(
+            "health_lag_alerts_dropped_total",
+            "Alerts that the log dropped because it was full.",
+        )
+        .value(float(statistics.alerts_dropped)),
+    ]
+}
+
+fn sources(monitor: &LagMonitor) -> Metric {
+    let mut leaders = BTreeMap::new();
+    for source in monitor.sources() {
+        let state = source.state.borrow();
+        *leaders.entry(source.leader).or_insert(true) &= state.polls > 0 && state.error.is_none();
+    }
+    let series = leaders
+        .into_iter()
+        .map(|(leader, up)| ([leader], up.into()));
+    Metric::gauge(
+        "health_lag_source_up",
+        "1 if the last poll of each source of the leader succeeded.",
+    )
+    .series(["leader"], series)
+}

@@ -1,0 +1,203 @@
+//! The followers as a section of the node's page: their status, recent lags and forecasts.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::CheckStatus;
+use health_core::extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, Series};
+
+use crate::monitor::LagMonitor;
+use crate::monitor::status::FollowerStatus;
+use crate::node::check::{failing_sources, health_status, worst_first};
+use crate::predict::forecast::{Crossing, Forecast};
+
+/// How far ahead the chart shows the forecast, and in how many steps.
+const HORIZON: Duration = Duration::from_secs(60);
+const STEPS: u32 = 20;
+
+/// A row for each failing source, and then for each follower, the worst first.
+pub(crate) fn section(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Section {
+    let sources = failing_sources(monitor, now).into_iter().map(|source| {
+        Row::new(format!("source {}", source.leader))
+            .status(CheckStatus::from(Some(source.status)))
+            .message(source.message)
+    });
+    let statuses = worst_first(monitor.statuses_at(now));
+    recent.observe(now, &statuses);
+    let followers = statuses.iter().map(|status| {
+        let follower = monitor.get(&status.follower);
+        let steps = (1..=STEPS).map(|step| HORIZON * step / STEPS);
+        let forecasts: Vec<_> = steps
+            .filter_map(|horizon| follower.as_ref()?.forecast(horizon))
+            .collect();
+        row(status, recent.points(&status.follower, now), &forecasts)
+    });
+    let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
+    let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
+    section.dropped = dropped as u64;
+    section
+}
+
+/// The lags of the last samples, by follower.
+#[derive(Debug, Default)]
+pub(crate) struct RecentLags(BTreeMap<Arc<str>, VecDeque<(Duration, f64)>>);
+
+impl RecentLags {
+    /// Adds the lags of new samples, and forgets the followers that have no row.
+    pub(crate) fn observe(&mut self, now: Duration, statuses: &[FollowerStatus]) {
+        let mut before = std::mem::take(&mut self.0);
+        for status in statuses.iter().take(MAX_ROWS) {
+            let mut points = before.remove(&status.follower).unwrap_or_default();
+            if let (Some(lag), Some(age)) = (status.lag_duration(), status.last_sample_age) {
+                let at = now.saturating_sub(age);
+                if points.back().is_none_or(|(last, _)| *last < at) {
+                    points.push_back((at, lag.as_secs_f64()));
+                }
+            }
+            while points.len() > MAX_POINTS {
+                points.pop_front();
+            }
+            self.0.insert(Arc::clone(&status.follower), points);
+        }
+    }
+
+    /// The points of a chart: seconds from now, and the lag.
+    fn points(&self, follower: &str, now: Duration) -> Vec<[f64; 2]> {
+        let points = self.0.get(follower).into_iter().flatten();
+        points
+            .map(|(at, lag)| [-now.saturating_sub(*at).as_secs_f64(), *lag])
+            .collect()
+    }
+}
+
+fn row(status: &FollowerStatus, points: Vec<[f64; 2]>, forecasts: &[Forecast]) -> Row {
+    let mut row = Row::new(&*status.follower)
+        .status(CheckStatus::from(Some(health_status(status))))
+        .message(status.explain());
+    if let Some(leader) = &status.leader {
+        row = row.field("leader", Field::Text(leader.to_string()));
+    }
+    if let Some(lag) = status.lag_duration() {
+        row = row.field("lag", Field::Seconds(lag.as_secs_f64()));
+    }
+    if let Some(rates) = status.rates {
+        row = row
+            .field("written/s", Field::Number(rates.leader_per_second))
+            .field("applied/s", Field::Number(rates.applied_per_second));
+    }
+    if !points.is_empty() {
+        let age = status.last_sample_age.unwrap_or_default();
+        let mut series = Series::new("s", points);
+        series.forecast = forecasts.iter().map(|it| point(it, age)).collect();
+        series.limits = vec![
+            ("warning".to_owned(), status.warning.as_secs_f64()),
+            ("critical".to_owned(), status.critical.as_secs_f64()),
+        ];
+        row = row.field("lag over time", Field::Series(series));
+    }
+    match status.breach {
+        Crossing::In { likely, .. } => {
+            row.field("critical in", Field::Seconds(likely.as_secs_f64()))
+        }
+        Crossing::Already => row.field("critical in", Field::Text("now".to_owned())),
+        Crossing::Never | Crossing::Unknown => row,
+    }
+}
+
+/// A forecast counts from the last sample, which is `age` old. The chart counts from now.
+fn point(forecast: &Forecast, age: Duration) -> [f64; 4] {
+    [
+        forecast.horizon.as_secs_f64() - age.as_secs_f64(),
+        forecast.lower.as_secs_f64(),
+        forecast.lag.as_secs_f64(),
+        forecast.upper.as_secs_f64(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::measure::sample::Sample;
+
+    fn secs(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// A follower that stops after 10 s, and one that keeps up, sampled each second.
+    fn rows_after(until: u64, silent_from: u64) -> Vec<Row> {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let stops = monitor.follower_at("b", Duration::ZERO).unwrap();
+        let keeps_up = monitor.follower_at("a", Duration::ZERO).unwrap();
+        let mut recent = RecentLags::default();
+        let mut shown = Vec::new();
+        for second in 0..=until {
+            let now = secs(second);
+            if second < silent_from {
+                stops
+                    .push_at(now, Sample::new(100 * second, 100 * second.min(10)))
+                    .unwrap();
+                keeps_up
+                    .push_at(now, Sample::new(100 * second, 100 * second))
+                    .unwrap();
+            }
+            shown = section(&monitor, now, &mut recent).rows;
+        }
+        shown
+    }
+
+    fn field<'a>(row: &'a Row, name: &str) -> Option<&'a Field> {
+        let found = row.fields.iter().find(|it| it.name == name)?;
+        Some(&found.field)
+    }
+
+    fn series(row: &Row) -> &Series {
+        match field(row, "lag over time") {
+            Some(Field::Series(series)) => series,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn the_worst_follower_comes_first_with_its_lags_and_forecasts() {
+        let rows = rows_after(30, u64::MAX);
+        assert_eq!((&*rows[0].name, &*rows[1].name), ("b", "a"));
+        assert_eq!(rows[0].status, Some(CheckStatus::Unhealthy), "stalled");
+        assert_eq!(rows[1].status, Some(CheckStatus::Healthy));
+        assert_eq!(rows[1].message, "caught up");
+        assert_eq!(field(&rows[0], "lag"), Some(&Field::Seconds(20.0)));
+        let shown = series(&rows[0]);
+        assert_eq!(shown.points.first(), Some(&[-30.0, 0.0]));
+        assert_eq!(shown.points.last(), Some(&[0.0, 20.0]));
+        let [at, lower, likely, upper] = shown.forecast[0];
+        assert!((at - 3.0).abs() < 1e-9 && lower <= likely && likely <= upper);
+        assert!((likely - 23.0).abs() < 0.1, "{likely}");
+        assert_eq!(shown.limits[1], ("critical".to_owned(), 30.0));
+        let Some(Field::Seconds(left)) = field(&rows[0], "critical in") else {
+            panic!("no breach is forecast: {:?}", rows[0]);
+        };
+        assert!((left - 10.0).abs() < 1.0, "{left}");
+    }
+
+    #[test]
+    fn only_samples_are_drawn_and_their_number_is_bounded() {
+        let rows = rows_after(400, 30);
+        assert!(
+            rows.iter()
+                .all(|row| row.status == Some(CheckStatus::Unhealthy))
+        );
+        let shown = series(&rows[0]);
+        assert_eq!(shown.points.len(), 30);
+        assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-371.0));
+        let rows = rows_after(300, u64::MAX);
+        assert_eq!(series(&rows[0]).points.len(), MAX_POINTS);
+    }
+
+    #[test]
+    fn a_follower_without_a_sample_has_no_chart() {
+        let rows = rows_after(0, 0);
+        assert_eq!(rows[0].message, "no sample yet");
+        assert_eq!(rows[0].status, Some(CheckStatus::Unhealthy));
+        assert!(rows[0].fields.is_empty(), "{rows:?}");
+    }
+}

@@ -1,0 +1,4 @@
+//! Predicts the lag by linear regression.
+
+pub(crate) mod breach;
+pub(crate) mod forecast;

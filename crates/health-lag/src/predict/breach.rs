@@ -1,0 +1,143 @@
+//! Predicts a breach of the critical limit, and learns from false alarms.
+//!
+//! The lag of a follower that applies in batches keeps rising and falling. Such a rise alone does not
+//! predict a breach.
+
+use std::time::Duration;
+
+use crate::policy::LagPolicy;
+use crate::predict::forecast::Crossing;
+
+/// False alarms older than this do not count.
+const FORGET_AFTER: Duration = Duration::from_secs(10 * 60);
+/// The lag must exceed the peaks of the last two false alarms by this factor.
+const PEAK_MARGIN: f64 = 1.2;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BreachPredictor {
+    /// Since when the forecast has been reaching the critical limit.
+    since: Option<Duration>,
+    /// The highest lag since then.
+    peak: Duration,
+    /// The peaks of the last two false alarms, and when the last one ended.
+    false_peaks: [Duration; 2],
+    last_false: Duration,
+    is_predicted: bool,
+}
+
+impl BreachPredictor {
+    /// Adds a sample: the lag, and the forecast of when it reaches the critical limit.
+    pub(crate) fn observe(
+        &mut self,
+        at: Duration,
+        lag: Duration,
+        breach: Crossing,
+        policy: &LagPolicy,
+    ) {
+        self.is_predicted = match breach {
+            Crossing::Already => {
+                *self = Self::default();
+                false
+            }
+            Crossing::In { likely, .. } if Some(likely) <= policy.prediction => {
+                let since = *self.since.get_or_insert(at);
+                self.peak = self.peak.max(lag);
+                at.saturating_sub(since) >= policy.pending
+                    && lag > self.usual_peak(at).max(policy.delay)
+            }
+            _ => {
+                self.end(at, policy.pending);
+                false
+            }
+        };
+    }
+
+    /// The lag that was recently reached twice without a breach.
+    fn usual_peak(&self, at: Duration) -> Duration {
+        let [one, two] = self.false_peaks;
+        if at.saturating_sub(self.last_false) < FORGET_AFTER {
+            one.min(two).mul_f64(PEAK_MARGIN)
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn end(&mut self, at: Duration, pending: Duration) {
+        let Some(since) = self.since.take() else {
+            return;
+        };
+        if at.saturating_sub(since) >= pending {
+            self.false_peaks = [self.false_peaks[1], self.peak];
+            self.last_false = at;
+        }
+        self.peak = Duration::ZERO;
+    }
+
+    pub(crate) fn is_predicted(&self) -> bool {
+        self.is_predicted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds in which a breach is predicted. The input has a pair for each second: the lag,
+    /// and the seconds to the breach (0 for never).
+    fn predicted(seconds: impl IntoIterator<Item = (u64, u64)>) -> Vec<usize> {
+        let mut predictor = BreachPredictor::default();
+        let policy = LagPolicy::default();
+        let mut found = Vec::new();
+        for (second, (lag, breach)) in seconds.into_iter().enumerate() {
+            let likely = Duration::from_secs(breach);
+            let breach = match (lag, breach) {
+                (30.., _) => Crossing::Already,
+                (_, 0) => Crossing::Never,
+                _ => Crossing::In {
+                    earliest: likely,
+                    likely,
+                    latest: None,
+                },
+            };
+            let at = Duration::from_secs(second as u64);
+            predictor.observe(at, Duration::from_secs(lag), breach, &policy);
+            if predictor.is_predicted() {
+                found.push(second);
+            }
+        }
+        found
+    }
+
+    #[test]
+    fn a_breach_is_predicted_once_the_forecast_has_held_for_the_pending_time() {
+        assert_eq!(
+            predicted([(1, 29), (2, 28), (3, 27), (4, 26), (0, 0)]),
+            [2, 3]
+        );
+        assert_eq!(predicted([(1, 90), (2, 80), (3, 70), (4, 61)]), [0; 0]);
+        assert_eq!(
+            predicted([(27, 3), (28, 2), (29, 1), (30, 0), (31, 0)]),
+            [2]
+        );
+    }
+
+    #[test]
+    fn after_two_false_alarms_the_lag_must_rise_higher() {
+        let tooth = || (1..=10).map(|lag| (lag, 30 - lag)).chain([(0, 0)]);
+        let teeth = tooth().chain(tooth()).chain(tooth()).chain(tooth());
+        let found = predicted(teeth);
+        assert!(found.contains(&5) && found.contains(&16));
+        assert_eq!(
+            found.last(),
+            Some(&20),
+            "the second is the last false alarm"
+        );
+        let rise = tooth()
+            .chain(tooth())
+            .chain((1..=20).map(|lag| (lag, 30 - lag)));
+        assert_eq!(
+            predicted(rise).iter().filter(|it| **it > 21).min(),
+            Some(&34)
+        );
+    }
+}
