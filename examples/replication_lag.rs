@@ -19,10 +19,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
 
     let health = Health::new();
-    let lag = LagMonitor::builder(&health)
-        .warning(Duration::from_secs(5))
-        .critical(Duration::from_secs(30))
-        .build()?;
+    let lag = LagMonitor::new(&health)?;
     let standby = lag.follower("standby")?;
     standby.push(Sample::new(0, 0))?;
 

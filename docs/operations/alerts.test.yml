@@ -534,17 +534,17 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: "a refuses samples of replication lag"
-              description: "They are out of order, or the lag is negative or not a number. Check whether two sources report the same follower."
+              description: "The service pushes a lag that is negative or not a finite number."
       - alertname: HealthLagSamplesRefused
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, instance: d }
             exp_annotations:
               summary: "d refuses samples of replication lag"
-              description: "They are out of order, or the lag is negative or not a number. Check whether two sources report the same follower."
+              description: "The service pushes a lag that is negative or not a finite number."
       - { alertname: HealthLagSamplesRefused, eval_time: 30m, exp_alerts: [] }
 
-  - name: logs of alerts that drop many or few of them
+  - name: lists of alerts that drop many or few of them
     interval: 1m
     input_series:
       - series: health_lag_alerts_dropped_total{instance="a"}
@@ -563,12 +563,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: "a raises more lag alerts than its log can hold"
-              description: "The lag of a follower moves around a limit, or many followers lag at once. Raise the limit or the pending time of the lag monitor."
+              summary: "a raises more lag alerts than its list can hold"
+              description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
           - exp_labels: { severity: warning, instance: c }
             exp_annotations:
-              summary: "c raises more lag alerts than its log can hold"
-              description: "The lag of a follower moves around a limit, or many followers lag at once. Raise the limit or the pending time of the lag monitor."
+              summary: "c raises more lag alerts than its list can hold"
+              description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
       - { alertname: HealthLagAlertsDropped, eval_time: 25m, exp_alerts: [] }
 
   - name: followers without series
@@ -588,11 +588,11 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: "followers without metrics on a: 7"
-              description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
+              description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
           - exp_labels: { severity: warning, instance: c }
             exp_annotations:
               summary: "followers without metrics on c: 1"
-              description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
+              description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
       - { alertname: HealthLagFollowersNotShown, eval_time: 15m, exp_alerts: [] }
 
   # Scraped every 15 s. The process ends at the deadline of 25 s, so the last scrape before that sees at least 10 s.

@@ -204,15 +204,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses samples of replication lag"
-          description: "They are out of order, or the lag is negative or not a number. Check whether two sources report the same follower."
+          description: "The service pushes a lag that is negative or not a finite number."
 
-      # A full log drops its oldest alert for each new one, so some drops are normal.
+      # A full list drops its oldest alert for each new one, so some drops are normal.
       - alert: HealthLagAlertsDropped
         expr: increase(health_lag_alerts_dropped_total[5m]) > 100
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} raises more lag alerts than its log can hold"
-          description: "The lag of a follower moves around a limit, or many followers lag at once. Raise the limit or the pending time of the lag monitor."
+          summary: "{{ $labels.instance }} raises more lag alerts than its list can hold"
+          description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
 
       - alert: HealthLagFollowersNotShown
         expr: health_lag_followers_not_shown > 0
@@ -220,7 +220,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "followers without metrics on {{ $labels.instance }}: {{ $value }}"
-          description: "No alert on their lag can fire. Raise `LagMonitorBuilder::followers_in_metrics`."
+          description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
 
   - name: health-shutdown
     rules:

@@ -76,7 +76,7 @@ Out: CSV, a row for each:
                       it will not, or that is not known
   catch_up_in_secs    when it will have caught up, likewise
   alerts              alerts since the previous row: kind:event, joined by
-                      `|`, such as lag:firing
+                      `|`, such as lag:firing or lag:resolved
 
 What time alone changes between two rows shows at the later one: its alerts, and
 no_data. It is stalled only where the row itself shows that it did not get on.

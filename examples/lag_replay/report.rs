@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{
-    BuildError, Condition, Crossing, Follower, LagMonitor, RegisterFollowerError, Sample,
-    SampleError,
-};
+use health_lag::{Condition, Crossing, Follower, LagError, LagMonitor, LagOptions, Sample};
 use thiserror::Error;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::advance;
 
 use crate::Horizon;
 use crate::trace::Row;
@@ -19,6 +18,8 @@ const CENTURY: Duration = Duration::from_hours(24 * 365 * 100);
 /// Replays rows in order.
 #[derive(Debug)]
 pub(crate) struct Replay {
+    /// Its clock is paused, so only the trace advances the time.
+    runtime: Runtime,
     monitor: LagMonitor,
     follower: Follower,
     horizons: Vec<Horizon>,
@@ -26,8 +27,6 @@ pub(crate) struct Replay {
     origin: Option<f64>,
     /// The time of the last row, relative to the first.
     last: Duration,
-    /// The number of the next alert.
-    next: u64,
 }
 
 /// Why there is no monitor for these flags.
@@ -35,10 +34,10 @@ pub(crate) struct Replay {
 pub(crate) enum SetupError {
     /// The limits are invalid.
     #[error("--threshold: {0}")]
-    Policy(#[from] BuildError),
-    /// The monitor rejects the follower.
+    Options(#[from] LagError),
+    /// The runtime cannot be created.
     #[error(transparent)]
-    Register(#[from] RegisterFollowerError),
+    Runtime(#[from] std::io::Error),
 }
 
 /// Why a row is invalid.
@@ -52,25 +51,31 @@ pub(crate) enum RowError {
     Order(String),
     /// The monitor rejects it.
     #[error(transparent)]
-    Sample(#[from] SampleError),
+    Sample(#[from] LagError),
 }
 
 impl Replay {
     /// A monitor of one follower.
     pub(crate) fn new(horizons: &[Horizon], threshold: Duration) -> Result<Self, SetupError> {
-        // The node is never started, so only the trace advances the time.
-        let monitor = LagMonitor::builder(&Health::new())
-            .warning(WARNING.min(threshold / 2))
-            .critical(threshold)
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
             .build()?;
-        let follower = monitor.follower_at("trace", Duration::ZERO)?;
+        let _clock = runtime.enter();
+        let options = LagOptions {
+            warning: Some(WARNING.min(threshold / 2)),
+            critical: Some(threshold),
+            ..LagOptions::default()
+        };
+        let monitor = LagMonitor::with_options(&Health::new(), options)?;
+        let follower = monitor.follower("trace")?;
         Ok(Self {
+            runtime,
             monitor,
             follower,
             horizons: horizons.to_vec(),
             origin: None,
             last: Duration::ZERO,
-            next: 1,
         })
     }
 
@@ -89,31 +94,28 @@ impl Replay {
     /// Replays a row, and returns its fields. An invalid row changes nothing.
     pub(crate) fn row(&mut self, row: &Row) -> Result<Vec<String>, RowError> {
         let since = row.time - self.origin.unwrap_or(row.time);
-        // The time is before the first row.
-        let at = Duration::try_from_secs_f64(since)
-            .map_err(|_| RowError::Order(row.time_text.clone()))?;
-        if at.saturating_sub(self.last) > CENTURY {
+        let at = Duration::try_from_secs_f64(since).ok();
+        let at = at
+            .filter(|at| self.origin.is_none() || *at > self.last)
+            .ok_or_else(|| RowError::Order(row.time_text.clone()))?;
+        let gap = at.saturating_sub(self.last);
+        if gap > CENTURY {
             return Err(RowError::Leap(row.time_text.clone()));
         }
-        let sample = Sample::new(row.leader, row.applied);
-        // Alerts that are due before this row.
-        self.monitor.advance_to(at);
-        let status = self.follower.status_at(at);
+        self.runtime.block_on(advance(gap));
+        let _clock = self.runtime.enter();
+        // Reading the status raises the alerts that are due before this row.
+        let status = self.follower.status();
         let had_no_data = status.is_some_and(|it| it.conditions.has(Condition::NoData));
-        self.follower
-            .push_at(at, sample)
-            .map_err(|error| match error {
-                SampleError::OutOfOrder(_) => RowError::Order(row.time_text.clone()),
-                error => error.into(),
-            })?;
+        self.follower.push(Sample::new(row.leader, row.applied))?;
         self.last = at;
         self.origin.get_or_insert(row.time);
-        Ok(self.fields(row, at, had_no_data))
+        Ok(self.fields(row, had_no_data))
     }
 
-    fn fields(&mut self, row: &Row, at: Duration, had_no_data: bool) -> Vec<String> {
+    fn fields(&self, row: &Row, had_no_data: bool) -> Vec<String> {
         let mut fields = vec![row.time_text.clone()];
-        let Some(status) = self.follower.status_at(at) else {
+        let Some(status) = self.follower.status() else {
             return fields;
         };
         let shown = if had_no_data {
@@ -132,9 +134,7 @@ impl Replay {
         }
         fields.push(seconds(likely(status.breach)));
         fields.push(seconds(likely(status.catch_up)));
-        let page = self.monitor.alerts().since(self.next);
-        self.next = page.next;
-        let alerts = page.alerts.iter();
+        let alerts = self.monitor.clear_alerts().into_iter();
         fields.push(joined(alerts.map(|alert| {
             format!("{}:{}", alert.kind.name(), alert.event.name())
         })));
@@ -284,7 +284,7 @@ mod tests {
         for word in [
             "predicted_breach:firing",
             "31 stalled:firing",
-            "lag:escalated",
+            "50 lag:firing",
         ] {
             assert!(printed.contains(word), "{printed}");
         }

@@ -3,19 +3,15 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{Follower, FollowerSpec, LagMonitor, RegisterFollowerError, Sample};
+use health_lag::{Follower, LagError, LagMonitor, Sample};
 use tokio::sync::watch;
 
 /// The time between two entries of the leader.
 const PACE: Duration = Duration::from_secs(2);
 
 /// Runs both until the node stops. The follower `takes` this long for each entry.
-pub(crate) fn start(
-    health: &Health,
-    lag: &LagMonitor,
-    takes: Duration,
-) -> Result<(), RegisterFollowerError> {
-    let follower = lag.follower(FollowerSpec::new("replica").of("leader"))?;
+pub(crate) fn start(health: &Health, lag: &LagMonitor, takes: Duration) -> Result<(), LagError> {
+    let follower = lag.follower_of("replica", "leader")?;
     push(&follower, 0, 0);
     health.spawn(async move {
         let (log, applied) = (watch::Sender::new(0), watch::Sender::new(0));

@@ -1,24 +1,23 @@
-//! The alerts of a monitor: their kinds, their events and their log.
+//! The alerts of a monitor: their kinds, their events and their list.
 
-pub(crate) mod events;
 pub(crate) mod level;
-pub(crate) mod log;
+pub(crate) mod list;
 pub(crate) mod state;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::SystemTime;
 
 use serde::Serialize;
 
 use crate::alert::level::Level;
-use crate::convert::seconds;
+use crate::convert::unix_seconds;
 
 /// What an alert is about. A follower has at most one alert of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum AlertKind {
-    /// The lag is above a limit. The alert escalates from warning to critical.
+    /// The lag is above a limit. A warning that becomes critical fires again.
     Lag,
     /// The follower is behind and makes no progress.
     Stalled,
@@ -26,13 +25,12 @@ pub enum AlertKind {
     NoData,
     /// The follower has applied more than its leader has.
     FollowerAhead,
-    /// At the current pace the lag will soon be critical.
+    /// At the current rate the lag will soon be critical.
     PredictedBreach,
 }
 
 impl AlertKind {
-    /// All kinds.
-    pub const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::Lag,
         Self::Stalled,
         Self::NoData,
@@ -52,60 +50,34 @@ impl AlertKind {
     }
 }
 
-/// A change of an alert. Within the [cooldown](crate::LagPolicy::cooldown) only a worse alert is
-/// reported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+/// A change of an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AlertEvent {
-    /// The condition holds, but not yet for long enough.
-    Pending,
-    /// The condition has held for long enough.
+    /// The condition holds, or became worse. A critical lag, a stall and missing data fire at once; the others
+    /// once samples have confirmed them for 2 s. Within the [cooldown](crate::LagOptions::cooldown) only a worse
+    /// alert fires again.
     Firing,
-    /// A firing alert became worse.
-    Escalated,
-    /// The condition is over.
+    /// The condition has been over for 5 s (a prediction: for 1 s), or the follower was unregistered.
     Resolved,
 }
 
 impl AlertEvent {
-    /// All events.
-    pub const ALL: [Self; 4] = [Self::Pending, Self::Firing, Self::Escalated, Self::Resolved];
+    pub(crate) const ALL: [Self; 2] = [Self::Firing, Self::Resolved];
 
-    /// `pending`, `firing`, `escalated` or `resolved`.
+    /// `firing` or `resolved`.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Pending => "pending",
             Self::Firing => "firing",
-            Self::Escalated => "escalated",
             Self::Resolved => "resolved",
         }
     }
 }
 
-/// An alert that is pending or firing.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
-pub struct ActiveAlert {
-    /// The name of the follower.
-    pub follower: Arc<str>,
-    /// What the alert is about.
-    pub kind: AlertKind,
-    /// Whether the alert fires. Otherwise it is pending.
-    pub firing: bool,
-    /// The severity of the alert.
-    pub level: Level,
-    /// For how long the condition has held.
-    #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
-    pub lasted: Duration,
-}
-
-/// An entry of the log of alerts.
+/// An alert that fired or resolved.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Alert {
-    /// The number of the entry. Numbers are consecutive, from 1.
-    pub sequence: u64,
     /// The name of the follower.
     pub follower: Arc<str>,
     /// What the alert is about.
@@ -114,9 +86,9 @@ pub struct Alert {
     pub event: AlertEvent,
     /// The severity of the alert.
     pub level: Level,
-    /// When it happened, since the monitor was created.
-    #[serde(serialize_with = "seconds", rename = "at_seconds")]
-    pub at: Duration,
+    /// When it happened.
+    #[serde(serialize_with = "unix_seconds", rename = "at_unix_seconds")]
+    pub at: SystemTime,
     /// A sentence for operators.
     pub message: String,
 }

@@ -1,6 +1,6 @@
 //! Conversions of numbers and times that may round or saturate, and how times are serialized.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::Serializer;
 
@@ -33,6 +33,12 @@ pub(crate) fn duration(seconds: f64) -> Duration {
 /// Serializes a time as seconds.
 pub(crate) fn seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_f64(time.as_secs_f64())
+}
+
+/// Serializes a wall time as seconds since 1970.
+pub(crate) fn unix_seconds<S: Serializer>(time: &SystemTime, to: S) -> Result<S::Ok, S::Error> {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH);
+    seconds(&since.unwrap_or_default(), to)
 }
 
 /// Serializes an optional time as seconds.

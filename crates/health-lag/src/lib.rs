@@ -3,24 +3,21 @@
 //! ```
 //! use std::time::Duration;
 //! use health_core::Health;
-//! use health_lag::{FollowerSpec, LagMonitor, Sample};
+//! use health_lag::{LagMonitor, Sample};
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let health = Health::new();
-//! let monitor = LagMonitor::builder(&health)
-//!     .warning(Duration::from_secs(5))
-//!     .critical(Duration::from_secs(30))
-//!     .build()?;
+//! let monitor = LagMonitor::new(&health)?; // warning at 5 s, critical at 30 s; see `LagOptions`
 //! health.start()?;
 //!
 //! // Push the positions of leader and follower wherever both are known.
-//! let follower = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
+//! let follower = monitor.follower_of("standby-1", "primary")?;
 //! follower.push(Sample::new(132_651_720, 132_651_720))?;
 //!
 //! let status = follower.status().ok_or("unregistered")?;
 //! assert_eq!(status.explain(), "caught up"); // or "lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)"
 //! let forecast = follower.forecast(Duration::from_secs(30)); // the lag then, and an interval
-//! let alerts = monitor.alerts().since(1); // numbered; or a stream: monitor.subscribe()
+//! let alerts = monitor.alerts(); // or as they happen: monitor.subscribe()
 //! let statistics = monitor.statistics(); // all followers in numbers
 //! # Ok(()) }
 //! ```
@@ -69,15 +66,15 @@
 //! # The check
 //!
 //! One check, `lag`, reports the worst follower or source every second. Its details are the [`FollowerStatus`]
-//! of the worst follower. It can only degrade the node, unless [`LagMonitorBuilder::check`] makes it critical.
+//! of the worst follower. It can only degrade the node, unless [`LagMonitor::with_check`] makes it critical.
 //!
 //! | check | a follower | a source |
 //! |---|---|---|
-//! | unhealthy | critical lag or backlog, stalled, stopped, ahead of its leader, no data | has never responded, or fails for [`LagPolicy::silence`] |
+//! | unhealthy | critical lag or backlog, stalled, stopped, ahead of its leader, no data | has never responded, or fails for [`LagOptions::silence`] |
 //! | degraded | warning, predicted breach, reset, lag not known yet, missing in the last poll | its last poll failed, or the monitor refused a follower |
 //!
 //! Otherwise the check is healthy, also without followers. [`Poller::expect`] and [`Poller::min_followers`]
-//! require followers. [`Limits`] can be set per follower.
+//! require followers. [`LagOptions`] can be set per follower.
 //!
 //! A service retires a lost follower with [`Follower::unregister`] or [`Poller::retire_after`]. An operator runs
 //! `health retire-follower URL NAME` against the admin service of `health-http`.
@@ -93,15 +90,15 @@
 //! | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
 //! | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
 //! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current pace; 0 if it is, absent if it will not be |
-//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases at a constant rate; absent while the lag is not known |
+//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag at the [horizon](LagOptions::horizon), by default 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases at a constant rate; absent while the lag is not known |
 //! | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
 //! | `health_lag_max_seconds` | gauge | the maximum of the known lags |
-//! | `health_lag_followers_not_shown` | gauge | followers without series of their own |
+//! | `health_lag_followers_not_shown` | gauge | followers without series; the 1,000 least healthy have them |
 //! | `health_lag_samples_total` | counter | samples taken |
 //! | `health_lag_samples_refused_total` | counter | samples refused |
 //! | `health_lag_level_changes_total` | counter | how often a level changed |
-//! | `health_lag_alerts_total{kind,event}` | counter | events of alerts |
-//! | `health_lag_alerts_dropped_total` | counter | alerts that the log dropped because it was full |
+//! | `health_lag_alerts_total{kind,event}` | counter | alerts by `event`: `firing` or `resolved` |
+//! | `health_lag_alerts_dropped_total` | counter | alerts that the list dropped because it was full |
 //! | `health_lag_source_up{leader}` | gauge | 1 if the last poll of each source of the leader succeeded, else 0 |
 //!
 //! # Features
@@ -109,7 +106,7 @@
 //! | feature | brings | crates it adds on Linux |
 //! |---|---|---|
 //! | (none) | everything that is not listed below | none besides those of `health-core` |
-//! | `deserialize` | `LagConfig` and `PollConfig`: options from the service's configuration | 1: `humantime` |
+//! | `deserialize` | `LagOptions` and `PollConfig` from the service's configuration | 1: `humantime` |
 //! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
 //!
 //! # Known limits
@@ -125,12 +122,13 @@ mod clock;
 #[cfg(feature = "deserialize")]
 mod config;
 mod convert;
-mod limits;
+mod error;
 mod measure;
 mod monitor;
 mod node;
 #[cfg(feature = "openraft")]
 pub mod openraft;
+mod options;
 mod policy;
 mod predict;
 
@@ -138,23 +136,20 @@ pub use act::selection::Selection;
 pub use act::throttle::Throttle;
 pub use act::wait::{UnprovableLag, WaitError, WaitReason};
 pub use act::wait_for::Position;
-pub use alert::events::{LagEvent, LagSubscription, Transition};
-pub use alert::level::{Condition, Conditions, FollowerState, Level};
-pub use alert::log::AlertPage;
-pub use alert::{ActiveAlert, Alert, AlertEvent, AlertKind};
+pub use alert::level::{Condition, Conditions, Level};
+pub use alert::{Alert, AlertEvent, AlertKind};
 #[cfg(feature = "deserialize")]
-pub use config::{LagConfig, PollConfig};
-pub use limits::Limits;
+pub use config::PollConfig;
+pub use error::LagError;
 pub use measure::polling::{PollError, PollWatch, Poller, Polling};
 pub use measure::rates::Rates;
-pub use measure::sample::{Evidence, Lag, Sample, SampleError};
+pub use measure::sample::{Evidence, Lag, Sample};
 pub use measure::source::{
     FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError,
 };
-pub use monitor::follower::{Follower, FollowerSpec, RegisterFollowerError};
+pub use monitor::LagMonitor;
+pub use monitor::follower::Follower;
 pub use monitor::statistics::Statistics;
 pub use monitor::status::FollowerStatus;
-pub use monitor::{Alerts, LagMonitor};
-pub use node::builder::LagMonitorBuilder;
-pub use policy::{BuildError, LagPolicy};
+pub use options::LagOptions;
 pub use predict::forecast::{Crossing, Forecast};

@@ -9,18 +9,18 @@ pub(crate) mod tracker;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use crate::alert::events::LagSubscription;
+use tokio::sync::broadcast::Receiver;
+
+use crate::alert::Alert;
 use crate::alert::level::Condition;
-use crate::alert::log::AlertPage;
-use crate::alert::{ActiveAlert, AlertEvent, AlertKind};
+use crate::error::LagError;
 use crate::measure::sample::Lag;
-use crate::monitor::follower::{Follower, FollowerSpec, RegisterFollowerError};
+use crate::monitor::follower::{Follower, validate_name};
 use crate::monitor::shared::{FollowerEntry, PolledSource, Shared, lock};
 use crate::monitor::statistics::Statistics;
 use crate::monitor::status::FollowerStatus;
-use crate::policy::LagPolicy;
 
 /// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;
@@ -28,31 +28,28 @@ const MAX_FOLLOWERS: usize = 100_000;
 /// Watches the lag of any number of followers. Cheap to clone; all clones are the same monitor. Its node
 /// owns it, so dropping a handle stops nothing.
 ///
-/// Methods that end in `_at` take the time as an argument, counted from when the monitor was
-/// created. They are for replaying a recording on a node that is never started; do not mix them with the
-/// others.
+/// The monitor reads tokio's clock, so a test or a replay can pause and advance the time.
 ///
 /// # Examples
 ///
 /// ```
 /// use std::time::Duration;
-/// use health_lag::{FollowerSpec, LagMonitor, Level, Sample};
+/// use health_lag::{LagMonitor, Level, Sample};
 ///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), health_lag::LagError> {
 /// let health = health_core::Health::new();
-/// let monitor = LagMonitor::builder(&health)
-///     .warning(Duration::from_secs(2))
-///     .critical(Duration::from_secs(20))
-///     .build()?;
-/// let follower = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
+/// let monitor = LagMonitor::new(&health)?;
+/// let follower = monitor.follower("standby-1")?;
 /// for second in 0..60 {
 ///     // The leader writes 100 entries per second. The follower stops after 10 s.
-///     let at = Duration::from_secs(second);
-///     follower.push_at(at, Sample::new(100 * second, 100 * second.min(10)))?;
+///     tokio::time::sleep(Duration::from_secs(1)).await;
+///     follower.push(Sample::new(100 * second, 100 * second.min(10)))?;
 /// }
-/// let status = follower.status_at(Duration::from_secs(59)).unwrap();
+/// let status = follower.status().unwrap();
 /// assert_eq!(status.level, Level::Critical);
 /// assert_eq!(status.lag_duration(), Some(Duration::from_secs(49)));
-/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// # Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
 pub struct LagMonitor {
@@ -68,56 +65,48 @@ impl LagMonitor {
         lock(&self.shared.sources).clone()
     }
 
-    /// The limits of this monitor.
-    pub fn policy(&self) -> &LagPolicy {
-        &self.shared.policy
-    }
-
-    /// When the monitor was created, for display.
-    pub fn started(&self) -> SystemTime {
-        self.shared.started
-    }
-
     /// The time since the monitor was created. All its times count from then.
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.shared.now()
     }
 
-    /// Registers a follower, until [`Follower::unregister`] is called.
+    /// Registers a follower, until [`Follower::unregister`] is called. Its name is unique in the monitor, and has
+    /// 1 to 60 of `a-z A-Z 0-9 - _ . :`.
     ///
     /// # Errors
     ///
     /// The name is invalid or taken, or there are 100,000 followers already.
-    pub fn follower(
-        &self,
-        spec: impl Into<FollowerSpec>,
-    ) -> Result<Follower, RegisterFollowerError> {
-        self.follower_at(spec, self.now())
+    pub fn follower(&self, name: &str) -> Result<Follower, LagError> {
+        self.register(name, None, self.now())
     }
 
-    /// Like [`follower`](Self::follower), at the given time.
+    /// Like [`follower`](Self::follower), with the name of its leader. Followers of one leader share the history of
+    /// its positions, so that the lag of a new follower is known at its first sample.
     ///
     /// # Errors
     ///
-    /// As [`follower`](Self::follower).
-    pub fn follower_at(
+    /// As [`follower`](Self::follower), and if the leader's name is invalid.
+    pub fn follower_of(&self, name: &str, leader: &str) -> Result<Follower, LagError> {
+        self.register(name, Some(leader), self.now())
+    }
+
+    pub(crate) fn register(
         &self,
-        spec: impl Into<FollowerSpec>,
+        name: &str,
+        leader: Option<&str>,
         now: Duration,
-    ) -> Result<Follower, RegisterFollowerError> {
-        let FollowerSpec { name, leader } = spec.into().validated(&self.shared.redaction)?;
+    ) -> Result<Follower, LagError> {
+        let validate = |name| validate_name(name, &self.shared.redaction);
+        let (name, leader) = (validate(name)?, leader.map(validate).transpose()?);
         let mut registry = lock(&self.shared.registry);
         if registry.followers.contains_key(&name) {
-            return Err(RegisterFollowerError::Taken(name.to_string()));
+            return Err(LagError::Taken(name.to_string()));
         }
         if registry.followers.len() >= MAX_FOLLOWERS {
-            return Err(RegisterFollowerError::Full);
+            return Err(LagError::Full);
         }
         let shared_leader = registry.leader(leader.as_ref());
-        let policy = &self.shared.policy;
-        let policy = policy
-            .for_follower(&name)
-            .map_or_else(|| Arc::clone(policy), Arc::new);
+        let policy = Arc::clone(self.shared.policy_of(&name));
         let entry = Arc::new(FollowerEntry::new(name, leader, shared_leader, policy, now));
         registry
             .followers
@@ -145,8 +134,7 @@ impl LagMonitor {
         self.statuses_at(self.now())
     }
 
-    /// Like [`statuses`](Self::statuses), at the given time.
-    pub fn statuses_at(&self, now: Duration) -> Vec<FollowerStatus> {
+    pub(crate) fn statuses_at(&self, now: Duration) -> Vec<FollowerStatus> {
         let followers = self.followers();
         followers
             .iter()
@@ -156,11 +144,7 @@ impl LagMonitor {
 
     /// Statistics over all followers.
     pub fn statistics(&self) -> Statistics {
-        self.statistics_at(self.now())
-    }
-
-    /// Like [`statistics`](Self::statistics), at the given time.
-    pub fn statistics_at(&self, now: Duration) -> Statistics {
+        let now = self.now();
         let followers = self.followers();
         let states = followers.iter().filter_map(|follower| {
             follower.inspect_at(now, |tracker| {
@@ -175,65 +159,27 @@ impl LagMonitor {
             samples: count(&self.shared.samples),
             refused: count(&self.shared.refused),
             level_changes: count(&self.shared.level_changes),
-            alerts_dropped: self.shared.alerts().dropped(),
+            alerts_dropped: self.shared.alerts().dropped,
             uptime: now,
             ..statistics
         }
     }
 
-    /// The alerts: which are active, and a log of what happened.
-    pub fn alerts(&self) -> Alerts {
-        Alerts::new(self.clone())
+    /// The last 1,024 alerts that fired or resolved, the oldest first.
+    pub fn alerts(&self) -> Vec<Arc<Alert>> {
+        self.shared.alerts().recent.iter().cloned().collect()
     }
 
-    /// A stream of all state changes and alerts from now on.
-    pub fn subscribe(&self) -> LagSubscription {
-        LagSubscription(self.shared.events.subscribe())
+    /// Empties the list of alerts, and returns what it held. The check, the metrics, the log, subscribers and
+    /// cooldowns are not affected: an alert that fires still resolves later.
+    #[allow(clippy::must_use_candidate, reason = "it is called for its effect")]
+    pub fn clear_alerts(&self) -> Vec<Arc<Alert>> {
+        self.shared.alerts().recent.drain(..).collect()
     }
 
-    /// Checks for missing samples and due alerts at the given time, when replaying a recording.
-    pub fn advance_to(&self, now: Duration) {
-        for follower in self.followers() {
-            follower.inspect_at(now, |_| ());
-        }
-    }
-}
-
-/// The alerts of a [`LagMonitor`]. For a stream of them, see [`LagMonitor::subscribe`].
-#[derive(Clone, Debug)]
-pub struct Alerts {
-    monitor: LagMonitor,
-}
-
-impl Alerts {
-    pub(crate) fn new(monitor: LagMonitor) -> Self {
-        Self { monitor }
-    }
-
-    /// The entries of the log from number `sequence` on; 0 or 1 for all.
-    pub fn since(&self, sequence: u64) -> AlertPage {
-        self.monitor.shared.alerts().since(sequence)
-    }
-
-    /// The alerts that are pending or firing, sorted by follower.
-    pub fn active(&self) -> Vec<ActiveAlert> {
-        self.active_at(self.monitor.now())
-    }
-
-    /// Like [`active`](Self::active), at the given time.
-    pub fn active_at(&self, now: Duration) -> Vec<ActiveAlert> {
-        let followers = self.monitor.followers();
-        let active = followers.iter().flat_map(|it| it.active_alerts(now));
-        active.collect()
-    }
-
-    /// How many events of this kind there were.
-    pub fn count(&self, kind: AlertKind, event: AlertEvent) -> u64 {
-        self.monitor.shared.alerts().count(kind, event)
-    }
-
-    /// How many entries the log dropped because it was full.
-    pub fn dropped(&self) -> u64 {
-        self.monitor.shared.alerts().dropped()
+    /// Subscribes to the alerts from now on. A receiver that is more than 1,024 alerts behind loses the oldest, and
+    /// learns how many.
+    pub fn subscribe(&self) -> Receiver<Arc<Alert>> {
+        self.shared.alerts().subscribers.subscribe()
     }
 }

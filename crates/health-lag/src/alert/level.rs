@@ -13,6 +13,8 @@ use crate::policy::LagPolicy;
 const MISSED_INTERVALS: u32 = 3;
 /// The interval that is assumed before the second sample.
 const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
+/// A level ends once the lag is this share below its limit.
+const HYSTERESIS: f64 = 0.1;
 /// A reset is over after this many samples.
 const RESET_SAMPLES: u8 = 3;
 
@@ -154,13 +156,10 @@ impl Serialize for Conditions {
 }
 
 /// The state of a follower.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct FollowerState {
-    /// The severity of the lag.
-    pub level: Level,
-    /// What else is wrong.
-    pub conditions: Conditions,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FollowerState {
+    pub(crate) level: Level,
+    pub(crate) conditions: Conditions,
 }
 
 /// The values of a sample that determine the state.
@@ -247,7 +246,7 @@ impl StateTracker {
             _ if observation.reset => reached,
             // A level ends below its limit, and only if the lag is known.
             level if is_known => {
-                reached.max(level.min(Level::of(observation, policy, 1.0 - policy.hysteresis)))
+                reached.max(level.min(Level::of(observation, policy, 1.0 - HYSTERESIS)))
             }
             level => reached.max(level),
         };

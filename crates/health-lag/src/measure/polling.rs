@@ -17,9 +17,9 @@ use self::followers::PolledFollowers;
 use crate::clock;
 #[cfg(feature = "deserialize")]
 use crate::config::PollConfig;
+use crate::error::LagError;
 use crate::measure::source::{LagSource, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
-use crate::monitor::follower::RegisterFollowerError;
 use crate::monitor::shared::{PolledSource, lock};
 use crate::monitor::tracker::PollTiming;
 use crate::node::logging::FailureLog;
@@ -314,7 +314,7 @@ async fn poll(
 }
 
 /// Why polling cannot start.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PollError {
     /// The interval or the timeout is out of range.
@@ -322,7 +322,7 @@ pub enum PollError {
     Time(&'static str, Duration),
     /// An expected follower cannot be registered.
     #[error(transparent)]
-    Register(#[from] RegisterFollowerError),
+    Register(#[from] LagError),
     /// The longest pause after a failure is out of range.
     #[error("max_backoff is {0:?}; it must be at least the interval and at most a day")]
     Backoff(Duration),

@@ -87,7 +87,7 @@ impl Sample {
     }
 
     /// How much of its log the leader keeps for the follower, in the unit of the positions. It counts for the
-    /// [limits on the backlog](crate::LagPolicy::warning_backlog).
+    /// [limits on the backlog](crate::LagOptions::warning_backlog).
     pub fn retained(mut self, size: impl Into<Option<u64>>) -> Self {
         self.retained = size.into();
         self
@@ -167,25 +167,6 @@ impl Sample {
     pub(crate) fn backlog(&self) -> u64 {
         self.behind().max(self.retained.unwrap_or(0))
     }
-}
-
-pub(crate) fn lag_from_seconds(seconds: f64) -> Result<Duration, SampleError> {
-    Duration::try_from_secs_f64(seconds).map_err(|_| SampleError::InvalidLag(seconds))
-}
-
-/// Why a sample is refused. It is counted, and changes nothing else.
-#[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
-#[non_exhaustive]
-pub enum SampleError {
-    /// The lag is negative, infinite, NaN or too large.
-    #[error("a lag of {0} s is not a finite time from zero on; leave it out if it is not known")]
-    InvalidLag(f64),
-    /// The sample is not later than the previous one.
-    #[error("the sample is {0:?} older than the previous one, or as old; samples must be in order")]
-    OutOfOrder(Duration),
-    /// The follower is no longer registered.
-    #[error("the follower is not registered any more; register it again")]
-    Unregistered,
 }
 
 /// What a lag is based on. Only the positions of the leader give an [exact](Lag::Exact) lag.

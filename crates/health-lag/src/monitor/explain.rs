@@ -183,8 +183,7 @@ pub(crate) fn alert(
     let over = match event {
         AlertEvent::Resolved if kind == AlertKind::PredictedBreach => ", no longer a forecast",
         AlertEvent::Resolved => ", over",
-        AlertEvent::Pending => ", not confirmed yet",
-        AlertEvent::Firing | AlertEvent::Escalated => "",
+        AlertEvent::Firing => "",
     };
     format!("{follower}: {what}{over}: {}", status.explain())
 }

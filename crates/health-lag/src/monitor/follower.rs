@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use health_core::integration::Redaction;
 
-use crate::alert::ActiveAlert;
+use crate::error::LagError;
 use crate::measure::position::Leader;
-use crate::measure::sample::{Sample, SampleError, lag_from_seconds};
+use crate::measure::sample::Sample;
 use crate::measure::source::{SourceError, short_message};
 use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared, lock};
 use crate::monitor::status::FollowerStatus;
@@ -18,54 +18,13 @@ use crate::predict::forecast::Forecast;
 /// The longest name of a follower or leader, in bytes.
 const MAX_NAME: usize = 60;
 
-/// The names of a follower and its leader.
-///
-/// # Examples
-///
-/// ```
-/// use health_lag::{FollowerSpec, LagMonitor};
-///
-/// # let health = health_core::Health::new();
-/// let monitor = LagMonitor::new(&health)?;
-/// let one = monitor.follower(FollowerSpec::new("standby-1").of("primary"))?;
-/// let two = monitor.follower(FollowerSpec::new("standby-2").of("primary"))?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "a spec does nothing until it is registered"]
-pub struct FollowerSpec {
-    pub(crate) name: Arc<str>,
-    pub(crate) leader: Option<Arc<str>>,
-}
-
-impl FollowerSpec {
-    /// A follower of this name, unique in its monitor: 1 to 60 of `a-z A-Z 0-9 - _ . :`.
-    pub fn new(name: impl AsRef<str>) -> Self {
-        Self {
-            name: Arc::from(name.as_ref()),
-            leader: None,
-        }
+/// Checks the name of a follower or leader.
+pub(crate) fn validate_name(name: &str, redaction: &Redaction) -> Result<Arc<str>, LagError> {
+    if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
+        let start = redaction.text(name).chars().take(MAX_NAME).collect();
+        return Err(LagError::Name(start));
     }
-
-    /// The name of its leader. Followers of one leader share the history of its positions, so that the
-    /// lag of a new follower is known at its first sample.
-    pub fn of(mut self, leader: impl AsRef<str>) -> Self {
-        self.leader = Some(Arc::from(leader.as_ref()));
-        self
-    }
-
-    pub(crate) fn validated(self, redaction: &Redaction) -> Result<Self, RegisterFollowerError> {
-        for name in [Some(&self.name), self.leader.as_ref()]
-            .into_iter()
-            .flatten()
-        {
-            if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
-                let start = redaction.text(name).chars().take(MAX_NAME).collect();
-                return Err(RegisterFollowerError::Name(start));
-            }
-        }
-        Ok(self)
-    }
+    Ok(Arc::from(name))
 }
 
 /// Whether a name may have this character.
@@ -77,27 +36,6 @@ fn is_allowed(character: char) -> bool {
 pub(crate) fn valid_name(name: &str) -> String {
     let chars = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
     chars.take(MAX_NAME).collect()
-}
-
-impl From<&str> for FollowerSpec {
-    fn from(name: &str) -> Self {
-        Self::new(name)
-    }
-}
-
-/// Why a follower is not registered.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum RegisterFollowerError {
-    /// The name of the follower or its leader is invalid.
-    #[error("{0:?} is not a valid name; use 1 to {MAX_NAME} of a-z A-Z 0-9 - _ . :")]
-    Name(String),
-    /// A follower of this name is registered.
-    #[error("a follower `{0}` is registered already; unregister it first, or choose another name")]
-    Taken(String),
-    /// The monitor has 100,000 followers.
-    #[error("the monitor has 100000 followers, which is the maximum; unregister some")]
-    Full,
 }
 
 /// The status of a follower, and the sample that it is based on.
@@ -136,19 +74,13 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// [`SampleError::Unregistered`] if the follower is no longer registered.
-    pub fn push(&self, sample: Sample) -> Result<(), SampleError> {
-        self.observe(None, &Measurement::Positions(sample))
+    /// [`LagError::Unregistered`] if the follower is no longer registered.
+    pub fn push(&self, sample: Sample) -> Result<(), LagError> {
+        self.push_at(self.shared.now(), sample)
     }
 
-    /// Like [`push`](Self::push), at the given time.
-    ///
-    /// # Errors
-    ///
-    /// As [`push`](Self::push), and [`SampleError::OutOfOrder`] if `at` is not later than the
-    /// previous sample.
-    pub fn push_at(&self, at: Duration, sample: Sample) -> Result<(), SampleError> {
-        self.observe(Some(at), &Measurement::Positions(sample))
+    pub(crate) fn push_at(&self, at: Duration, sample: Sample) -> Result<(), LagError> {
+        self.observe(at, &Measurement::Positions(sample))
     }
 
     /// Adds the current lag, as measured elsewhere, and the number of entries that are not applied
@@ -156,61 +88,29 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// As [`push`](Self::push), and [`SampleError::InvalidLag`] if the lag is negative or not finite.
-    pub fn push_lag(&self, lag_seconds: f64, entries: u64) -> Result<(), SampleError> {
-        self.observe_lag(None, lag_seconds, entries)
-    }
-
-    /// Like [`push_lag`](Self::push_lag), at the given time.
-    ///
-    /// # Errors
-    ///
-    /// As [`push_lag`](Self::push_lag), and [`SampleError::OutOfOrder`] if `at` is not later than
-    /// the previous sample.
-    pub fn push_lag_at(
-        &self,
-        at: Duration,
-        lag_seconds: f64,
-        entries: u64,
-    ) -> Result<(), SampleError> {
-        self.observe_lag(Some(at), lag_seconds, entries)
-    }
-
-    fn observe_lag(
-        &self,
-        at: Option<Duration>,
-        lag_seconds: f64,
-        entries: u64,
-    ) -> Result<(), SampleError> {
-        match lag_from_seconds(lag_seconds) {
-            Ok(lag) => self.observe(at, &Measurement::Lag { lag, entries }),
-            Err(error) => {
-                if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
-                    tracker.refused += 1;
-                    self.shared.refused.fetch_add(1, Ordering::Relaxed);
-                }
-                Err(error)
+    /// As [`push`](Self::push), and [`LagError::InvalidLag`] if the lag is negative or not finite.
+    pub fn push_lag(&self, lag_seconds: f64, entries: u64) -> Result<(), LagError> {
+        let Ok(lag) = Duration::try_from_secs_f64(lag_seconds) else {
+            if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
+                tracker.refused += 1;
+                self.shared.refused.fetch_add(1, Ordering::Relaxed);
             }
-        }
+            return Err(LagError::InvalidLag(lag_seconds));
+        };
+        self.observe(self.shared.now(), &Measurement::Lag { lag, entries })
     }
 
-    fn observe(&self, at: Option<Duration>, measurement: &Measurement) -> Result<(), SampleError> {
+    fn observe(&self, at: Duration, measurement: &Measurement) -> Result<(), LagError> {
         let mut state = lock(&self.entry.state);
         let Some(RegisteredState { tracker, leader }) = &mut *state else {
-            return Err(SampleError::Unregistered);
+            return Err(LagError::Unregistered);
         };
-        let at = at.unwrap_or_else(|| {
-            // Two samples may fall within one tick of the clock.
-            let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
-            self.shared.now().max(next.unwrap_or_default())
-        });
-        let observed = tracker.observe(at, measurement, &mut lock(leader), &self.entry.policy);
-        let counter = match observed {
-            Ok(_) => &self.shared.samples,
-            Err(_) => &self.shared.refused,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
-        self.shared.report(&self.entry, tracker, &observed?, at);
+        // Two samples may fall within one tick of the clock, or reach the lock out of order.
+        let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
+        let at = at.max(next.unwrap_or_default());
+        let changes = tracker.observe(at, measurement, &mut lock(leader), &self.entry.policy);
+        self.shared.samples.fetch_add(1, Ordering::Relaxed);
+        self.shared.report(&self.entry, tracker, &changes, at);
         drop(state);
         self.shared.sampled.notify_waiters();
         Ok(())
@@ -227,10 +127,10 @@ impl Follower {
     /// # let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
     /// let follower = monitor.follower("standby-1")?;
-    /// follower.failed(&SourceError::new("the log is locked; see which process holds it"));
+    /// follower.failed(&SourceError::new("the log is locked"));
     /// assert_eq!(
     ///     follower.status().unwrap().explain(),
-    ///     "no sample yet (the log is locked; see which process holds it)"
+    ///     "no sample yet (the log is locked)"
     /// );
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -262,8 +162,7 @@ impl Follower {
         self.status_at(self.shared.now())
     }
 
-    /// Like [`status`](Self::status), at the given time.
-    pub fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
+    pub(crate) fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
         self.inspect_at(now, |tracker| self.entry.status(tracker, now))
     }
 
@@ -299,30 +198,10 @@ impl Follower {
         Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
     }
 
-    pub(crate) fn active_alerts(&self, now: Duration) -> Vec<ActiveAlert> {
-        let active = self.inspect_at(now, |tracker| {
-            let alerts = tracker.active_alerts();
-            let alert = |(kind, since, firing, level)| ActiveAlert {
-                follower: Arc::clone(&self.entry.name),
-                kind,
-                firing,
-                level,
-                lasted: now.saturating_sub(since),
-            };
-            alerts.map(alert).collect()
-        });
-        active.unwrap_or_default()
-    }
-
     /// Removes the follower from its monitor, and resolves its alerts. This retires a lost follower. A polled
     /// follower returns if its source names it, or if it is [expected](crate::Poller::expect).
     pub fn unregister(&self) {
-        self.unregister_at(self.shared.now());
-    }
-
-    /// Like [`unregister`](Self::unregister), at the given time.
-    pub fn unregister_at(&self, now: Duration) {
-        self.shared.unregister(&self.entry, now);
+        self.shared.unregister(&self.entry);
     }
 }
 
@@ -341,19 +220,8 @@ mod tests {
             (&"x".repeat(60), true),
             (&"x".repeat(61), false),
         ] {
-            assert_eq!(
-                FollowerSpec::new(name)
-                    .validated(&Redaction::default())
-                    .is_ok(),
-                allowed,
-                "{name}"
-            );
-            let with_leader = FollowerSpec::new("a").of(name);
-            assert_eq!(
-                with_leader.validated(&Redaction::default()).is_ok(),
-                allowed,
-                "{name}"
-            );
+            let validated = validate_name(name, &Redaction::default());
+            assert_eq!(validated.is_ok(), allowed, "{name}");
         }
     }
 

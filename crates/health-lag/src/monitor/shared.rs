@@ -1,19 +1,18 @@
 //! The state that the handles of a monitor and of its followers share.
 //!
-//! Locks are taken in this order: the registry, a follower, its leader, the log of alerts. None is held
+//! Locks are taken in this order: the registry, a follower, its leader, the list of alerts. None is held
 //! across an await.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use health_core::Health;
 use health_core::integration::{Redaction, WeakHealth, redaction};
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, watch};
 
-use crate::alert::events::{CAPACITY, LagEvent, Transition};
-use crate::alert::log::AlertLog;
+use crate::alert::list::AlertList;
 use crate::alert::{Alert, AlertKind};
 use crate::clock;
 use crate::measure::position::Leader;
@@ -21,6 +20,7 @@ use crate::measure::source::PollState;
 use crate::monitor::explain;
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{Changes, FollowerTracker};
+use crate::options::LagOptions;
 use crate::policy::LagPolicy;
 
 /// Locks a mutex. Poisoning is ignored: a panic cannot leave this data half changed.
@@ -32,11 +32,10 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[derive(Debug)]
 pub(crate) struct Shared {
     origin: Instant,
-    pub(crate) started: SystemTime,
     pub(crate) policy: Arc<LagPolicy>,
+    follower_policies: HashMap<String, Arc<LagPolicy>>,
     pub(crate) registry: Mutex<Registry>,
-    alerts: Mutex<AlertLog>,
-    pub(crate) events: broadcast::Sender<LagEvent>,
+    alerts: Mutex<AlertList>,
     /// Notified after each sample.
     pub(crate) sampled: Notify,
     pub(crate) samples: AtomicU64,
@@ -79,14 +78,15 @@ impl Registry {
 }
 
 impl Shared {
-    pub(crate) fn new(health: &Health, policy: LagPolicy, alert_log: usize) -> Self {
-        Self {
+    /// Fails if an option is invalid.
+    pub(crate) fn new(health: &Health, options: LagOptions) -> Result<Self, String> {
+        let policy = LagPolicy::default().with(&options)?;
+        Ok(Self {
             origin: clock::instant(),
-            started: clock::wall(),
+            follower_policies: policy.of_followers(options.followers)?,
             policy: Arc::new(policy),
             registry: Mutex::default(),
-            alerts: Mutex::new(AlertLog::new(alert_log)),
-            events: broadcast::channel(CAPACITY).0,
+            alerts: Mutex::new(AlertList::new()),
             sampled: Notify::new(),
             samples: AtomicU64::new(0),
             refused: AtomicU64::new(0),
@@ -94,12 +94,16 @@ impl Shared {
             health: WeakHealth::new(health),
             redaction: redaction(health),
             sources: Mutex::default(),
-        }
+        })
     }
 
-    pub(crate) fn unregister(&self, entry: &FollowerEntry, now: Duration) {
+    pub(crate) fn policy_of(&self, follower: &str) -> &Arc<LagPolicy> {
+        self.follower_policies.get(follower).unwrap_or(&self.policy)
+    }
+
+    pub(crate) fn unregister(&self, entry: &FollowerEntry) {
         let mut registry = lock(&self.registry);
-        if !entry.close(self, now) {
+        if !entry.close(self, self.now()) {
             return;
         }
         registry.followers.remove(&entry.name);
@@ -129,7 +133,7 @@ impl Shared {
         clock::instant().saturating_duration_since(self.origin)
     }
 
-    pub(crate) fn alerts(&self) -> MutexGuard<'_, AlertLog> {
+    pub(crate) fn alerts(&self) -> MutexGuard<'_, AlertList> {
         lock(&self.alerts)
     }
 
@@ -141,18 +145,8 @@ impl Shared {
         changes: &Changes,
         at: Duration,
     ) {
-        if changes.from != changes.to {
-            let is_new_level = changes.from.level != changes.to.level;
-            self.level_changes
-                .fetch_add(u64::from(is_new_level), Ordering::Relaxed);
-            self.send(|| {
-                LagEvent::Transition(Arc::new(Transition {
-                    follower: Arc::clone(&entry.name),
-                    at,
-                    from: changes.from,
-                    to: changes.to,
-                }))
-            });
+        if changes.from.level != changes.to.level {
+            self.level_changes.fetch_add(1, Ordering::Relaxed);
         }
         if changes.alerts.iter().all(Option::is_none) {
             return;
@@ -162,26 +156,14 @@ impl Shared {
             let Some((event, level)) = report else {
                 continue;
             };
-            let alert = Alert {
-                sequence: 0,
+            self.alerts().push(Alert {
                 follower: Arc::clone(&entry.name),
                 kind,
                 event,
                 level,
-                at,
+                at: clock::wall(),
                 message: explain::alert(kind, event, level, &status),
-            };
-            // Sent under the lock of the log: subscribers receive alerts in the order of their numbers.
-            let mut log = self.alerts();
-            let alert = log.append(alert);
-            self.send(|| LagEvent::Alert(alert));
-        }
-    }
-
-    fn send(&self, event: impl FnOnce() -> LagEvent) {
-        if self.events.receiver_count() > 0 {
-            // Fails if the last subscriber has just been dropped.
-            let _ = self.events.send(event());
+            });
         }
     }
 }

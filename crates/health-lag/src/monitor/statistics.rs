@@ -47,7 +47,7 @@ pub struct Statistics {
     pub refused: u64,
     /// How often a level changed.
     pub level_changes: u64,
-    /// The number of alerts that the log dropped because it was full.
+    /// The number of alerts that the list dropped because it was full.
     pub alerts_dropped: u64,
     /// The age of the monitor.
     #[serde(serialize_with = "seconds", rename = "uptime_seconds")]

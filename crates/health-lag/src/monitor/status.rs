@@ -76,7 +76,7 @@ pub struct FollowerStatus {
     /// When the lag reaches the critical limit, at the current pace.
     pub breach: Crossing,
     /// Whether a breach of the critical limit is predicted; see
-    /// [`LagPolicy::prediction`](crate::LagPolicy::prediction).
+    /// the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
     /// When the follower will have caught up, at the current pace.
     pub catch_up: Crossing,

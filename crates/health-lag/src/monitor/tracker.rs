@@ -8,7 +8,7 @@ use crate::alert::state::AlertState;
 use crate::alert::{AlertEvent, AlertKind};
 use crate::measure::position::{Leader, PreviousSample};
 use crate::measure::rates::{RateMeter, Rates};
-use crate::measure::sample::{Evidence, Lag, Sample, SampleError};
+use crate::measure::sample::{Evidence, Lag, Sample};
 use crate::policy::LagPolicy;
 use crate::predict::breach::BreachPredictor;
 use crate::predict::forecast::{Crossing, Trend};
@@ -104,18 +104,14 @@ impl FollowerTracker {
         }
     }
 
-    /// Adds a measurement. A refused one is counted, and changes nothing else.
+    /// Adds a measurement, which is later than the previous one.
     pub(crate) fn observe(
         &mut self,
         at: Duration,
         measurement: &Measurement,
         leader: &mut Leader,
         policy: &LagPolicy,
-    ) -> Result<Changes, SampleError> {
-        if let Some(last) = self.last.filter(|last| at <= last.at) {
-            self.refused += 1;
-            return Err(SampleError::OutOfOrder(last.at.saturating_sub(at)));
-        }
+    ) -> Changes {
         let from = self.state.state();
         let (observation, last) = match measurement {
             Measurement::Positions(sample) => self.observe_positions(at, sample, leader),
@@ -128,7 +124,7 @@ impl FollowerTracker {
         self.last = Some(last);
         self.samples += 1;
         self.source_error = None;
-        Ok(self.update_alerts(from, at, policy))
+        self.update_alerts(from, at, policy)
     }
 
     fn observe_positions(
@@ -270,7 +266,13 @@ impl FollowerTracker {
             .zip(&mut alerts)
         {
             let condition = condition(kind, to, self.breach.is_predicted());
-            let event = state.update(kind, condition, now, policy);
+            let event = state.update(
+                kind,
+                condition,
+                now,
+                self.state.last_sample(),
+                policy.cooldown,
+            );
             *report = event.map(|event| (event, state.level()));
         }
         Changes { from, to, alerts }
@@ -287,16 +289,6 @@ impl FollowerTracker {
                 .each_mut()
                 .map(|alert| Some((alert.end()?, alert.level()))),
         }
-    }
-
-    /// The alerts that are pending or firing: the kind, since when, whether it fires, and its
-    /// level.
-    pub(crate) fn active_alerts(&self) -> impl Iterator<Item = (AlertKind, Duration, bool, Level)> {
-        let alerts = AlertKind::ALL.into_iter().zip(&self.alerts);
-        alerts.filter_map(|(kind, alert)| {
-            let (since, is_firing) = alert.active()?;
-            Some((kind, since, is_firing, alert.level()))
-        })
     }
 
     /// The lag at the last sample. That of a follower ahead of its leader is not known: it has applied

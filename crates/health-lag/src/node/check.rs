@@ -44,7 +44,7 @@ pub(crate) struct FailingSource {
 pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<FailingSource> {
     let failing = monitor.sources().into_iter().filter_map(|source| {
         let (status, message) =
-            source_problem(&source.state.borrow(), now, monitor.policy().silence)?;
+            source_problem(&source.state.borrow(), now, monitor.shared.policy.silence)?;
         Some(FailingSource {
             leader: source.leader,
             status,
@@ -153,7 +153,7 @@ mod tests {
     /// The health at a second.
     fn health_after(samples: &[(u64, u64, u64)], now: u64) -> Status {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
+        let follower = monitor.register("b", None, Duration::ZERO).unwrap();
         for (second, leader, applied) in samples {
             let sample = Sample::new(*leader, *applied);
             follower.push_at(secs(*second), sample).unwrap();
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn details_name_their_units() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
+        let follower = monitor.register("b", None, Duration::ZERO).unwrap();
         follower.push_at(secs(0), Sample::new(10, 0)).unwrap();
         follower.push_at(secs(2), Sample::new(20, 10)).unwrap();
         let outcome = outcome(&[], &monitor.statuses_at(secs(3)));

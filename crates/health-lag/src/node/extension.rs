@@ -21,22 +21,19 @@ const TICK: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct LagExtension {
     monitor: LagMonitor,
-    followers_in_metrics: usize,
     recent: Arc<Mutex<RecentLags>>,
 }
 
 impl LagExtension {
-    pub(crate) fn new(monitor: LagMonitor, followers_in_metrics: usize) -> Self {
+    pub(crate) fn new(monitor: LagMonitor) -> Self {
         Self {
             monitor,
-            followers_in_metrics,
             recent: Arc::default(),
         }
     }
 
     /// Records the points of the charts, and logs the alerts, so that pushing a sample does neither.
-    pub(crate) async fn run(self) {
-        let mut logger = AlertLogger::new(self.monitor.clone());
+    pub(crate) async fn run(self, mut logger: AlertLogger) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -78,7 +75,7 @@ impl Extension for LagExtension {
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        metrics(&self.monitor, self.followers_in_metrics)
+        metrics(&self.monitor)
     }
 
     fn section(&self) -> Option<Section> {

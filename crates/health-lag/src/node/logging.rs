@@ -1,10 +1,13 @@
 //! Logs alerts and failing sources, with a rate limit.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::integration::Redaction;
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::TryRecvError;
 
-use crate::alert::AlertEvent;
+use crate::alert::{Alert, AlertEvent};
 use crate::measure::source::SourceError;
 use crate::monitor::LagMonitor;
 
@@ -12,21 +15,20 @@ use crate::monitor::LagMonitor;
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_ALERT_LINES: u32 = 20;
 
-/// Logs the alerts that fire, escalate or resolve, and counts those over the limit.
+/// Logs the alerts that fire or resolve, and counts those over the limit.
 pub(crate) struct AlertLogger {
-    monitor: LagMonitor,
-    /// The sequence number of the next alert.
-    next: u64,
+    alerts: Receiver<Arc<Alert>>,
+    redaction: Redaction,
     window_end: Duration,
     written: u32,
     suppressed: u64,
 }
 
 impl AlertLogger {
-    pub(crate) fn new(monitor: LagMonitor) -> Self {
+    pub(crate) fn new(monitor: &LagMonitor) -> Self {
         Self {
-            monitor,
-            next: 1,
+            alerts: monitor.subscribe(),
+            redaction: monitor.shared.redaction.clone(),
             window_end: Duration::ZERO,
             written: 0,
             suppressed: 0,
@@ -43,26 +45,23 @@ impl AlertLogger {
             self.window_end = now + LOG_INTERVAL;
             self.written = 0;
         }
-        let page = self.monitor.alerts().since(self.next);
-        self.next = page.next;
-        self.suppressed += page.missed;
-        for alert in page
-            .alerts
-            .iter()
-            .filter(|it| it.event != AlertEvent::Pending)
-        {
-            if self.written == MAX_ALERT_LINES {
-                self.suppressed += 1;
-                continue;
+        loop {
+            match self.alerts.try_recv() {
+                Ok(_) if self.written == MAX_ALERT_LINES => self.suppressed += 1,
+                Ok(alert) => self.write_line(&alert),
+                Err(TryRecvError::Lagged(count)) => self.suppressed += count,
+                Err(TryRecvError::Empty | TryRecvError::Closed) => return,
             }
-            self.written += 1;
-            let (kind, event) = (alert.kind.name(), alert.event.name());
-            let message = self.monitor.shared.redaction.line(&alert.message);
-            if alert.event == AlertEvent::Resolved {
-                tracing::info!(kind, event, "replication of {message}");
-            } else {
-                tracing::warn!(kind, event, "replication of {message}");
-            }
+        }
+    }
+
+    fn write_line(&mut self, alert: &Alert) {
+        self.written += 1;
+        let (kind, event) = (alert.kind.name(), alert.event.name());
+        let message = self.redaction.line(&alert.message);
+        match alert.event {
+            AlertEvent::Firing => tracing::warn!(kind, event, "replication of {message}"),
+            AlertEvent::Resolved => tracing::info!(kind, event, "replication of {message}"),
         }
     }
 }

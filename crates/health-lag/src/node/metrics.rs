@@ -13,12 +13,12 @@ use crate::monitor::status::FollowerStatus;
 use crate::node::check::worst_first;
 use crate::predict::forecast::Crossing;
 
-/// How far ahead the exported forecast is.
-const HORIZON: Duration = Duration::from_secs(60);
+/// How many followers have series, the least healthy first.
+const MAX_FOLLOWERS: usize = 1_000;
 
-pub(crate) fn metrics(monitor: &LagMonitor, max_followers: usize) -> Vec<Metric> {
+pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
     let statuses = worst_first(monitor.statuses());
-    let (shown, rest) = statuses.split_at(statuses.len().min(max_followers));
+    let (shown, rest) = statuses.split_at(statuses.len().min(MAX_FOLLOWERS));
     let mut metrics = followers(monitor, shown);
     metrics.extend(totals(monitor, rest.len()));
     metrics.push(sources(monitor));
@@ -47,7 +47,8 @@ fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
     });
     let forecasts = statuses.iter().filter_map(|it| {
         current_lag(it)?;
-        let forecast = monitor.get(&it.follower)?.forecast(HORIZON)?;
+        let horizon = monitor.shared.policy_of(&it.follower).horizon;
+        let forecast = monitor.get(&it.follower)?.forecast(horizon)?;
         let bounds = [
             ("lower", forecast.lower),
             ("likely", forecast.lag),
@@ -81,7 +82,7 @@ fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
         ),
         gauge(
             "health_lag_breach_in_seconds",
-            "The time until the lag is critical, at the present pace.",
+            "The time until the lag is critical, at the current rate.",
             |it| {
                 current_lag(it).and(match it.breach {
                     Crossing::Already => Some(0.0),
@@ -94,7 +95,7 @@ fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
             .series(["follower", "condition"], conditions),
         Metric::gauge(
             "health_lag_forecast_seconds",
-            "The lag 60 s after the last sample.",
+            "The predicted lag at the horizon, by default 60 s after the last sample.",
         )
         .series(["follower", "bound"], forecasts.flatten()),
     ]
@@ -108,12 +109,11 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
         ([Level::Critical.name()], float(statistics.critical)),
         (["unknown"], float(statistics.unknown)),
     ];
-    let alerts = monitor.alerts();
     let events = AlertKind::ALL.into_iter().flat_map(|kind| {
         AlertEvent::ALL.map(|event| {
             (
                 [kind.name(), event.name()],
-                float(alerts.count(kind, event)),
+                float(monitor.shared.alerts().count(kind, event)),
             )
         })
     });
@@ -135,11 +135,11 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
             "How often a level changed.",
         )
         .value(float(statistics.level_changes)),
-        Metric::counter("health_lag_alerts_total", "Events of alerts.")
+        Metric::counter("health_lag_alerts_total", "Alerts that fired or resolved.")
             .series(["kind", "event"], events),
         Metric::counter(
             "health_lag_alerts_dropped_total",
-            "Alerts that the log dropped because it was full.",
+            "Alerts that the list dropped because it was full.",
         )
         .value(float(statistics.alerts_dropped)),
     ]

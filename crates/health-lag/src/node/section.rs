@@ -127,8 +127,8 @@ mod tests {
     /// A follower that stops after 10 s, and one that keeps up, sampled each second.
     fn rows_after(until: u64, silent_from: u64) -> Vec<Row> {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let stops = monitor.follower_at("b", Duration::ZERO).unwrap();
-        let keeps_up = monitor.follower_at("a", Duration::ZERO).unwrap();
+        let stops = monitor.register("b", None, Duration::ZERO).unwrap();
+        let keeps_up = monitor.register("a", None, Duration::ZERO).unwrap();
         let mut recent = RecentLags::default();
         let mut shown = Vec::new();
         for second in 0..=until {

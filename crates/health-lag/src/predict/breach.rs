@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::alert::state::CONFIRM_TIME;
 use crate::policy::LagPolicy;
 use crate::predict::forecast::Crossing;
 
@@ -39,14 +40,16 @@ impl BreachPredictor {
                 *self = Self::default();
                 false
             }
-            Crossing::In { likely, .. } if Some(likely) <= policy.prediction => {
+            Crossing::In { likely, .. }
+                if likely <= policy.horizon && !policy.horizon.is_zero() =>
+            {
                 let since = *self.since.get_or_insert(at);
                 self.peak = self.peak.max(lag);
-                at.saturating_sub(since) >= policy.pending
+                at.saturating_sub(since) >= CONFIRM_TIME
                     && lag > self.usual_peak(at).max(policy.delay)
             }
             _ => {
-                self.end(at, policy.pending);
+                self.end(at, CONFIRM_TIME);
                 false
             }
         };

@@ -1,87 +1,99 @@
-//! The log of alerts and the stream of events: both are bounded, and what is dropped is counted.
+//! The list of alerts and the subscription: both are bounded, and what is dropped is counted.
 
-use std::time::Duration;
+use health_core::CheckStatus;
+use health_lag::{AlertEvent, LagMonitor, Level};
+use health_testkit::log::Log;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::sleep;
 
-use health_core::Health;
-use health_lag::{Alert, LagEvent, LagMonitor, Level};
-
-use crate::{secs, unstarted};
+use crate::metrics::scrape;
+use crate::{At, alert_log, one_follower, secs, started, status, unstarted};
 
 /// Makes this many followers critical.
 fn alarm(monitor: &LagMonitor, followers: u64) {
     for number in 0..followers {
-        let name = format!("node-{number:05}");
-        let follower = monitor.follower_at(name.as_str(), Duration::ZERO).unwrap();
-        follower.push_lag_at(secs(1), 40.0, 5).unwrap();
+        let follower = monitor.follower(&format!("node-{number:05}")).unwrap();
+        follower.push_lag(40.0, 5).unwrap();
     }
 }
 
 #[test]
-fn a_full_log_keeps_the_newest_alerts() {
-    let monitor = LagMonitor::builder(&Health::new())
-        .alert_log(10)
-        .build()
-        .unwrap();
-    alarm(&monitor, 25);
-    let page = monitor.alerts().since(1);
-    let numbers: Vec<_> = page.alerts.iter().map(|it| it.sequence).collect();
-    assert_eq!(numbers, (16..=25).collect::<Vec<_>>());
-    assert_eq!((page.missed, page.next), (15, 26));
-    assert_eq!(monitor.alerts().dropped(), 15);
-    assert_eq!(monitor.statistics_at(secs(1)).alerts_dropped, 15);
-    assert!(monitor.alerts().since(page.next).alerts.is_empty());
+fn a_full_list_keeps_the_newest_alerts() {
+    let monitor = unstarted();
+    alarm(&monitor, 1_039);
+    let alerts = monitor.alerts();
+    assert_eq!((alerts.len(), &*alerts[0].follower), (1_024, "node-00015"));
+    assert_eq!(monitor.statistics().alerts_dropped, 15);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_subscriber_loses_the_oldest_events_and_learns_how_many() {
+async fn a_slow_subscriber_loses_the_oldest_alerts_and_learns_how_many() {
     let monitor = unstarted();
-    let mut events = monitor.subscribe();
-    // Each follower causes a transition and an alert.
-    alarm(&monitor, 150);
-    assert_eq!(events.next().await, Some(LagEvent::Missed { count: 44 }));
-    let Some(LagEvent::Transition(first)) = events.next().await else {
-        panic!("expected a transition")
-    };
-    assert_eq!(&*first.follower, "node-00022");
-    assert_eq!(first.to.level, Level::Critical);
+    let mut alerts = monitor.subscribe();
+    alarm(&monitor, 1_039);
+    assert_eq!(alerts.recv().await, Err(RecvError::Lagged(15)));
     drop(monitor);
-    let mut last = 0;
-    while let Some(event) = events.next().await {
-        if let LagEvent::Alert(alert) = event {
-            last = alert.sequence;
-        }
+    for number in 15..1_039 {
+        let alert = alerts.recv().await.unwrap();
+        assert_eq!(*alert.follower, format!("node-{number:05}"));
     }
-    assert_eq!(last, 150, "the stream ends after the last alert");
+    assert_eq!(alerts.recv().await, Err(RecvError::Closed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn clearing_the_list_hides_nothing_from_the_check_the_log_or_a_subscriber() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (health, monitor) = started();
+    let mut alerts = monitor.subscribe();
+    alarm(&monitor, 1);
+    assert_eq!(monitor.clear_alerts().len(), 1);
+    sleep(secs(2)).await;
+    assert_eq!(alert_log(&monitor), [""; 0]);
+    assert_eq!(alerts.try_recv().unwrap().event, AlertEvent::Firing);
+    assert_eq!(log.lines_with("lag is critical").len(), 1);
+    let check = health.run_now("lag").await.unwrap();
+    assert_eq!(check.status, CheckStatus::Unhealthy);
+    assert!(scrape(&health).contains(r#"{event="firing",kind="lag"} 1"#));
+    monitor.followers()[0].unregister();
+    assert_eq!(alert_log(&monitor), ["node-00000 lag:resolved"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_noisy_sample_does_not_alert_however_late_the_next_one_is() {
+    let (monitor, follower) = one_follower();
+    follower.push_lag_at(secs(0), 6.0, 3).unwrap();
+    assert_eq!(status(&follower, 8).level, Level::Warning);
+    follower.push_lag_at(secs(9), 1.0, 3).unwrap();
+    assert_eq!(alert_log(&monitor), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_warning_that_becomes_critical_fires_within_the_cooldown() {
+    let (monitor, follower) = one_follower();
+    for (second, lag) in (0..).zip([6.0, 6.0, 6.0, 40.0, 6.0, 40.0]) {
+        follower.push_lag_at(secs(second), lag, 3).unwrap();
+    }
+    assert_eq!(alert_log(&monitor), ["b lag:firing"; 2]);
+    let levels: Vec<_> = monitor.alerts().iter().map(|it| it.level).collect();
+    assert_eq!(levels, [Level::Warning, Level::Critical]);
 }
 
 #[test]
 fn the_keys_in_json_name_the_units() {
     let monitor = unstarted();
     alarm(&monitor, 1);
-    let alert: &Alert = &monitor.alerts().since(1).alerts[0];
-    let json = serde_json::to_value(alert).unwrap();
-    assert_eq!(json["sequence"], 1);
+    let json = serde_json::to_value(&monitor.alerts()[0]).unwrap();
     assert_eq!(json["kind"], "lag");
     assert_eq!(json["event"], "firing");
     assert_eq!(json["level"], "critical");
-    assert_eq!(json["at_seconds"], 1.0);
+    assert!(json["at_unix_seconds"].is_f64());
     let message = json["message"].as_str().unwrap();
     assert!(
         message.starts_with("node-00000: lag is critical: lag 40 s"),
         "{message}"
     );
-    let statistics = serde_json::to_value(monitor.statistics_at(secs(1))).unwrap();
+    let statistics = serde_json::to_value(monitor.statistics()).unwrap();
     assert_eq!(statistics["critical"], 1);
     assert_eq!(statistics["max_lag_seconds"], 40.0);
-    let policy = serde_json::to_value(monitor.policy()).unwrap();
-    assert_eq!(policy["critical_seconds"], 30.0);
-}
-
-#[test]
-fn the_json_of_an_alert_event_has_no_duplicate_key() {
-    let monitor = unstarted();
-    alarm(&monitor, 1);
-    let alert = monitor.alerts().since(1).alerts.remove(0);
-    let json = serde_json::to_string(&LagEvent::Alert(alert)).unwrap();
-    assert_eq!(json.matches(r#""event":"#).count(), 1, "{json}");
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckExt, CheckStatus, Health};
 use health_lag::{
-    BuildError, FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError,
+    FollowerReading, LagError, LagMonitor, LagOptions, LagSource, Readings, Sample, SourceError,
 };
 use health_testkit::log::Log;
 use tokio::time::sleep;
@@ -48,7 +48,7 @@ async fn all_texts_pass_the_redaction_of_the_node() {
         scrape(&health),
         format!("{:?}", health.check("lag")),
         format!("{:?}", extension_sections(&health)),
-        format!("{:?}", monitor.alerts().since(1)),
+        format!("{:?}", monitor.alerts()),
         format!("{:?}", pollings.map(|it| it.state())),
         monitor.follower("ssn=hunter2").unwrap_err().to_string(),
     ] {
@@ -69,7 +69,9 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
     assert_eq!(health.report().checks.len(), 1);
     assert_eq!(log.lines_with("lag is critical").len(), 20);
     assert_eq!(log.lines_with("9980 more replication alerts").len(), 1);
-    assert_eq!(scrape(&health).matches("health_lag_level{").count(), 1_000);
+    let metrics = scrape(&health);
+    assert_eq!(metrics.matches("health_lag_level{").count(), 1_000);
+    assert!(metrics.contains("health_lag_followers_not_shown 9000"));
     assert_eq!(extension_sections(&health)["lag"].dropped, 10_000 - 256);
 }
 
@@ -96,10 +98,13 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
 #[test]
 fn a_refused_monitor_leaves_the_node_unchanged() {
     let health = Health::new();
-    let builder = || LagMonitor::builder(&health);
-    assert!(builder().alert_log(0).build().is_err());
-    assert!(builder().check(|check| check.tag("")).build().is_err());
-    builder().build().unwrap();
-    assert_eq!(builder().build().unwrap_err(), BuildError::Duplicate);
+    let invalid = LagOptions {
+        warning: Some(secs(0)),
+        ..LagOptions::default()
+    };
+    LagMonitor::with_options(&health, invalid).unwrap_err();
+    LagMonitor::with_check(&health, LagOptions::default(), |check| check.tag("")).unwrap_err();
+    LagMonitor::new(&health).unwrap();
+    assert_eq!(LagMonitor::new(&health).unwrap_err(), LagError::Duplicate);
     assert!(!extension_metrics(&health).is_empty());
 }

@@ -1,7 +1,7 @@
 //! The monitor's check.
 
 use health_core::{CheckExt, Health, NodeStatus, Probe};
-use health_lag::{FollowerSpec, LagMonitor, Sample, SourceError};
+use health_lag::{LagMonitor, LagOptions, Sample, SourceError};
 use tokio::time::{Duration, sleep};
 
 use crate::started;
@@ -9,14 +9,11 @@ use crate::started;
 #[tokio::test(start_paused = true)]
 async fn the_health_of_a_node_follows_the_lag() {
     let health = Health::new();
-    let monitor = LagMonitor::builder(&health)
-        .check(CheckExt::critical)
-        .check(|check| check.tag("db"))
-        .build()
-        .unwrap();
-    let follower = monitor
-        .follower(FollowerSpec::new("standby-1").of("primary"))
-        .unwrap();
+    let monitor = LagMonitor::with_check(&health, LagOptions::default(), |check| {
+        check.critical().tag("db")
+    })
+    .unwrap();
+    let follower = monitor.follower_of("standby-1", "primary").unwrap();
     health.start().unwrap();
     let status = |health: &Health| health.report().status;
 

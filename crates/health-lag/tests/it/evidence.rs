@@ -1,9 +1,9 @@
 //! What a sample proves, and what it does not.
 
 use health_core::CheckStatus::{Degraded, Healthy, Unhealthy};
-use health_lag::{FollowerSpec, Lag, Level, Sample, SourceError};
+use health_lag::{Lag, Level, Sample, SourceError};
 
-use crate::{one_follower, push, secs, started, status, unstarted};
+use crate::{At, alert_log, one_follower, push, secs, started, status, unstarted};
 
 #[tokio::test(start_paused = true)]
 async fn the_check_follows_the_evidence_from_the_first_sample_on() {
@@ -35,8 +35,8 @@ async fn the_check_follows_the_evidence_from_the_first_sample_on() {
     }
 }
 
-#[test]
-fn an_unproven_follower_recovers_and_then_raises_no_alarm() {
+#[tokio::test(start_paused = true)]
+async fn an_unproven_follower_recovers_and_then_raises_no_alarm() {
     let (monitor, follower) = one_follower();
     let idle = Sample::new(7, 7).unproven(true);
     follower
@@ -46,14 +46,13 @@ fn an_unproven_follower_recovers_and_then_raises_no_alarm() {
     for second in 1..=60 {
         follower.push_at(secs(second), idle).unwrap();
     }
-    assert!(monitor.alerts().active_at(secs(60)).is_empty());
+    assert_eq!(alert_log(&monitor), ["b lag:firing", "b lag:resolved"]);
 }
 
-#[test]
-fn unproven_positions_prove_nothing_about_other_followers() {
+#[tokio::test(start_paused = true)]
+async fn unproven_positions_prove_nothing_about_other_followers() {
     let monitor = unstarted();
-    let [alone, other] =
-        ["alone", "other"].map(|name| monitor.follower(FollowerSpec::new(name).of("db1")).unwrap());
+    let [alone, other] = ["alone", "other"].map(|name| monitor.follower_of(name, "db1").unwrap());
     alone
         .push_at(secs(0), Sample::new(7, 7).unproven(true))
         .unwrap();

@@ -1,23 +1,18 @@
 //! Several followers of one leader.
 
-use std::time::Duration;
-
 use health_core::integration::extension_command;
-use health_lag::{FollowerSpec, LagMonitor, RegisterFollowerError, Sample, SourceError};
+use health_lag::{LagError, LagMonitor, Sample, SourceError};
 
-use crate::{conditions, push, secs, started, status, unstarted};
+use crate::{At, conditions, push, secs, started, status, unstarted};
 
 fn two_followers() -> (LagMonitor, [health_lag::Follower; 2]) {
     let monitor = unstarted();
-    let followers = ["a", "b"].map(|name| {
-        let spec = FollowerSpec::new(name).of("primary");
-        monitor.follower_at(spec, Duration::ZERO).unwrap()
-    });
+    let followers = ["a", "b"].map(|name| monitor.follower_of(name, "primary").unwrap());
     (monitor, followers)
 }
 
-#[test]
-fn the_lag_of_a_new_follower_is_known_from_the_samples_of_the_others() {
+#[tokio::test(start_paused = true)]
+async fn the_lag_of_a_new_follower_is_known_from_the_samples_of_the_others() {
     let (_monitor, [a, b]) = two_followers();
     for second in 0..20 {
         push(&a, second, 100 * second, 100 * second);
@@ -27,8 +22,8 @@ fn the_lag_of_a_new_follower_is_known_from_the_samples_of_the_others() {
     assert_eq!(status(&b, 20).lag_duration(), Some(secs(11)));
 }
 
-#[test]
-fn a_failover_resets_all_followers_for_three_samples() {
+#[tokio::test(start_paused = true)]
+async fn a_failover_resets_all_followers_for_three_samples() {
     let (_monitor, [a, b]) = two_followers();
     for second in 0..20 {
         push(&a, second, 1_000 + 100 * second, 1_000 + 100 * second);
@@ -51,10 +46,10 @@ fn a_failover_resets_all_followers_for_three_samples() {
     }
 }
 
-#[test]
-fn a_name_is_free_again_once_its_follower_is_unregistered() {
+#[tokio::test(start_paused = true)]
+async fn a_name_is_free_again_once_its_follower_is_unregistered() {
     let (monitor, [a, _]) = two_followers();
-    let taken = RegisterFollowerError::Taken("a".to_owned());
+    let taken = LagError::Taken("a".to_owned());
     assert_eq!(monitor.follower("a").unwrap_err(), taken);
     a.unregister();
     assert!(a.status().is_none());

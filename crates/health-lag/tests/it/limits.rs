@@ -1,17 +1,40 @@
 //! Limits per follower, on the backlog, and from a configuration.
 
-use health_core::Health;
-use health_lag::{LagMonitor, Level, Limits, Sample};
+use health_lag::{LagOptions, Level, Sample};
 
-use crate::{alert_log, conditions, push, secs, status};
+use crate::{At, alert_log, conditions, push, secs, status, unstarted_with};
 
-#[test]
-fn a_delayed_follower_raises_no_alarm_within_its_limits() {
-    let limits = Limits::new().warning(secs(70)).critical(secs(90));
-    let monitor = LagMonitor::builder(&Health::new())
-        .limits("delayed", limits)
-        .build()
-        .unwrap();
+fn limits(warning: Option<u64>, critical: Option<u64>) -> LagOptions {
+    LagOptions {
+        warning: warning.map(secs),
+        critical: critical.map(secs),
+        ..LagOptions::default()
+    }
+}
+
+fn with_follower(mut monitor: LagOptions, name: &str, options: LagOptions) -> LagOptions {
+    monitor.followers.insert(name.to_owned(), options);
+    monitor
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_inherits_the_options_that_it_does_not_set() {
+    let own = LagOptions {
+        silence: Some(secs(100)),
+        ..limits(None, Some(99))
+    };
+    let monitor = unstarted_with(with_follower(limits(Some(2), Some(20)), "a", own));
+    let [a, b] = ["a", "b"].map(|name| status(&monitor.follower(name).unwrap(), 0));
+    assert_eq!((a.warning, a.critical), (secs(2), secs(99)));
+    assert_eq!((b.warning, b.critical), (secs(2), secs(20)));
+    let [a, b] = ["a", "b"].map(|name| conditions(&status(&monitor.get(name).unwrap(), 99)));
+    assert_eq!((a, b), (vec![], vec!["no_data"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_follower_raises_no_alarm_within_its_limits() {
+    let own = limits(Some(70), Some(90));
+    let monitor = unstarted_with(with_follower(LagOptions::default(), "delayed", own));
     let delayed = monitor.follower("delayed").unwrap();
     for second in 0..=200 {
         push(&delayed, second, second, second.saturating_sub(60));
@@ -22,17 +45,17 @@ fn a_delayed_follower_raises_no_alarm_within_its_limits() {
     }
     assert_eq!(conditions(&status(&delayed, 215)), ["stalled"]);
     let other = monitor.follower("other").unwrap();
-    assert_eq!(status(&other, 0).critical, secs(30));
+    assert_eq!(status(&other, 215).critical, secs(30));
 }
 
-#[test]
-fn the_backlog_has_levels_with_hysteresis() {
+#[tokio::test(start_paused = true)]
+async fn the_backlog_has_levels_with_hysteresis() {
     use Level::{Critical, Normal, Warning};
-    let monitor = LagMonitor::builder(&Health::new())
-        .warning_backlog(100)
-        .critical_backlog(1_000)
-        .build()
-        .unwrap();
+    let monitor = unstarted_with(LagOptions {
+        warning_backlog: Some(100),
+        critical_backlog: Some(1_000),
+        ..LagOptions::default()
+    });
     let slot = monitor.follower("slot").unwrap();
     let cases = [
         (99, Normal),
@@ -53,26 +76,25 @@ fn the_backlog_has_levels_with_hysteresis() {
 }
 
 #[cfg(feature = "deserialize")]
-#[test]
-fn a_configuration_is_validated() {
+#[tokio::test(start_paused = true)]
+async fn a_configuration_is_validated() {
     let build = |json| -> Result<_, Box<dyn std::error::Error>> {
-        Ok(LagMonitor::builder(&Health::new())
-            .configure(&serde_json::from_str(json)?)
-            .build()?)
+        let health = health_core::Health::new();
+        Ok(health_lag::LagMonitor::with_options(
+            &health,
+            serde_json::from_str(json)?,
+        )?)
     };
-    for (json, prediction) in [
-        ("{}", Some(60)),
-        (r#"{"prediction": "2m"}"#, Some(120)),
-        (r#"{"prediction": "off"}"#, None),
-    ] {
-        assert_eq!(
-            build(json).unwrap().policy().prediction,
-            prediction.map(secs)
-        );
-    }
+    build("{}").unwrap();
+    build(r#"{"horizon": "0s", "retention": "1h", "followers": {"a": {"horizon": "2m"}}}"#)
+        .unwrap();
     for (json, words) in [
         (r#"{"warn": "5s"}"#, "unknown field"),
         (r#"{"followers": {"a": {"delay": "5s"}}}"#, "unknown field"),
+        (
+            r#"{"followers": {"a": {"followers": {"b": {}}}}}"#,
+            "only the monitor",
+        ),
         (r#"{"warning": 5}"#, "with a unit"),
         (r#"{"warning": "1m"}"#, "not below"),
     ] {
@@ -82,16 +104,14 @@ fn a_configuration_is_validated() {
 }
 
 #[cfg(feature = "deserialize")]
-#[test]
-fn a_configuration_overrides_only_its_keys() {
+#[tokio::test(start_paused = true)]
+async fn a_configuration_overrides_only_its_keys() {
     let json = r#"{"warning": "2s", "followers": {"16/main": {"critical": "99s"}}}"#;
-    let monitor = LagMonitor::builder(&Health::new())
-        .limits("16/main", Limits::new().warning(secs(70)))
-        .configure(&serde_json::from_str(json).unwrap())
-        .warning(secs(3))
-        .build()
-        .unwrap();
-    assert_eq!(monitor.policy().warning, secs(2));
+    let configured: LagOptions = serde_json::from_str(json).unwrap();
+    let in_code = with_follower(limits(Some(3), Some(20)), "16_main", limits(Some(70), None));
+    let monitor = unstarted_with(configured.or(in_code));
+    let other = status(&monitor.follower("other").unwrap(), 0);
+    assert_eq!((other.warning, other.critical), (secs(2), secs(20)));
     let status = status(&monitor.follower("16_main").unwrap(), 0);
     assert_eq!((status.warning, status.critical), (secs(70), secs(99)));
 }
@@ -99,7 +119,8 @@ fn a_configuration_overrides_only_its_keys() {
 #[cfg(feature = "deserialize")]
 #[tokio::test(start_paused = true)]
 async fn a_configuration_overrides_the_options_of_a_poller() {
-    use health_lag::{LagSource, Readings, SourceError};
+    use health_core::Health;
+    use health_lag::{LagMonitor, LagSource, Readings, SourceError};
 
     struct NoFollowers;
 

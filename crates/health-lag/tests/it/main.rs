@@ -33,10 +33,46 @@ mod threads;
 mod throttle_simulation;
 mod time;
 
+use std::cell::Cell;
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{Condition, Follower, FollowerStatus, LagMonitor, Sample};
+use health_lag::{Condition, Follower, FollowerStatus, LagError, LagMonitor, LagOptions, Sample};
+use tokio::time::{Instant, advance};
+
+thread_local! {
+    /// When the test last created a monitor without a background task.
+    static ORIGIN: Cell<Option<Instant>> = const { Cell::new(None) };
+}
+
+/// Moves the paused clock to `at` after the creation of the monitor. No task runs meanwhile.
+fn advance_to(at: Duration) {
+    let target = ORIGIN.get().unwrap() + at;
+    // The first poll moves the clock; the second would only follow a yield.
+    let step = pin!(advance(target - Instant::now()));
+    let _ = step.poll(&mut Context::from_waker(Waker::noop()));
+    assert_eq!(Instant::now(), target, "the time is in the past");
+}
+
+/// Moves the paused clock, and then calls the follower.
+trait At {
+    fn push_at(&self, at: Duration, sample: Sample) -> Result<(), LagError>;
+    fn push_lag_at(&self, at: Duration, lag: f64, entries: u64) -> Result<(), LagError>;
+}
+
+impl At for Follower {
+    fn push_at(&self, at: Duration, sample: Sample) -> Result<(), LagError> {
+        advance_to(at);
+        self.push(sample)
+    }
+
+    fn push_lag_at(&self, at: Duration, lag: f64, entries: u64) -> Result<(), LagError> {
+        advance_to(at);
+        self.push_lag(lag, entries)
+    }
+}
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -52,13 +88,18 @@ fn started() -> (Health, LagMonitor) {
 
 /// A monitor without a background task.
 fn unstarted() -> LagMonitor {
-    LagMonitor::new(&Health::new()).unwrap()
+    unstarted_with(LagOptions::default())
+}
+
+fn unstarted_with(options: LagOptions) -> LagMonitor {
+    ORIGIN.set(Some(Instant::now()));
+    LagMonitor::with_options(&Health::new(), options).unwrap()
 }
 
 /// A monitor of one follower.
 fn one_follower() -> (LagMonitor, Follower) {
     let monitor = unstarted();
-    let follower = monitor.follower_at("b", Duration::ZERO).unwrap();
+    let follower = monitor.follower("b").unwrap();
     (monitor, follower)
 }
 
@@ -70,7 +111,8 @@ fn push(follower: &Follower, second: u64, leader: u64, applied: u64) {
 }
 
 fn status(follower: &Follower, second: u64) -> FollowerStatus {
-    follower.status_at(secs(second)).unwrap()
+    advance_to(secs(second));
+    follower.status().unwrap()
 }
 
 /// The names of the conditions.
@@ -78,9 +120,9 @@ fn conditions(status: &FollowerStatus) -> Vec<&'static str> {
     status.conditions.iter().map(Condition::name).collect()
 }
 
-/// The log of alerts, as `follower kind:event`.
+/// The list of alerts, as `follower kind:event`.
 fn alert_log(monitor: &LagMonitor) -> Vec<String> {
-    let alerts = monitor.alerts().since(1).alerts;
+    let alerts = monitor.alerts();
     let words = alerts
         .iter()
         .map(|it| format!("{} {}:{}", it.follower, it.kind.name(), it.event.name()));

@@ -2,13 +2,19 @@
 
 use std::time::Duration;
 
-use health_lag::{Follower, FollowerSpec, LagMonitor, Sample, SourceError};
+use health_lag::{Follower, LagMonitor, Sample, SourceError};
 
-use crate::unstarted;
+use crate::{At, unstarted};
 
 const FOLLOWER: i64 = 2 * 1024;
 const LEADER: i64 = 16 * 1024 + 512;
 const MANY: u32 = 65;
+
+/// A runtime for its clock alone. Inside a task, advancing the clock would allocate.
+fn paused_runtime() -> tokio::runtime::Runtime {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_time().start_paused(true).build().unwrap()
+}
 
 /// By how many bytes the memory has grown.
 fn grown_by(act: impl FnOnce()) -> i64 {
@@ -19,8 +25,9 @@ fn grown_by(act: impl FnOnce()) -> i64 {
 fn register(monitor: &LagMonitor, to: &mut Vec<Follower>, leader: impl Fn(u32) -> String) {
     let error = SourceError::new("x".repeat(1_000));
     for number in 0..MANY {
-        let spec = FollowerSpec::new(format!("{number:060}")).of(leader(number));
-        let follower = monitor.follower_at(spec, Duration::ZERO).unwrap();
+        let follower = monitor
+            .follower_of(&format!("{number:060}"), &leader(number))
+            .unwrap();
         follower.failed(&error);
         to.push(follower);
     }
@@ -40,6 +47,8 @@ fn push(followers: &[Follower], every: Duration, steps: std::ops::Range<u32>) {
 
 #[test]
 fn memory_is_bounded_at_any_rate_of_samples() {
+    let runtime = paused_runtime();
+    let _clock = runtime.enter();
     for every in [Duration::from_secs(1), Duration::from_micros(100)] {
         let shared = unstarted();
         let mut followers = Vec::with_capacity(300);
@@ -68,18 +77,24 @@ fn memory_is_bounded_at_any_rate_of_samples() {
 
 #[test]
 fn followers_that_are_unregistered_leave_nothing_behind() {
+    let runtime = paused_runtime();
+    let _clock = runtime.enter();
     let monitor = unstarted();
-    let come_and_go = || {
+    let come_and_go = |round: u32| {
         let mut followers = Vec::new();
         register(&monitor, &mut followers, |number| {
             format!("leader-{number}")
         });
-        push(&followers, Duration::from_secs(1), 0..10);
+        push(
+            &followers,
+            Duration::from_secs(1),
+            10 * round..10 * round + 10,
+        );
         for follower in followers {
-            follower.unregister_at(Duration::from_secs(11));
+            follower.unregister();
         }
     };
-    come_and_go();
-    let grown = grown_by(|| (0..40).for_each(|_| come_and_go()));
+    come_and_go(0);
+    let grown = grown_by(|| (1..=40).for_each(come_and_go));
     assert!(grown.abs() < 1 << 16, "{grown}");
 }

@@ -33,10 +33,7 @@ pub(crate) fn scrape(health: &Health) -> String {
 #[tokio::test(start_paused = true)]
 async fn each_follower_has_its_metrics() {
     let health = Health::new();
-    let monitor = LagMonitor::builder(&health)
-        .followers_in_metrics(3)
-        .build()
-        .unwrap();
+    let monitor = LagMonitor::new(&health).unwrap();
     for (name, lag) in [("a", 1.5), ("b", 40.0), ("c", 2.0)] {
         let follower = monitor.follower(name).unwrap();
         follower.push_lag(lag, 7).unwrap();
@@ -54,7 +51,7 @@ async fn each_follower_has_its_metrics() {
         "health_lag_followers{level=\"normal\"} 2",
         "health_lag_followers{level=\"critical\"} 1",
         "health_lag_followers{level=\"unknown\"} 1",
-        "health_lag_followers_not_shown 1",
+        "health_lag_followers_not_shown 0",
         "health_lag_max_seconds 40",
         "health_lag_samples_total 3",
         "health_lag_samples_refused_total 1",
@@ -63,7 +60,6 @@ async fn each_follower_has_its_metrics() {
     ] {
         assert!(text.lines().any(|found| found == line), "{line}: {text}");
     }
-    assert!(!text.contains("follower=\"c\""), "bounded: {text}");
     assert!(
         !text.contains("health_lag_seconds{follower=\"aa\"}"),
         "its lag is not known"
@@ -123,4 +119,16 @@ async fn the_forecast_is_exported() {
         let name = format!("health_lag_{family}{{");
         assert!(!text.contains(&name), "no forecast without data: {text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_least_healthy_followers_have_series() {
+    let (health, monitor) = started();
+    for number in 0..=1_000 {
+        let follower = monitor.follower(&format!("{number:04}")).unwrap();
+        let lag = if number == 1_000 { 40.0 } else { 1.0 };
+        follower.push_lag(lag, 1).unwrap();
+    }
+    let text = scrape(&health);
+    assert!(text.contains("follower=\"1000\"") && !text.contains("follower=\"0999\""));
 }

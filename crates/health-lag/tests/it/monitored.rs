@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{Condition, FollowerStatus, LagMonitor, LagSource, Level, Polling};
+use health_lag::{Condition, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, Polling};
 
 use health_testkit::harness::eventually;
 
@@ -21,15 +21,14 @@ impl MonitoredFollower {
     pub(crate) fn new(follower: impl Into<String>) -> Self {
         let health = Health::new();
         health.start().unwrap();
-        let monitor = LagMonitor::builder(&health)
-            .stalled(SHORT)
-            .silence(SHORT)
-            .warning(SHORT)
-            .pending(Duration::ZERO)
-            .resolve_after(Duration::from_millis(100))
-            .prediction(None)
-            .build()
-            .unwrap();
+        let options = LagOptions {
+            stalled: Some(SHORT),
+            silence: Some(SHORT),
+            warning: Some(SHORT),
+            horizon: Some(Duration::ZERO),
+            ..LagOptions::default()
+        };
+        let monitor = LagMonitor::with_options(&health, options).unwrap();
         let follower = follower.into();
         Self {
             monitor,

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use health_lag::{AlertEvent, AlertKind, Condition, Sample};
+use health_lag::{Condition, Sample};
 
-use crate::unstarted;
+use crate::{At, alert_log, unstarted};
 
 const TRACE: &str = include_str!("../data/pg_replication_lag.csv");
 /// The last sample that shows progress before replay was resumed.
@@ -31,32 +31,32 @@ fn rows() -> Vec<TraceRow> {
     TRACE.lines().skip(1).map(row).collect()
 }
 
-#[test]
-fn the_lag_equals_the_one_that_was_computed_afterwards() {
+#[tokio::test(start_paused = true)]
+async fn the_lag_equals_the_one_that_was_computed_afterwards() {
     let monitor = unstarted();
-    let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
+    let follower = monitor.follower("standby").unwrap();
     let mut worst: f64 = 0.0;
     for row in rows() {
         let at = Duration::from_secs_f64(row.time);
         let sample = Sample::new(row.leader, row.applied);
         follower.push_at(at, sample).unwrap();
-        let status = follower.status_at(at).unwrap();
+        let status = follower.status().unwrap();
         let lag = status.lag_duration().unwrap().as_secs_f64();
         worst = worst.max((lag - row.lag).abs());
     }
     assert!(worst < 0.02, "{worst}");
 }
 
-#[test]
-fn the_pause_is_a_stall_and_there_is_no_other() {
+#[tokio::test(start_paused = true)]
+async fn the_pause_is_a_stall_and_there_is_no_other() {
     let monitor = unstarted();
-    let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
+    let follower = monitor.follower("standby").unwrap();
     let mut stalled = Vec::new();
     for row in rows() {
         let at = Duration::from_secs_f64(row.time);
         let sample = Sample::new(row.leader, row.applied);
         follower.push_at(at, sample).unwrap();
-        let conditions = follower.status_at(at).unwrap().conditions;
+        let conditions = follower.status().unwrap().conditions;
         assert!(
             conditions.without(Condition::Stalled).is_empty(),
             "{}",
@@ -70,27 +70,30 @@ fn the_pause_is_a_stall_and_there_is_no_other() {
     assert!((10.0..=11.0).contains(&after), "{after}");
     let last = stalled.last().unwrap();
     assert!((RESUMED - 1.0..RESUMED + 1.0).contains(last), "{last}");
-    let alerts = monitor.alerts();
-    assert_eq!(alerts.count(AlertKind::Stalled, AlertEvent::Firing), 1);
-    assert_eq!(alerts.count(AlertKind::NoData, AlertEvent::Firing), 0);
+    let alerts = alert_log(&monitor);
+    let count = |words| alerts.iter().filter(|it| it.contains(words)).count();
     assert_eq!(
-        alerts.count(AlertKind::FollowerAhead, AlertEvent::Pending),
-        0
+        ["stalled:firing", "no_data", "follower_ahead"].map(count),
+        [1, 0, 0]
     );
 }
 
-#[test]
-fn the_breach_is_predicted_25_s_ahead() {
+#[tokio::test(start_paused = true)]
+async fn the_breach_is_predicted_25_s_ahead() {
     let monitor = unstarted();
-    let follower = monitor.follower_at("standby", Duration::ZERO).unwrap();
+    let follower = monitor.follower("standby").unwrap();
     let rows = rows();
     let crossed = rows.iter().find(|row| row.lag >= 30.0).unwrap().time;
     let (mut predicted, mut false_alarms) = (Vec::new(), 0);
+    let mut fired = None;
     for row in &rows {
         let at = Duration::from_secs_f64(row.time);
         let sample = Sample::new(row.leader, row.applied);
         follower.push_at(at, sample).unwrap();
-        if follower.status_at(at).unwrap().breach_predicted {
+        if alert_log(&monitor).contains(&"standby predicted_breach:firing".to_owned()) {
+            fired.get_or_insert(row.time);
+        }
+        if follower.status().unwrap().breach_predicted {
             predicted.push(row.time);
             false_alarms += usize::from(!(crossed - 60.0..=crossed).contains(&row.time));
         }
@@ -101,10 +104,5 @@ fn the_breach_is_predicted_25_s_ahead() {
         .unwrap();
     assert!(crossed - ahead >= 25.0, "{}", crossed - ahead);
     assert!(false_alarms * 50 <= rows.len(), "{false_alarms}");
-    let alerts = monitor.alerts().since(1).alerts;
-    let fired = alerts
-        .iter()
-        .find(|it| it.kind == AlertKind::PredictedBreach && it.event == AlertEvent::Firing)
-        .unwrap();
-    assert!(crossed - fired.at.as_secs_f64() >= 25.0, "{:?}", fired.at);
+    assert!(crossed - fired.unwrap() >= 25.0, "{fired:?}");
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_core::CheckStatus;
 use health_core::integration::extension_sections;
-use health_lag::{FollowerSpec, Sample};
+use health_lag::Sample;
 use tokio::time::sleep;
 
 use crate::started;
@@ -12,9 +12,7 @@ use crate::started;
 #[tokio::test(start_paused = true)]
 async fn the_section_shows_the_followers() {
     let (health, monitor) = started();
-    let follower = monitor
-        .follower(FollowerSpec::new("standby-1").of("primary"))
-        .unwrap();
+    let follower = monitor.follower_of("standby-1", "primary").unwrap();
     for second in 0..60 {
         follower
             .push(Sample::new(100 * second, 100 * second))

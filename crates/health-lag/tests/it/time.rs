@@ -14,12 +14,14 @@ async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
         follower.push_lag(1.0, 3).unwrap();
         sleep(secs(1)).await;
     }
-    follower.push_lag(6.0, 3).unwrap();
-    assert_eq!(alert_log(&monitor), ["b lag:pending"]);
-    sleep(secs(3)).await;
-    assert_eq!(alert_log(&monitor), ["b lag:pending", "b lag:firing"]);
-    sleep(secs(6)).await;
-    assert_eq!(alert_log(&monitor).len(), 2);
+    for _ in 0..3 {
+        assert_eq!(alert_log(&monitor), [""; 0]);
+        follower.push_lag(6.0, 3).unwrap();
+        sleep(secs(1)).await;
+    }
+    assert_eq!(alert_log(&monitor), ["b lag:firing"]);
+    sleep(secs(8)).await;
+    assert_eq!(alert_log(&monitor).len(), 1);
     sleep(secs(2)).await;
     assert_eq!(alert_log(&monitor).last().unwrap(), "b no_data:firing");
 }

@@ -34,7 +34,7 @@ const SQL: &str = concat!(
 /// flushed (`restart_lsn`), but not necessarily applied, so its lag is a lower bound.
 ///
 /// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
-/// so only their lag counts. [Limits on the backlog](health_lag::LagPolicy::warning_backlog) apply to the
+/// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
 /// retained bytes.
 ///
 /// While a subscriber copies a table, no subscriber of that database is proven: the primary does not know which
@@ -52,12 +52,13 @@ const SQL: &str = concat!(
 /// ```no_run
 /// # #[cfg(feature = "tokio-postgres")]
 /// # async fn service() -> Result<(), Box<dyn std::error::Error>> {
-/// use health_lag::LagMonitor;
+/// use health_lag::{LagMonitor, LagOptions};
 /// use health_postgres::lag::PostgresSlots;
 ///
 /// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres")?.logical_only();
 /// # let health = health_core::Health::new();
-/// let monitor = LagMonitor::builder(&health).critical_backlog(10 << 30).build()?;
+/// let options = LagOptions { critical_backlog: Some(10 << 30), ..LagOptions::default() };
+/// let monitor = LagMonitor::with_options(&health, options)?;
 /// monitor.poll("db1", slots).start()?;
 /// # Ok(())
 /// # }

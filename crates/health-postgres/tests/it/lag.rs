@@ -7,7 +7,7 @@ use std::time::Duration;
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    FollowerReading, LagMonitor, LagSource, PollState, PollWatch, Sample, SourceError,
+    FollowerReading, LagMonitor, LagOptions, LagSource, PollState, PollWatch, Sample, SourceError,
 };
 use health_postgres::lag::{NamedBy, PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::harness::{WAIT_LIMIT, eventually, until};
@@ -221,7 +221,11 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         let log = Log::default();
         let _capture = log.capture();
         let health = Health::new();
-        let lag = LagMonitor::builder(&health).stalled(SHORT).build().unwrap();
+        let options = LagOptions {
+            stalled: Some(SHORT),
+            ..LagOptions::default()
+        };
+        let lag = LagMonitor::with_options(&health, options).unwrap();
         let source = PostgresPrimary::connect(&admin_address(port)).unwrap();
         lag.poll("db1", source).start().unwrap();
         drop(lag);

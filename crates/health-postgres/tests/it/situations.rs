@@ -5,8 +5,8 @@ use std::time::Duration;
 use health_core::CheckStatus::{self, Healthy, Unhealthy};
 use health_core::Health;
 use health_lag::{
-    AlertKind, Evidence, FollowerStatus, LagMonitor, LagMonitorBuilder, LagSource, Level, Limits,
-    PollWatch, Poller,
+    AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, PollWatch,
+    Poller,
 };
 use health_postgres::ConnectionSource;
 use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
@@ -33,21 +33,23 @@ struct Node {
 
 impl Node {
     fn start(source: impl LagSource) -> Self {
-        Self::with(source, |monitor| monitor, |poller| poller)
+        Self::with(source, LagOptions::default(), |poller| poller)
     }
 
     fn with(
         source: impl LagSource,
-        configure_monitor: impl FnOnce(LagMonitorBuilder) -> LagMonitorBuilder,
+        options: LagOptions,
         configure_poller: impl FnOnce(Poller) -> Poller,
     ) -> Self {
         let health = Health::new();
-        let builder = LagMonitor::builder(&health)
-            .warning(CRITICAL / 2)
-            .critical(CRITICAL)
-            .stalled(CRITICAL)
-            .silence(CRITICAL);
-        let monitor = configure_monitor(builder).build().unwrap();
+        let short = LagOptions {
+            warning: Some(CRITICAL / 2),
+            critical: Some(CRITICAL),
+            stalled: Some(CRITICAL),
+            silence: Some(CRITICAL),
+            ..LagOptions::default()
+        };
+        let monitor = LagMonitor::with_options(&health, options.or(short)).unwrap();
         let poller = monitor
             .poll("db", source)
             .interval(INTERVAL)
@@ -96,11 +98,18 @@ fn pair(standby: &Server, primary: &Server) -> PostgresStandby {
         .primary(ConnectionSource::connect(&admin_address(primary.port)).unwrap())
 }
 
-/// Limits that no lag in a test reaches.
-fn lenient() -> Limits {
-    Limits::new()
-        .warning(CRITICAL * 4_000)
-        .critical(CRITICAL * 5_000)
+/// Limits for one follower that no lag in a test reaches.
+fn lenient(follower: &str, critical_backlog: Option<u64>) -> LagOptions {
+    let limits = LagOptions {
+        warning: Some(CRITICAL * 4_000),
+        critical: Some(CRITICAL * 5_000),
+        critical_backlog,
+        ..LagOptions::default()
+    };
+    LagOptions {
+        followers: [(follower.to_owned(), limits)].into(),
+        ..LagOptions::default()
+    }
 }
 
 /// Connects a standby to this port, under this name.
@@ -218,13 +227,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     let standby = start_streaming_standby(&primary).await;
     let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
     let strict = Node::start(pair(&standby, &primary));
-    let with_limits = || {
-        Node::with(
-            pair(&standby, &primary),
-            |it| it.limits(STANDBY, lenient()),
-            |it| it,
-        )
-    };
+    let with_limits = || Node::with(pair(&standby, &primary), lenient(STANDBY, None), |it| it);
     strict.reports(Healthy, "caught up").await;
     run(&on_standby, "BEGIN; SELECT FROM load").await;
     run(&on_primary, "TRUNCATE load").await;
@@ -303,8 +306,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     }
     write(&writer, 200).await;
     run(&writer, "COMMIT").await;
-    let limits = lenient().critical_backlog(100_000);
-    Node::with(slots(), |it| it.limits("feed", limits), |it| it)
+    Node::with(slots(), lenient("feed", Some(100_000)), |it| it)
         .reports(Unhealthy, "limit 100000 (the slot has no consumer")
         .await;
     run(
@@ -312,7 +314,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
         "SELECT pg_create_logical_replication_slot('subscription', 'pgoutput')",
     )
     .await;
-    Node::with(slots(), |it| it.limits("feed", lenient()), |it| it)
+    Node::with(slots(), lenient("feed", None), |it| it)
         .reports(Unhealthy, "subscription: stopped")
         .await;
     end(standby);
@@ -323,15 +325,14 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
 async fn a_lost_standby_counts_until_it_is_retired() {
     let primary = start().await;
     let first = start_streaming_standby(&primary).await;
-    let two = Node::with(primary_source(&primary), |it| it, |it| it.min_followers(2));
+    let two = Node::with(primary_source(&primary), LagOptions::default(), |it| {
+        it.min_followers(2)
+    });
     two.reports(Unhealthy, "1 of at least 2 required followers")
         .await;
     eventually("the alert", || {
-        let alerts = two.monitor.alerts().active();
-        (!alerts
-            .iter()
-            .any(|it| it.firing && it.kind == AlertKind::NoData))
-        .then_some(alerts)
+        let alerts = two.monitor.alerts();
+        (!alerts.iter().any(|it| it.kind == AlertKind::NoData)).then_some(alerts)
     })
     .await;
     let second = start_streaming_standby(&primary).await;
@@ -360,7 +361,7 @@ async fn a_promoted_standby_is_retired_once_the_old_primary_is_gone() {
     let of_primary = || {
         Node::with(
             PostgresPrimary::connect(&hosts).unwrap(),
-            |it| it,
+            LagOptions::default(),
             |it| it.expect("db2"),
         )
     };

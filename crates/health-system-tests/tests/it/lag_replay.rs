@@ -96,13 +96,9 @@ fn a_real_trace_has_a_status_for_each_row() {
     let first = number(predicted, "breach_in_secs");
     assert!((first - ahead).abs() < 10.0, "{first} and {ahead}");
     assert_eq!(critical["breach_in_secs"], "0.0000");
+    assert!(critical["alerts"].contains("lag:firing"), "{critical:?}");
     let all = alerts.join(" ");
-    for word in [
-        "stalled:firing",
-        "lag:escalated",
-        "stalled:resolved",
-        "lag:resolved",
-    ] {
+    for word in ["stalled:firing", "stalled:resolved", "lag:resolved"] {
         assert!(all.contains(word), "{word}: {all}");
     }
 }

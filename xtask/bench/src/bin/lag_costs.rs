@@ -9,9 +9,10 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
+use futures_util::FutureExt;
 use health_bench::{nanoseconds_per_unit, own_cpu_time, resident_memory};
 use health_core::Health;
-use health_lag::{Follower, FollowerSpec, LagMonitor, Sample};
+use health_lag::{Follower, LagMonitor, Sample};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -38,6 +39,11 @@ enum Cost {
 
 fn main() -> Result<()> {
     let Arguments { cost, followers } = Arguments::parse();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()?;
+    let _clock = runtime.enter();
     let result = match cost {
         Cost::Sample => sample(followers, Lag::Steady)?,
         Cost::SampleGrowing => sample(followers, Lag::Growing)?,
@@ -85,10 +91,8 @@ impl Cluster {
     /// Registers followers, and pushes [`WARM_UP`] samples of each.
     fn new(count: u32, lag: Lag) -> Result<Self> {
         let monitor = LagMonitor::new(&Health::new())?;
-        let followers = (0..count).map(|number| {
-            let spec = FollowerSpec::new(format!("node-{number:05}")).of("leader");
-            monitor.follower_at(spec, Duration::ZERO)
-        });
+        let followers =
+            (0..count).map(|number| monitor.follower_of(&format!("node-{number:05}"), "leader"));
         let mut cluster = Self {
             followers: followers.collect::<std::result::Result<_, _>>()?,
             monitor,
@@ -105,11 +109,18 @@ impl Cluster {
     /// Pushes one sample of each follower. The samples are spread over a second.
     fn push(&mut self, lag: Lag) -> Result<()> {
         self.samples += 1;
+        let mut step = Duration::ZERO;
         for (number, follower) in (0..).zip(&self.followers) {
-            self.now += Duration::from_secs(1) / self.count;
+            // Moving the clock is measured too, so it moves at most once in a millisecond.
+            step += Duration::from_secs(1) / self.count;
+            if step >= Duration::from_millis(1) {
+                self.now += step;
+                // The first poll moves the clock.
+                tokio::time::advance(std::mem::take(&mut step)).now_or_never();
+            }
             let leader = u64::try_from(self.now.as_nanos())? / (1_000_000_000 / RATE) + 100 * RATE;
             let position = leader - lag.positions(self.samples, number);
-            follower.push_at(self.now, Sample::new(leader, position))?;
+            follower.push(Sample::new(leader, position))?;
         }
         Ok(())
     }
@@ -136,7 +147,7 @@ fn status(count: u32) -> Result<f64> {
     let before = own_cpu_time();
     for _ in 0..ROUNDS {
         for follower in &cluster.followers {
-            black_box(follower.status_at(cluster.now));
+            black_box(follower.status());
         }
     }
     Ok(nanoseconds_per_unit(
@@ -151,7 +162,7 @@ fn statistics(count: u32) -> Result<f64> {
     let cluster = Cluster::new(count, Lag::Growing)?;
     let before = own_cpu_time();
     for _ in 0..ROUNDS {
-        black_box(cluster.monitor.statistics_at(cluster.now));
+        black_box(cluster.monitor.statistics());
     }
     Ok(nanoseconds_per_unit(
         own_cpu_time().saturating_sub(before),

@@ -8,7 +8,7 @@ use crate::costs::median_cost;
 use crate::table::Row;
 
 pub(crate) fn run() -> Result<Vec<Row>> {
-    let program = build::program("lag_costs")?;
+    let program = build::program_with("lag_costs", "lag")?;
     let mut rows = Vec::new();
     // `lag_costs` prints nanoseconds and KiB.
     for (figure, case, arguments, unit) in [

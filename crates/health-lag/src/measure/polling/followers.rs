@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use super::group::Group;
+use crate::error::LagError;
 use crate::measure::position::{Leader, PreviousSample};
 use crate::measure::sample::Sample;
 use crate::measure::source::{FollowerReading, LeaderReading, Readings, SourceError};
 use crate::monitor::LagMonitor;
-use crate::monitor::follower::{Follower, FollowerSpec, RegisterFollowerError, valid_name};
+use crate::monitor::follower::{Follower, valid_name};
 use crate::monitor::shared::lock;
 use crate::monitor::tracker::PollTiming;
 
@@ -72,14 +73,14 @@ impl PolledFollowers {
     }
 
     /// Registers a required follower.
-    pub(super) fn expect(&mut self, name: &str, now: Instant) -> Result<(), RegisterFollowerError> {
+    pub(super) fn expect(&mut self, name: &str, now: Instant) -> Result<(), LagError> {
         let name = self.monitor.shared.redaction.line(name);
         self.add(&name, now)?;
         self.expected.insert(name);
         Ok(())
     }
 
-    fn add(&mut self, name: &str, now: Instant) -> Result<(), RegisterFollowerError> {
+    fn add(&mut self, name: &str, now: Instant) -> Result<(), LagError> {
         let known = PolledFollower {
             follower: self.register(name)?,
             group: Group::default(),
@@ -94,17 +95,15 @@ impl PolledFollowers {
     }
 
     /// Registers a follower, or reuses a registered one of the same name and leader.
-    fn register(&self, name: &str) -> Result<Follower, RegisterFollowerError> {
+    fn register(&self, name: &str) -> Result<Follower, LagError> {
         let name = valid_name(&format!("{}{name}", self.prefix));
         let registered = self.monitor.get(&name);
         match registered.filter(|it| it.leader() == Some(&self.leader)) {
             Some(_) if self.known.values().any(|it| it.follower.name() == name) => {
-                Err(RegisterFollowerError::Taken(name))
+                Err(LagError::Taken(name))
             }
             Some(follower) => Ok(follower),
-            None => self
-                .monitor
-                .follower(FollowerSpec::new(&name).of(&self.leader)),
+            None => self.monitor.follower_of(&name, &self.leader),
         }
     }
 
@@ -292,7 +291,7 @@ mod tests {
         assert!(status("must").explain().contains("does not name it"));
 
         // Names that become equal stay apart, and so do followers of other leaders.
-        monitor.follower(FollowerSpec::new("z").of("db2")).unwrap();
+        monitor.follower_of("z", "db2").unwrap();
         followers.update(readings(&["x y", "x_y", "z"]), origin);
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);

@@ -108,7 +108,7 @@ fn conditions_and_alerts_are_joined() {
         for alert in row["alerts"].split('|').filter(|it| !it.is_empty()) {
             let (kind, event) = alert.split_once(':').unwrap();
             assert!(["lag", "stalled", "predicted_breach"].contains(&kind));
-            assert!(["pending", "firing", "escalated", "resolved"].contains(&event));
+            assert!(["firing", "resolved"].contains(&event));
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_examples::duration;
-use health_lag::LagPolicy;
+use health_lag::{Condition, LagMonitor};
 use serde_json::{Value, json};
 
 use super::alerts;
@@ -36,15 +36,27 @@ fn expression(name: &str) -> String {
     alert(name)["expr"].as_str().unwrap().trim_end().to_owned()
 }
 
-#[test]
-fn the_limits_of_a_lag_are_those_of_the_program() {
-    let policy = LagPolicy::default();
-    let limits = [policy.warning, policy.critical].map(seconds);
+#[tokio::test(start_paused = true)]
+async fn the_limits_of_a_lag_are_those_of_the_program() {
+    let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+    let follower = monitor.follower("b").unwrap();
+    for _ in 0..2 {
+        tokio::time::advance(Duration::from_secs(1)).await;
+        follower.push_lag(0.0, 0).unwrap();
+    }
+    while !follower.status().unwrap().conditions.has(Condition::NoData) {
+        tokio::time::advance(Duration::from_secs(1)).await;
+    }
+    let status = follower.status().unwrap();
+    let limits = [status.warning, status.critical].map(seconds);
     for panel in ["Lag and its forecast", "Lag in 60 s"] {
         assert_eq!(steps(panel), limits, "{panel}");
     }
-    assert_eq!(steps("Age of the last sample"), [seconds(policy.silence)]);
-    let prediction = seconds(policy.prediction.unwrap());
+    assert_eq!(
+        steps("Age of the last sample"),
+        [seconds(status.last_sample_age.unwrap())]
+    );
+    let prediction = seconds(Duration::from_secs(60));
     assert_eq!(steps("Time to the critical limit"), [json!(1), prediction]);
 
     // The alerts use the levels of the program, and have no limits of their own.
@@ -62,7 +74,7 @@ fn the_limits_of_a_lag_are_those_of_the_program() {
     assert!(alert("HealthLagBreachPredicted")["for"].is_null());
     let file = File::read("alerts.yml");
     let output = file.between("limits (", " by default)");
-    let [warning, critical] = [policy.warning, policy.critical].map(|it| it.as_secs());
+    let [warning, critical] = [status.warning, status.critical].map(|it| it.as_secs());
     assert_eq!(output, format!("{warning} s and {critical} s"));
 }
 
