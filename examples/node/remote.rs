@@ -79,7 +79,7 @@ pub(crate) fn poll_lag(lag: &LagMonitor, flag: &CheckFlag) -> Result<(), Box<dyn
         ("redis" | "rediss", true) => lag.poll(name, RedisReplica::connect("replica", url)?),
         ("mysql", true) => {
             let source = health_mysql::ConnectionSource::connect(url)?;
-            lag.poll(name, MysqlReplica::by_gtid("replica", source))
+            lag.poll(name, MysqlReplica::new("replica", source))
         }
         (_, true) => return Err("`:replica` needs a URL of postgres, mysql or redis".into()),
         (_, false) => return Ok(()),

@@ -71,10 +71,6 @@ impl AdminRequest {
                 options.set("on", *state == "on");
                 (command.to_owned(), url)
             }
-            ("retire-follower", [url, name]) => {
-                options.set("follower", *name);
-                (command.to_owned(), url)
-            }
             ("audit", [verb @ ("show" | "verify"), url]) => (format!("audit-{verb}"), url),
             ("config", [verb, url, name, rest @ ..]) => {
                 options.set("name", *name);

@@ -18,7 +18,6 @@ Usage: health probe TARGET [--wait 60s] [OPTIONS]
        health maintenance on|off URL [--member ID] [--reason TEXT] [--for 30m]
                                      [--force]
        health step-down URL
-       health retire-follower URL NAME
        health config get|history URL NAME
        health config set URL NAME FILE [--expected VERSION] [--watch 60s]
                                        [--threshold 0.5]
@@ -106,9 +105,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         return Err("give a command".into());
     };
     match (command.as_str(), operands.as_slice()) {
-        ("members" | "maintenance" | "step-down" | "retire-follower" | "config" | "audit", _)
-            if wait.is_none() =>
-        {
+        ("members" | "maintenance" | "step-down" | "config" | "audit", _) if wait.is_none() => {
             let request = AdminRequest::new(&command, &operands, admin, &client);
             request.map(Command::Admin).map_err(lexopt::Error::Custom)
         }

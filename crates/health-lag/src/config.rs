@@ -5,7 +5,7 @@ use std::time::Duration;
 use health_core::integration::duration::deserialize as duration;
 use serde::Deserialize;
 
-/// Overrides for the options of a [`Poller`](crate::Poller): `interval`, `timeout`, `max_backoff`, `retire_after` and
+/// Overrides for the options of a [`Poller`](crate::Poller): `interval`, `timeout`, `expire_after` and
 /// `min_followers`. A missing key changes nothing, and an unknown key is an error.
 ///
 /// # Examples
@@ -26,8 +26,6 @@ pub struct PollConfig {
     #[serde(deserialize_with = "duration")]
     pub(crate) timeout: Option<Duration>,
     #[serde(deserialize_with = "duration")]
-    pub(crate) max_backoff: Option<Duration>,
-    #[serde(deserialize_with = "duration")]
-    pub(crate) retire_after: Option<Duration>,
+    pub(crate) expire_after: Option<Duration>,
     pub(crate) min_followers: Option<usize>,
 }

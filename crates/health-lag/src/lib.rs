@@ -33,7 +33,7 @@
 //!   from when the leader was at which position.
 //! - "Caught up" needs [`Evidence`] from the leader. Without it the lag is a lower bound.
 //! - **Level** and [`Condition`] are separate: a follower may be stalled at a normal lag.
-//! - A follower without samples has no data, which is unhealthy. A lost follower stays until it is retired.
+//! - A follower without samples has no data, which is unhealthy.
 //! - **Forecasts** answer "if it goes on like this, when?". They extend the current pace. While the pace
 //!   does not change, neither do they.
 //! - Memory is bounded: less than 2 KiB for a follower and 16 KiB for a leader, at any rate of samples.
@@ -76,8 +76,7 @@
 //! Otherwise the check is healthy, also without followers. [`Poller::expect`] and [`Poller::min_followers`]
 //! require followers. [`LagOptions`] can be set per follower.
 //!
-//! A service retires a lost follower with [`Follower::unregister`] or [`Poller::retire_after`]. An operator runs
-//! `health retire-follower URL NAME` against the admin service of `health-http`.
+//! A lost follower counts until a new one replaces it, it expires, or the leader changes; see [`LagMonitor::poll`].
 //!
 //! # Metrics
 //!
@@ -134,19 +133,17 @@ mod predict;
 
 pub use act::selection::Selection;
 pub use act::throttle::Throttle;
-pub use act::wait::{UnprovableLag, WaitError, WaitReason};
+pub use act::wait::{UnprovableLag, WaitError};
 pub use act::wait_for::Position;
 pub use alert::level::{Condition, Conditions, Level};
 pub use alert::{Alert, AlertEvent, AlertKind};
 #[cfg(feature = "deserialize")]
 pub use config::PollConfig;
 pub use error::LagError;
-pub use measure::polling::{PollError, PollWatch, Poller, Polling};
+pub use measure::polling::{PollError, Poller, Polling};
 pub use measure::rates::Rates;
 pub use measure::sample::{Evidence, Lag, Sample};
-pub use measure::source::{
-    FollowerReading, LagSource, LeaderReading, PollState, Readings, SourceError,
-};
+pub use measure::source::{FollowerReading, LagSource, PollState, Readings, SourceError};
 pub use monitor::LagMonitor;
 pub use monitor::follower::Follower;
 pub use monitor::statistics::Statistics;

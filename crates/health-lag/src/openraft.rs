@@ -181,7 +181,7 @@ mod tests {
         let readings = readings(&metrics(), Duration::ZERO, SECOND).unwrap();
         assert!(readings.complete);
         let leader = readings.leader.unwrap();
-        assert_eq!((leader.position, leader.epoch), (100, 3));
+        assert_eq!(leader, (100, 3));
         let [two, four] = readings.followers() else {
             panic!("{readings:?}")
         };

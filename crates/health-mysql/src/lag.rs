@@ -9,19 +9,18 @@
 //!
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
-//! monitor.poll("db1", MysqlReplica::by_gtid("db2", db2).primary(db1)).start()?;
+//! monitor.poll("db1", MysqlReplica::new("db2", db2).primary(db1)).start()?;
 //! # Ok(())
 //! # }
 //! ```
 //!
 //! | source | position | needs |
 //! |---|---|---|
-//! | [`MysqlReplica::by_gtid`] | number of transactions, by global transaction ids | its primary, or the lag is a lower bound; with MySQL `gtid_mode=ON` |
-//! | [`MysqlReplica::by_file`] | bytes of the binary log | its primary |
+//! | [`MysqlReplica`] | number of transactions, by global transaction ids | its primary and, on MySQL, `gtid_mode=ON`; otherwise the lag is a lower bound |
 //! | [`MysqlHeartbeat`] | microseconds of a time in a table | its primary, and something that writes the time: this source or `pt-heartbeat` |
 //!
 //! A replica with a stopped thread is stalled at once, even if it has applied everything. A replica
-//! that is promoted while it is polled is retired, unless its former primary still takes writes.
+//! that is promoted while it is polled is no longer monitored, unless its former primary still takes writes.
 //! The epoch changes with the server id of the primary.
 //!
 //! `Seconds_Behind_Source` only raises a lower bound of the lag, as it is zero while the replica
@@ -30,7 +29,6 @@
 //! The tests use MariaDB 10.11. For MySQL only the column names and the GTID sets are tested, as
 //! Debian does not package its server.
 
-mod binlog;
 mod gtid_position;
 mod gtid_set;
 mod heartbeat;

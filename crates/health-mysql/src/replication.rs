@@ -16,10 +16,6 @@ pub(crate) struct Channel {
     /// The SQL thread runs.
     pub(crate) applies: bool,
     pub(crate) primary_id: u64,
-    /// File and offset in the binary log of the primary up to which the replica has received.
-    pub(crate) received: (String, u64),
-    /// File and offset up to which the replica has applied.
-    pub(crate) applied: (String, u64),
     /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on MySQL
     /// the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
@@ -64,14 +60,6 @@ impl Channel {
             receives: runs("Replica_IO_Running", "Slave_IO_Running")?,
             applies: runs("Replica_SQL_Running", "Slave_SQL_Running")?,
             primary_id: number("Source_Server_Id", "Master_Server_Id")?,
-            received: (
-                text("Source_Log_File", "Master_Log_File")?,
-                number("Read_Source_Log_Pos", "Read_Master_Log_Pos")?,
-            ),
-            applied: (
-                text("Relay_Source_Log_File", "Relay_Master_Log_File")?,
-                number("Exec_Source_Log_Pos", "Exec_Master_Log_Pos")?,
-            ),
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {
@@ -143,10 +131,6 @@ mod tests {
             ("Slave_IO_Running", "Yes"),
             ("Slave_SQL_Running", "No"),
             ("Master_Server_Id", "7"),
-            ("Master_Log_File", "log.2"),
-            ("Read_Master_Log_Pos", "90"),
-            ("Relay_Master_Log_File", "log.1"),
-            ("Exec_Master_Log_Pos", "80"),
             ("Gtid_IO_Pos", "0-7-5"),
             ("Using_Gtid", "Slave_Pos"),
         ];
@@ -155,16 +139,14 @@ mod tests {
             receives: true,
             applies: false,
             primary_id: 7,
-            received: ("log.2".to_owned(), 90),
-            applied: ("log.1".to_owned(), 80),
             received_gtids: Some("0-7-5".to_owned()),
             ..Channel::default()
         };
         assert_eq!(read(&columns), Some(expected));
         let mut by_file = columns;
-        by_file[9].1 = "No";
+        by_file[5].1 = "No";
         assert_eq!(read(&by_file).unwrap().received_gtids, None);
-        for missing in 1..8 {
+        for missing in 1..4 {
             let mut columns = columns.to_vec();
             columns.remove(missing);
             assert_eq!(read(&columns), None, "without {:?}", columns[missing]);
@@ -178,10 +160,6 @@ mod tests {
             ("Replica_IO_Running", "Connecting"),
             ("Replica_SQL_Running", "Yes"),
             ("Source_Server_Id", "7"),
-            ("Source_Log_File", "log.2"),
-            ("Read_Source_Log_Pos", "90"),
-            ("Relay_Source_Log_File", "log.1"),
-            ("Exec_Source_Log_Pos", "80"),
             ("Seconds_Behind_Source", "3"),
             ("Retrieved_Gtid_Set", "A:4-9"),
             ("Executed_Gtid_Set", "A:1-8,\nB:1"),
@@ -190,8 +168,6 @@ mod tests {
         let expected = Channel {
             applies: true,
             primary_id: 7,
-            received: ("log.2".to_owned(), 90),
-            applied: ("log.1".to_owned(), 80),
             received_gtids: Some("A:4-9".to_owned()),
             seconds_behind: Some(3),
             ..Channel::default()

@@ -49,27 +49,15 @@ macro_rules! leader_sql {
     };
 }
 
-/// Adds to [`leader_sql`]: a snapshot, and the application name, slot and address that the server had as a
-/// standby, and its `cluster_name`. `primary_conninfo` may contain a password, so only the name leaves the server.
+/// Adds a snapshot to [`leader_sql`].
 macro_rules! primary_sql {
     () => {
-        concat!(
-            leader_sql!(),
-            ", pg_catalog.txid_current_snapshot(), \
-             CASE WHEN conninfo <> '' THEN coalesce(pg_catalog.btrim(substring(conninfo FROM \
-             '[[:<:]]application_name *= *(''[^'']*''|[^ &]+)'), ''''), \
-             nullif(pg_catalog.current_setting('cluster_name'), ''), 'walreceiver') END, \
-             nullif(pg_catalog.current_setting('primary_slot_name', true), ''), \
-             pg_catalog.host(pg_catalog.inet_server_addr()), pg_catalog.current_setting('cluster_name') \
-             FROM (SELECT CASE WHEN pg_catalog.pg_has_role('pg_read_all_settings', 'usage') \
-             THEN pg_catalog.current_setting('primary_conninfo', true) END AS conninfo) settings"
-        )
+        concat!(leader_sql!(), ", pg_catalog.txid_current_snapshot()")
     };
 }
 
 mod partial_record;
 mod primary;
-mod promotion;
 mod slots;
 mod standby;
 mod write_position;
@@ -92,10 +80,17 @@ async fn query(
 }
 
 fn source_error(error: ServerError) -> SourceError {
-    let (message, private) = error.into_parts(NAME);
+    error_of(NAME, error)
+}
+
+/// The error of the server that messages call `name`.
+fn error_of(name: &str, error: ServerError) -> SourceError {
+    let is_permanent = error.kind().is_permanent();
+    let (message, private) = error.into_parts(name);
+    let error = SourceError::new(message).permanent(is_permanent);
     match private {
-        Some(private) => SourceError::new(message).with_error(private),
-        None => SourceError::new(message),
+        Some(private) => error.with_error(private),
+        None => error,
     }
 }
 
@@ -181,7 +176,7 @@ mod tests {
     /// The result of `primary_sql`.
     #[cfg(feature = "tokio-postgres")]
     pub(super) fn primary_row() -> TextRow {
-        row(&["0/100", "000000020000000000000003", "7:7:", "", "", "", ""])
+        row(&["0/100", "000000020000000000000003", "7:7:"])
     }
 
     #[test]

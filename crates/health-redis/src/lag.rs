@@ -21,7 +21,7 @@
 //!
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
 //!
-//! A promoted replica is retired, unless its former primary is still a primary.
+//! A promoted replica is no longer monitored, unless its former primary is still a primary.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -174,15 +174,7 @@ impl RedisReplica {
 #[async_trait]
 impl LagSource for RedisPrimary {
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let info = query(&self.source).await?;
-        let readings = replicas(&info)?;
-        if has_former_history(&info)
-            && let Some(name) = own_address(&self.source).await
-            && readings.followers().iter().all(|it| it.follower != name)
-        {
-            return Ok(readings.promoted(name));
-        }
-        Ok(readings)
+        replicas(&query(&self.source).await?)
     }
 }
 
@@ -191,7 +183,7 @@ impl LagSource for RedisReplica {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let info = query(&self.replica).await?;
         if self.is_promoted(&info).await {
-            return Ok(Readings::new().promoted(&self.name));
+            return Ok(Readings::new().complete());
         }
         let replica = ReplicaState::read(&info)?;
         let primary = match &self.primary {
@@ -252,14 +244,6 @@ async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
 /// Whether the server continues the stream of another replication id, as a promoted replica does.
 fn has_former_history(info: &InfoDict) -> bool {
     info.get::<i64>("second_repl_offset") > Some(0)
-}
-
-/// The address under which a former primary listed this server. Redis reports it since version 6.2.
-async fn own_address(source: &ConnectionSource) -> Option<String> {
-    let command = redis::cmd("CLIENT").arg("INFO").to_owned();
-    let client: String = timeout(TIMEOUT, source.query(&command)).await.ok()?.ok()?;
-    let address = client.split(' ').find_map(|it| it.strip_prefix("laddr="));
-    address.map(str::to_owned)
 }
 
 /// How much of a replication stream a server has.
@@ -389,10 +373,12 @@ impl ReplicaState {
 }
 
 fn source_error(error: ServerError) -> SourceError {
-    let (message, error) = error.into_parts(NAME);
-    match error {
-        Some(error) => SourceError::new(message).with_error(error),
-        None => SourceError::new(message),
+    let is_permanent = error.kind().is_permanent();
+    let (message, private) = error.into_parts(NAME);
+    let error = SourceError::new(message).permanent(is_permanent);
+    match private {
+        Some(private) => error.with_error(private),
+        None => error,
     }
 }
 

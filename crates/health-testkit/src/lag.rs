@@ -105,10 +105,10 @@ impl Polled {
         .await
     }
 
-    /// Waits until the follower is reported as promoted.
+    /// Waits until the follower is promoted, so that its source has nothing to report.
     pub async fn promoted(&self) {
         self.find("the promotion", |readings| {
-            (readings.promoted_follower()? == self.follower).then_some(())
+            readings.followers().is_empty().then_some(())
         })
         .await;
     }

@@ -8,7 +8,6 @@ use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::extension::{self, Extension, Role};
 use health_core::{Health, Probe};
 use health_http::admin::{AdminError, AdminServer};
-use health_lag::{LagMonitor, SourceError};
 use health_postgres::PostgresStore;
 use health_testkit::authority::Authority;
 use health_testkit::harness::until;
@@ -241,16 +240,6 @@ async fn maintenance_works_without_a_cluster_and_does_not_override_the_file() {
     node.write("down", "");
     until("maintenance", || !node.is_ready());
     node.expect("admin", "maintenance off URL", 1, "maintenance file");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lost_follower_is_retired() {
-    let node = Node::new("a");
-    let monitor = LagMonitor::new(&node.health).unwrap();
-    let follower = monitor.follower("standby").unwrap();
-    follower.failed(&SourceError::new("no link"));
-    node.expect("operator", "retire-follower URL standby", 0, "RETIRED");
-    node.expect("operator", "retire-follower URL standby", 1, "no lost");
 }
 
 #[tokio::test(flavor = "multi_thread")]

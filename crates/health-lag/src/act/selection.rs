@@ -108,6 +108,10 @@ impl Selection {
         followers
     }
 
+    pub(crate) fn excludes(&self, name: &str) -> bool {
+        self.excluded.contains(&valid_name(name))
+    }
+
     pub(crate) fn has_leader(&self, leader: Option<&str>) -> bool {
         self.leader.is_none() || self.leader.as_deref() == leader
     }

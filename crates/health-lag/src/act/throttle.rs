@@ -11,7 +11,8 @@ use health_core::model::Lifecycle;
 
 use self::window::{Progress, Window};
 use crate::act::selection::{Selection, is_within};
-use crate::act::wait::{UnprovableLag, WaitError, WaitReason, wait_until};
+use crate::act::wait::{WaitError, wait_until};
+use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::Snapshot;
 use crate::monitor::shared::lock;
@@ -89,12 +90,17 @@ impl Throttle {
 
     /// Waits until the next batch may be written. The first call waits for a new sample of each follower.
     ///
-    /// An unknown, stale or unproven lag counts as too much. So the call also waits while there is no follower, while a
-    /// follower is lost, and while a source fails. A wait that is 5 s longer than the limit is logged with its reason.
+    /// An unknown, stale or unproven lag counts as too much. So the call also waits while a follower is lost, while a
+    /// source fails, and while followers reconnect after a failover. A wait that is 5 s longer than the limit is logged
+    /// with its reason.
+    ///
+    /// If every source reports a leader without followers, and none are required or were seen, batches are admitted
+    /// at once, with one warning in the log. With neither a source nor a follower, the call waits.
     ///
     /// # Errors
     ///
     /// - [`WaitError::Timeout`] with the reason, after the [`timeout`](Self::timeout).
+    /// - [`WaitError::Source`] at once, if a source has a permanent error such as a wrong password.
     /// - [`WaitError::Unprovable`] if the source of a follower can never prove its lag.
     /// - [`WaitError::Shutdown`] once the node's shutdown has begun.
     ///
@@ -104,7 +110,7 @@ impl Throttle {
     pub async fn ready(&mut self) -> Result<(), WaitError> {
         self.end_batch();
         let Ok(start) = tokio::time::timeout(self.timeout, self.gate.admit()).await else {
-            let queued = || WaitReason::new(None, "other writers are ahead in the queue");
+            let queued = || "other writers are ahead in the queue".to_owned();
             return Err(WaitError::Timeout(self.reason().unwrap_or_else(queued)));
         };
         self.batch_start = Some(start?);
@@ -112,7 +118,7 @@ impl Throttle {
     }
 
     /// Why this throttle or a clone has been waiting since the last batch was admitted, for a progress report.
-    pub fn reason(&self) -> Option<WaitReason> {
+    pub fn reason(&self) -> Option<String> {
         lock(&self.gate.state).reason.clone()
     }
 
@@ -168,7 +174,9 @@ struct GateState {
     unfinished_since: Option<Duration>,
     /// The number of batches that have ended.
     written: u64,
-    reason: Option<WaitReason>,
+    reason: Option<String>,
+    has_warned_of_no_followers: bool,
+    has_warned_of_delay: bool,
 }
 
 impl GateState {
@@ -217,8 +225,12 @@ impl Gate {
     }
 
     /// Admits a batch, or returns the reason to wait.
-    fn try_admit(&self, now: Duration) -> Result<Option<WaitReason>, UnprovableLag> {
-        let mut reason = self.incomplete_source();
+    fn try_admit(&self, now: Duration) -> Result<Option<String>, WaitError> {
+        let sources = self.sources();
+        let mut reason = None;
+        for (leader, source) in &sources {
+            reason = reason.or(self.source_problem(leader, source)?);
+        }
         let mut state = lock(&self.state);
         let snapshots = self.observe(&mut state);
         let started = state.started(self.limit, now);
@@ -228,14 +240,16 @@ impl Gate {
                 reason.get_or_insert_with(|| beyond_limit(snapshot, self.limit));
             }
         }
-        if snapshots.is_empty() {
-            let message = "there is no follower";
-            reason.get_or_insert_with(|| WaitReason::new(None, message));
+        if snapshots.is_empty() && reason.is_none() {
+            if sources.is_empty() {
+                reason = Some("there is no follower and no source".to_owned());
+            } else if !sources.iter().all(|(_, it)| it.is_standalone) {
+                reason = Some("there is no follower".to_owned());
+            } else if !mem::replace(&mut state.has_warned_of_no_followers, true) {
+                tracing::warn!("writes are not throttled: the leader has no followers");
+            }
         }
-        if let Some((name, _)) = state.windows.iter().find(|(_, it)| !it.has_room(started)) {
-            let message = "no sample shows yet that it has applied enough of the earlier writes";
-            reason.get_or_insert_with(|| WaitReason::new(Some(name), message));
-        }
+        reason = reason.or_else(|| self.full_window(&mut state, started));
         if reason.is_none() {
             state.running.push(now);
             state.unfinished_since.get_or_insert(now);
@@ -274,30 +288,63 @@ impl Gate {
         snapshots
     }
 
-    /// Finds a source that may have followers which the monitor does not know.
-    fn incomplete_source(&self) -> Option<WaitReason> {
-        let mut sources = self.selection.monitor.sources();
-        sources.retain(|it| self.selection.has_leader(Some(&it.leader)));
-        sources.iter().find_map(|source| {
-            let state = source.state.borrow();
-            let problem = match &state.error {
-                None if state.polls == 0 => "no response yet; polling starts with the node",
-                Some(error) if state.followers.is_empty() => error.message(),
-                _ if state.unmonitored > 0 => "the monitor refused a follower; see the check",
-                _ => return None,
-            };
-            let message = format!("source of {}: {problem}", source.leader);
-            Some(WaitReason::new(None, message))
-        })
+    /// The reason to wait if the window of a follower has no room after `started` batches.
+    fn full_window(&self, state: &mut GateState, started: u64) -> Option<String> {
+        let full = state.windows.iter().filter(|(_, it)| !it.has_room(started));
+        let (delay, name) = full.map(|(name, it)| (it.usual_delay(), name)).max()?;
+        let limit = self.limit;
+        if delay <= limit / 4 {
+            return Some(format!(
+                "{name}: no sample shows yet that it has applied enough of the earlier writes"
+            ));
+        }
+        let reason = format!(
+            "{name}: the limit of {limit:?} is too close to its usual delay of {delay:.1?}; \
+             full throughput needs a limit of four times the delay"
+        );
+        if !mem::replace(&mut state.has_warned_of_delay, true) {
+            tracing::warn!(%reason, "writes are slowed down");
+        }
+        Some(reason)
+    }
+
+    /// The leader and the state of each selected source.
+    fn sources(&self) -> Vec<(String, Arc<PollState>)> {
+        let sources = self.selection.monitor.sources().into_iter();
+        let selected = sources.filter(|it| self.selection.has_leader(Some(&it.leader)));
+        selected
+            .map(|it| (it.leader, it.state.borrow().clone()))
+            .collect()
+    }
+
+    /// The reason to wait if the source may have followers that the monitor does not know.
+    fn source_problem(&self, leader: &str, state: &PollState) -> Result<Option<String>, WaitError> {
+        let describe = |problem: &str| format!("source of {leader}: {problem}");
+        // A failed poll is the error of each known follower. An excluded follower does not count.
+        let unassigned = state.error.as_ref().filter(|_| state.followers.is_empty());
+        let of_followers = state.followers.iter().filter_map(|(name, reading)| {
+            let error = reading.sample.as_ref().err()?;
+            (!self.selection.excludes(&format!("{}{name}", state.prefix))).then_some(error)
+        });
+        if let Some(error) = of_followers.chain(unassigned).find(|it| it.is_permanent()) {
+            return Err(WaitError::Source(describe(error.message())));
+        }
+        let problem = match unassigned {
+            Some(error) => error.message(),
+            None if state.polls == 0 => "no response yet; polling starts with the node",
+            None if state.unmonitored > 0 => "the monitor refused a follower; see the check",
+            None if state.is_reconnecting => "followers have not connected to the new leader yet",
+            None => return Ok(None),
+        };
+        Ok(Some(describe(problem)))
     }
 }
 
-fn beyond_limit(Snapshot { status, age, .. }: &Snapshot, limit: Duration) -> WaitReason {
-    let explanation = status.explain();
-    let message = if status.is_proven() {
+fn beyond_limit(Snapshot { status, age, .. }: &Snapshot, limit: Duration) -> String {
+    let explanation = format!("{}: {}", status.follower, status.explain());
+    if status.is_proven() {
         format!("{explanation}, as of {age:.1?} ago; the limit is {limit:?}")
     } else {
         explanation
-    };
-    WaitReason::new(Some(&status.follower), message)
+    }
 }

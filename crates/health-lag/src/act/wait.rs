@@ -1,6 +1,5 @@
 //! Waits for samples, and explains why a wait lasts or fails.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,9 +33,15 @@ pub(crate) async fn wait_until(
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// The timeout has passed. The call can be repeated.
+    /// The timeout has passed, for this reason. The call can be repeated.
     #[error("timed out waiting for replication: {0}")]
-    Timeout(WaitReason),
+    Timeout(String),
+    /// The follower is not expected to reach the position, for this reason. Read from the leader.
+    #[error("the follower is unavailable: {0}")]
+    Unavailable(String),
+    /// A source reports this [permanent](crate::SourceError::permanent) error.
+    #[error("{0}")]
+    Source(String),
     /// The source of a follower can never prove its lag.
     #[error(transparent)]
     Unprovable(#[from] UnprovableLag),
@@ -60,34 +65,4 @@ pub enum WaitError {
 pub struct UnprovableLag {
     /// The name of the follower.
     pub follower: Arc<str>,
-}
-
-/// What a call waits for. It displays as a sentence for operators.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WaitReason {
-    follower: Option<Arc<str>>,
-    message: String,
-}
-
-impl WaitReason {
-    pub(crate) fn new(follower: Option<&str>, message: impl Into<String>) -> Self {
-        Self {
-            follower: follower.map(Arc::from),
-            message: message.into(),
-        }
-    }
-
-    /// The follower that the call waits for, if it waits for a particular one.
-    pub fn follower(&self) -> Option<&str> {
-        self.follower.as_deref()
-    }
-}
-
-impl fmt::Display for WaitReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.follower {
-            Some(follower) => write!(f, "{follower}: {}", self.message),
-            None => f.write_str(&self.message),
-        }
-    }
 }

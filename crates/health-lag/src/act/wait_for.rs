@@ -5,10 +5,16 @@ use std::time::Duration;
 use health_core::model::Lifecycle;
 use serde::{Deserialize, Serialize};
 
-use crate::act::wait::{FASTEST_POLL, WaitError, WaitReason, wait_until};
+use crate::act::wait::{FASTEST_POLL, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::measure::sample::Evidence;
 use crate::monitor::follower::{Follower, Snapshot};
+use crate::monitor::status::FollowerStatus;
+
+/// A follower may have a hiccup for this long before calls stop waiting for it.
+const GRACE: Duration = Duration::from_secs(2);
+/// The poll interval while calls fail at once, so that they notice a recovery soon.
+const RECOVERY_POLL: Duration = Duration::from_millis(100);
 
 /// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into a session.
 ///
@@ -42,9 +48,13 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// [`WaitError::Timeout`] with the reason. A position of another epoch is never reached, because the failover may
-    /// have lost the write. The call also fails if the follower is unregistered or has no positions, or if the node has
-    /// stopped. It keeps working while the node drains. After an error, read from the leader.
+    /// After an error, read from the leader. The call keeps working while the node drains.
+    ///
+    /// - [`WaitError::Timeout`] with the reason.
+    /// - [`WaitError::Unavailable`], without waiting, if the follower has been lost for 2 s or is in another epoch: a
+    ///   failover may have lost the write. Also if it lacks the position and is stopped, is stalled, or has applied
+    ///   nothing for both 2 s and `timeout`.
+    /// - Another error if the follower is unregistered or has no positions, or if the node has stopped.
     ///
     /// # Cancel safety
     ///
@@ -77,24 +87,35 @@ impl Follower {
             if lifecycle == Lifecycle::Stopped {
                 return Err(WaitError::Shutdown);
             }
-            reason = self.reason_to_wait(&mut position)?;
+            let is_own = |leader: &str| self.leader() == Some(leader);
+            reason = self
+                .reason_to_wait(&mut position, timeout)
+                .inspect_err(|_| self.shared.request_poll(is_own, RECOVERY_POLL))?;
             if reason.is_some() {
-                let is_own = |leader: &str| self.leader() == Some(leader);
                 self.shared.request_poll(is_own, FASTEST_POLL);
             }
             Ok(reason.is_none())
         });
         let result = tokio::time::timeout(timeout, applied).await;
-        result.unwrap_or_else(|_| {
-            let reason = WaitReason::new(Some(self.name()), reason.unwrap_or_default());
-            Err(WaitError::Timeout(reason))
-        })
+        result.unwrap_or_else(|_| Err(WaitError::Timeout(reason.unwrap_or_default())))
     }
 
     /// `None` if the position is applied. A position without an epoch gets that of the last sample.
-    fn reason_to_wait(&self, position: &mut Position) -> Result<Option<String>, WaitError> {
+    fn reason_to_wait(
+        &self,
+        position: &mut Position,
+        timeout: Duration,
+    ) -> Result<Option<String>, WaitError> {
         let Some(Snapshot { status, last, .. }) = self.snapshot() else {
             return Err(WaitError::Unregistered(self.name().into()));
+        };
+        let name = self.name();
+        let wait = |reason| {
+            if is_unavailable(&status, timeout) {
+                Err(WaitError::Unavailable(reason))
+            } else {
+                Ok(Some(reason))
+            }
         };
         // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
         let is_trusted = status.source_error.is_none()
@@ -102,23 +123,43 @@ impl Follower {
             && !status.conditions.has(Condition::NoData)
             && !status.conditions.has(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {
-            return Ok(Some(status.explain()));
+            return wait(format!("{name}: {}", status.explain()));
         };
         let Some(visible) = last.visible else {
             // The position of a stopped follower may become known again.
             if status.stopped {
-                return Ok(Some(status.explain()));
+                return wait(format!("{name}: {}", status.explain()));
             }
             return Err(WaitError::NoPositions(status.follower));
         };
         let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);
         if wanted != actual {
-            return Ok(Some(format!(
-                "is in epoch {actual}, but the position is from epoch {wanted}; read from the leader"
+            return Err(WaitError::Unavailable(format!(
+                "{name}: is in epoch {actual}, but the position is from epoch {wanted}"
             )));
         }
-        let (wanted, actual) = (position.offset, visible);
-        let reason = || format!("has applied {actual} of {wanted}; {}", status.explain());
-        Ok((actual < wanted).then(reason))
+        let wanted = position.offset;
+        if visible >= wanted {
+            return Ok(None);
+        }
+        wait(format!(
+            "{name}: has applied {visible} of {wanted}; {}",
+            status.explain()
+        ))
     }
+}
+
+/// Whether the follower is unlikely to apply anything within `timeout`.
+fn is_unavailable(status: &FollowerStatus, timeout: Duration) -> bool {
+    let has = |condition| status.conditions.has(condition);
+    // Only samples show a standstill; the time since the last one does not.
+    let standstill = status
+        .no_progress
+        .unwrap_or_default()
+        .saturating_sub(status.silence);
+    has(Condition::Stalled)
+        || has(Condition::NoData)
+        || (has(Condition::FollowerAhead) && status.lasted >= GRACE)
+        || (status.source_error.is_some() && status.silence >= GRACE)
+        || standstill >= timeout.max(GRACE)
 }

@@ -2,13 +2,14 @@
 
 mod followers;
 mod group;
+mod roster;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::integration::catch_panic;
-use health_core::model::{Cause, Lifecycle};
+use health_core::model::Lifecycle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout, timeout_at};
@@ -26,15 +27,17 @@ use crate::node::logging::FailureLog;
 
 /// The longest interval and timeout.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
-const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// The pause after failures grows to ten intervals, but not beyond this.
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 impl LagMonitor {
     /// Polls a source for the followers of a leader.
     ///
     /// A follower is registered when the source names it for the first time. A follower that the source no
-    /// longer names is lost: it has no data until it returns, or until
-    /// [`Follower::unregister`](crate::Follower::unregister) or [`Poller::retire_after`] retires it. Followers
-    /// that share a name are monitored as one: the slowest counts, and losing one of them is noticed.
+    /// longer names is lost: it has no data until it returns, a new follower replaces it, it
+    /// [expires](Poller::expire_after), or it is [unregistered](crate::Follower::unregister). With a new leader, that is
+    /// a new epoch, the count starts anew. Followers that share a name are monitored as one: the slowest counts, and
+    /// losing one of them is noticed.
     ///
     /// While polls fail, the followers have no data, and their
     /// status shows the reason. In names, characters that the monitor does not allow become `_`.
@@ -57,9 +60,9 @@ impl LagMonitor {
     /// # tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(async {
     /// let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
-    /// let polling = monitor.poll("queue", Queue).expect("worker").start()?;
+    /// let mut polling = monitor.poll("queue", Queue).expect("worker").start()?;
     /// health.start()?;
-    /// polling.watch().next().await;
+    /// polling.next().await;
     /// assert_eq!(monitor.get("worker").and_then(|it| it.status()).unwrap().explain(), "caught up");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
@@ -73,7 +76,6 @@ impl LagMonitor {
             interval: Duration::from_secs(1),
             requested: watch::Sender::default(),
             timeout: Duration::from_secs(5),
-            max_backoff: None,
             #[cfg(feature = "deserialize")]
             configs: Vec::new(),
         }
@@ -81,7 +83,7 @@ impl LagMonitor {
 }
 
 /// Sets up the polling of a source. By default it is polled every second, each poll may take 5 s, and
-/// after failures in a row the interval doubles up to 10 s.
+/// after failures in a row the interval doubles, up to ten intervals or 10 s.
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
     followers: PolledFollowers,
@@ -90,14 +92,13 @@ pub struct Poller {
     interval: Duration,
     requested: watch::Sender<Duration>,
     timeout: Duration,
-    max_backoff: Option<Duration>,
     #[cfg(feature = "deserialize")]
     configs: Vec<PollConfig>,
 }
 
 impl Poller {
-    /// Adds a required follower. It has no data while the source does not name it, and stays
-    /// registered unless it is [promoted](Readings::promoted).
+    /// Adds a required follower. It has no data while the source does not name it, and is never replaced or expired,
+    /// not even if it becomes the leader. Where roles change, use [`min_followers`](Self::min_followers).
     pub fn expect(mut self, follower: impl Into<String>) -> Self {
         self.expected.insert(follower.into());
         self
@@ -106,14 +107,14 @@ impl Poller {
     /// Requires this many followers, whatever their names; none by default. While the source names fewer, the
     /// monitor has a follower `missing:<leader>` without data, which fails the check and raises an alert.
     pub fn min_followers(mut self, count: usize) -> Self {
-        self.followers.min_followers = count;
+        self.followers.roster.min_followers = count;
         self
     }
 
-    /// Retires a follower that has been lost for this time; never by default. Use it together with
-    /// [`min_followers`](Self::min_followers) where replacements get new names.
-    pub fn retire_after(mut self, time: Duration) -> Self {
-        self.followers.retire_after = time;
+    /// How long a follower may be lost before it is removed with a warning in the log; 1 hour by default. Followers
+    /// that [`expect`](Self::expect) or [`min_followers`](Self::min_followers) require do not expire.
+    pub fn expire_after(mut self, time: Duration) -> Self {
+        self.followers.roster.expire_after = time;
         self
     }
 
@@ -136,12 +137,6 @@ impl Poller {
         self
     }
 
-    /// The longest pause after a failed poll; from the interval to a day.
-    pub fn max_backoff(mut self, pause: Duration) -> Self {
-        self.max_backoff = Some(pause);
-        self
-    }
-
     /// Overrides options with those of the service's configuration, including options that are set after this call.
     #[cfg(feature = "deserialize")]
     pub fn configure(mut self, config: &PollConfig) -> Self {
@@ -160,20 +155,14 @@ impl Poller {
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);
             self.timeout = config.timeout.unwrap_or(self.timeout);
-            self.max_backoff = config.max_backoff.or(self.max_backoff);
-            let followers = &mut self.followers;
-            followers.retire_after = config.retire_after.unwrap_or(followers.retire_after);
-            followers.min_followers = config.min_followers.unwrap_or(followers.min_followers);
+            let roster = &mut self.followers.roster;
+            roster.expire_after = config.expire_after.unwrap_or(roster.expire_after);
+            roster.min_followers = config.min_followers.unwrap_or(roster.min_followers);
         }
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
                 return Err(PollError::Time(what, time));
             }
-        }
-        if let Some(pause) = self.max_backoff
-            && !(self.interval..=MAX_DURATION).contains(&pause)
-        {
-            return Err(PollError::Backoff(pause));
         }
         let monitor = self.followers.monitor.clone();
         let health = monitor.shared.health.upgrade();
@@ -181,7 +170,7 @@ impl Poller {
             .filter(|health| health.lifecycle() != Lifecycle::Stopped)
             .ok_or(PollError::Stopped)?;
         for name in &self.expected {
-            let registered = self.followers.expect(name, clock::instant());
+            let registered = self.followers.expect(name);
             registered.inspect_err(|_| self.followers.unregister_all())?;
         }
         let (publish, state) = watch::channel(Arc::default());
@@ -211,7 +200,10 @@ impl Poller {
 
     async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
         let shared = Arc::clone(&self.followers.monitor.shared);
-        let mut state = PollState::default();
+        let mut state = PollState {
+            prefix: self.followers.prefix.clone(),
+            ..PollState::default()
+        };
         let mut log = FailureLog::default();
         let mut running = JoinSet::new();
         let mut failures = 0_u32;
@@ -227,12 +219,8 @@ impl Poller {
                 Ok(readings) => {
                     failures = 0;
                     state.error = None;
-                    state.leader = readings.leader.or(state.leader);
-                    state.promoted = readings
-                        .promoted_follower()
-                        .map(|it| shared.redaction.line(it));
                     state.succeeded_at = Some(shared.now());
-                    (state.followers, state.unmonitored) = self.followers.update(readings, end);
+                    self.followers.update(readings, end, &mut state);
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
@@ -251,6 +239,8 @@ impl Poller {
             publish.send_replace(Arc::new(state.clone()));
             match failures {
                 0 => self.pause(begin, latency).await,
+                // A caller that waits for a sample need not wait a whole interval after a single failure.
+                1 => self.pause(end, Duration::ZERO).await,
                 _ => sleep_until((end + self.backoff(failures)).into()).await,
             }
         }
@@ -272,10 +262,7 @@ impl Poller {
     /// The pause after this many failures in a row.
     fn backoff(&self, failures: u32) -> Duration {
         let doubled = 1 << failures.saturating_sub(1).min(20);
-        let longest = self
-            .max_backoff
-            .unwrap_or(DEFAULT_MAX_BACKOFF)
-            .max(self.interval);
+        let longest = MAX_BACKOFF.min(10 * self.interval).max(self.interval);
         self.interval.saturating_mul(doubled).min(longest)
     }
 }
@@ -291,24 +278,17 @@ async fn poll(
 ) -> PollResult {
     if !running.is_empty() {
         let ended = timeout(limit, running.join_next()).await;
-        ended.map_err(|_| {
-            let message = "an earlier poll still blocks its thread";
-            SourceError::with_cause(message, Cause::Timeout)
-        })?;
+        ended.map_err(|_| SourceError::new("an earlier poll still blocks its thread"))?;
     }
     let source = Arc::clone(source);
     running.spawn(async move { catch_panic(|| source.poll()).await });
     match timeout(limit, running.join_next()).await {
         Ok(Some(Ok(Ok(result)))) => result,
-        Ok(Some(Ok(Err(panic)))) => {
-            let message = format!("panicked: {panic}");
-            Err(SourceError::with_cause(message, Cause::Panic))
-        }
+        Ok(Some(Ok(Err(panic)))) => Err(SourceError::new(format!("panicked: {panic}"))),
         Ok(_) => Err(SourceError::new("the runtime ended the poll")),
         Err(_) => {
             running.abort_all();
-            let message = format!("gave no answer within {limit:?}");
-            Err(SourceError::with_cause(message, Cause::Timeout))
+            Err(SourceError::new(format!("gave no answer within {limit:?}")))
         }
     }
 }
@@ -323,16 +303,13 @@ pub enum PollError {
     /// An expected follower cannot be registered.
     #[error(transparent)]
     Register(#[from] LagError),
-    /// The longest pause after a failure is out of range.
-    #[error("max_backoff is {0:?}; it must be at least the interval and at most a day")]
-    Backoff(Duration),
     /// The node has stopped, or was dropped.
     #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
     Stopped,
 }
 
 /// A handle on a polled source. Polling continues when the handle is dropped.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Polling {
     stop: watch::Sender<bool>,
     state: watch::Receiver<Arc<PollState>>,
@@ -344,9 +321,11 @@ impl Polling {
         self.state.borrow().clone()
     }
 
-    /// Subscribes to the results of polls.
-    pub fn watch(&self) -> PollWatch {
-        PollWatch(self.state.clone())
+    /// Waits for a result that this handle has not returned from `next` yet, and returns the newest one; `None` once
+    /// polling has ended. Cancel safe.
+    pub async fn next(&mut self) -> Option<Arc<PollState>> {
+        self.state.changed().await.ok()?;
+        Some(self.state.borrow_and_update().clone())
     }
 
     /// Stops polling, and removes the source and its followers from the monitor. Nothing is pushed after this
@@ -354,18 +333,5 @@ impl Polling {
     pub async fn stop(self) {
         self.stop.send_replace(true);
         self.stop.closed().await;
-    }
-}
-
-/// Waits for the results of polls.
-#[derive(Clone, Debug)]
-pub struct PollWatch(watch::Receiver<Arc<PollState>>);
-
-impl PollWatch {
-    /// The result of the next poll, or of the last one if several have ended since the previous call;
-    /// `None` once polling has ended. Cancel safe.
-    pub async fn next(&mut self) -> Option<Arc<PollState>> {
-        self.0.changed().await.ok()?;
-        Some(self.0.borrow_and_update().clone())
     }
 }

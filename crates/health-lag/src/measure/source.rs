@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_core::BoxError;
 use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
-use health_core::model::Cause;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
@@ -40,7 +39,7 @@ const MAX_SHORT_MESSAGE: usize = 256;
 ///         let applied: Option<u64> = None;
 ///         let sample = applied
 ///             .map(|applied| Sample::new(written, applied))
-///             .ok_or_else(|| SourceError::new("the worker has not reported its position; start it"));
+///             .ok_or_else(|| SourceError::new("the worker has not reported its position"));
 ///         Ok(Readings::new().follower(FollowerReading::new("worker", sample)))
 ///     }
 /// }
@@ -60,9 +59,9 @@ pub trait LagSource: Send + Sync + 'static {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Readings {
     pub(crate) followers: Vec<FollowerReading>,
-    pub(crate) leader: Option<LeaderReading>,
+    /// The position and the epoch of the leader.
+    pub(crate) leader: Option<(u64, u64)>,
     pub(crate) complete: bool,
-    pub(crate) promoted: Option<String>,
 }
 
 impl Readings {
@@ -78,33 +77,33 @@ impl Readings {
     }
 
     /// Adds the position of the leader itself, so that its progress is known while it has no followers.
+    /// A new [epoch](Sample::epoch()) means a new leader, whose followers are counted anew.
     pub fn leader(mut self, position: u64, epoch: u64) -> Self {
-        self.leader = Some(LeaderReading { position, epoch });
+        self.leader = Some((position, epoch));
         self
     }
 
-    /// Marks the list as the configured membership, rather than the connected followers: all others are
-    /// retired at once. A follower that disappears with a change of the leader's epoch is still lost.
+    /// Marks the list as the configured membership, rather than the connected followers: a follower that is not
+    /// listed was removed on purpose. Without followers and [`leader`](Self::leader), it means that the server has
+    /// nothing to report in its current role.
     pub fn complete(mut self) -> Self {
         self.complete = true;
         self
     }
 
-    /// Reports that this follower has become the leader, which retires it, even if it is
-    /// [expected](crate::Poller::expect). Repeat it in each poll.
-    pub fn promoted(mut self, follower: impl Into<String>) -> Self {
-        self.promoted = Some(follower.into());
-        self
-    }
-
-    /// The follower that has become the leader.
-    pub fn promoted_follower(&self) -> Option<&str> {
-        self.promoted.as_deref()
-    }
-
     /// The followers.
     pub fn followers(&self) -> &[FollowerReading] {
         &self.followers
+    }
+
+    /// The epoch of the leader, or else the one that all samples share.
+    pub(crate) fn epoch(&self) -> Option<u64> {
+        if let Some((_, epoch)) = self.leader {
+            return Some(epoch);
+        }
+        let mut samples = self.followers.iter().flat_map(|it| &it.sample);
+        let epoch = samples.next()?.epoch;
+        samples.all(|it| it.epoch == epoch).then_some(epoch)
     }
 }
 
@@ -118,26 +117,25 @@ pub struct PollState {
     /// Why the last poll failed.
     pub error: Option<SourceError>,
     /// The position of the leader when it was last read.
-    pub leader: Option<LeaderReading>,
+    pub leader_position: Option<u64>,
+    /// The epoch of the leader when it was last read; see [`Sample::epoch`].
+    pub epoch: Option<u64>,
     /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
-    /// The follower that has become the leader.
-    pub promoted: Option<String>,
     /// How many followers the monitor refused at the last successful poll.
     pub unmonitored: usize,
     /// When a poll last succeeded, since the monitor was created.
     #[serde(skip)]
     pub(crate) succeeded_at: Option<Duration>,
-}
-
-/// The position of a leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct LeaderReading {
-    /// How far the leader has written.
-    pub position: u64,
-    /// The history that the position belongs to; see [`Sample::epoch`].
-    pub epoch: u64,
+    /// The prefix of the followers' names in the monitor.
+    #[serde(skip)]
+    pub(crate) prefix: String,
+    /// The leader is new, and followers of the previous one have yet to connect.
+    #[serde(skip)]
+    pub(crate) is_reconnecting: bool,
+    /// The leader has no followers, and none are required, lost or awaited.
+    #[serde(skip)]
+    pub(crate) is_standalone: bool,
 }
 
 /// What a poll found out about one follower.
@@ -209,29 +207,37 @@ impl FollowerReading {
 /// ```
 /// use health_lag::SourceError;
 ///
-/// let error = SourceError::new("the log is locked; see which process holds it")
+/// let error = SourceError::new("the log is locked")
 ///     .with_error("flock: EAGAIN");
-/// assert_eq!(error.to_string(), "the log is locked; see which process holds it");
+/// assert_eq!(error.to_string(), "the log is locked");
 /// ```
 #[derive(Clone)]
 pub struct SourceError {
     message: Cow<'static, str>,
-    cause: Cause,
+    is_permanent: bool,
     error: Option<Arc<dyn Error + Send + Sync>>,
 }
 
 impl SourceError {
     /// What was observed. The monitor applies the node's redaction to it.
     pub fn new(message: impl Into<Cow<'static, str>>) -> Self {
-        Self::with_cause(message, Cause::Reported)
-    }
-
-    pub(crate) fn with_cause(message: impl Into<Cow<'static, str>>, cause: Cause) -> Self {
         Self {
             message: message.into(),
-            cause,
+            is_permanent: false,
             error: None,
         }
+    }
+
+    /// Sets whether the error lasts until a configuration is changed, like a wrong password; false by default. The
+    /// source is still polled, but [`Throttle::ready`](crate::Throttle::ready) fails instead of waiting.
+    pub fn permanent(mut self, is_permanent: bool) -> Self {
+        self.is_permanent = is_permanent;
+        self
+    }
+
+    /// Whether the error is [permanent](Self::permanent).
+    pub fn is_permanent(&self) -> bool {
+        self.is_permanent
     }
 
     /// Adds the underlying error, which only the log shows.
@@ -240,18 +246,13 @@ impl SourceError {
         self
     }
 
-    /// Whether the source reported the error, took too long or panicked.
-    pub fn cause(&self) -> Cause {
-        self.cause
-    }
-
     /// The public message.
     pub fn message(&self) -> &str {
         &self.message
     }
 
     /// The underlying error. It may name users and hosts.
-    pub fn error(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
+    pub(crate) fn error(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
         self.error.as_deref()
     }
 
@@ -284,7 +285,7 @@ impl fmt::Debug for SourceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SourceError")
             .field("message", &self.message)
-            .field("cause", &self.cause)
+            .field("is_permanent", &self.is_permanent)
             .finish_non_exhaustive()
     }
 }

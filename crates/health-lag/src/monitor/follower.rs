@@ -198,7 +198,7 @@ impl Follower {
         Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
     }
 
-    /// Removes the follower from its monitor, and resolves its alerts. This retires a lost follower. A polled
+    /// Removes the follower from its monitor, and resolves its alerts. A polled
     /// follower returns if its source names it, or if it is [expected](crate::Poller::expect).
     pub fn unregister(&self) {
         self.shared.unregister(&self.entry);

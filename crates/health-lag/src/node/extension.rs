@@ -3,10 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::extension::{
-    Command, CommandError, Extension, ExtensionState, Metric, Role, Section,
-};
-use serde::Deserialize;
+use health_core::extension::{Extension, ExtensionState, Metric, Section};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::monitor::LagMonitor;
@@ -47,29 +44,7 @@ impl LagExtension {
     }
 }
 
-/// The arguments of the command `retire-follower`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Retirement {
-    follower: String,
-}
-
 impl Extension for LagExtension {
-    fn commands(&self) -> Vec<Command> {
-        let monitor = self.monitor.clone();
-        let retire = move |_, Retirement { follower }| {
-            let follower = monitor.get(&follower);
-            async move {
-                let lost = follower.filter(|it| it.status().is_some_and(|it| it.is_lost()));
-                let error = || CommandError::new("no lost follower has this name");
-                let lost = lost.ok_or_else(error)?;
-                lost.unregister();
-                Ok(serde_json::json!({ "retired": lost.name() }))
-            }
-        };
-        vec![Command::new("retire-follower", Role::Operator, retire)]
-    }
-
     fn state(&self, state: &mut ExtensionState) {
         state.lag = state.lag.max(self.monitor.statistics().max);
     }

@@ -9,7 +9,8 @@ use health_lag::{
     FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample, Selection,
     SourceError, Throttle, WaitError,
 };
-use tokio::time::{sleep, timeout};
+use health_testkit::log::Log;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{alert_log, secs, started};
 
@@ -27,6 +28,20 @@ impl Source {
             .iter()
             .map(|it| FollowerReading::new(it.0, Ok(it.1)));
         *self.0.lock().unwrap() = Some(Ok(readings.fold(Readings::new(), Readings::follower)));
+    }
+
+    /// A leader in this epoch, with these idle followers.
+    fn lead(&self, epoch: u64, followers: &[&str]) {
+        let reading = |name: &&str| FollowerReading::new(*name, Ok(idle().epoch(epoch)));
+        let (readings, leader) = (
+            followers.iter().map(reading),
+            Readings::new().leader(100, epoch),
+        );
+        *self.0.lock().unwrap() = Some(Ok(readings.fold(leader, Readings::follower)));
+    }
+
+    fn fail(&self, error: SourceError) {
+        *self.0.lock().unwrap() = Some(Err(error));
     }
 }
 
@@ -51,7 +66,7 @@ async fn polled() -> (Health, LagMonitor, Source, Polling) {
     let source = Source::default();
     source.set(&[("a", idle()), ("b", idle())]);
     let polling = monitor.poll("db", source.clone()).start().unwrap();
-    polling.watch().next().await;
+    polling.clone().next().await;
     (health, monitor, source, polling)
 }
 
@@ -63,8 +78,16 @@ fn within(selection: &Selection) -> String {
 #[track_caller]
 fn assert_timeout(result: Result<(), WaitError>, words: &str) {
     match result {
-        Err(WaitError::Timeout(reason)) if reason.to_string().contains(words) => {}
+        Err(WaitError::Timeout(reason)) if reason.contains(words) => {}
         other => panic!("expected a timeout with {words:?}: {other:?}"),
+    }
+}
+
+#[track_caller]
+fn assert_unavailable(result: Result<(), WaitError>, words: &str) {
+    match result {
+        Err(WaitError::Unavailable(reason)) if reason.contains(words) => {}
+        other => panic!("expected an unavailable follower with {words:?}: {other:?}"),
     }
 }
 
@@ -83,7 +106,7 @@ async fn unknown_stale_or_unproven_lag_is_too_much() {
         (|it| it.set(&[("a", idle())]), "a", "does not name it"),
         (|it| it.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
         (|it| it.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
-        (|it| *it.0.lock().unwrap() = Some(Err(SourceError::new("refused"))), "", "refused"),
+        (|it| it.fail(SourceError::new("refused")), "", "refused"),
         (|it| *it.0.lock().unwrap() = None, "", "ago; the limit is 2s"),
     ];
     for (fault, readable, reason) in faults {
@@ -144,7 +167,7 @@ async fn cancelled_calls_and_paused_writers_do_not_block_the_throttle() {
         let call = timeout(Duration::from_millis(1), other.ready());
         call.await.unwrap_err();
     }
-    assert!(paused.reason().unwrap().follower().is_some());
+    assert!(paused.reason().unwrap().contains("earlier writes"));
     write(&mut other, 1_000).await;
 }
 
@@ -188,7 +211,7 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
 
     source.set(&[("a", Sample::new(300, 300).epoch(1))]);
     for position in [200.into(), Position::new(200, 0)] {
-        assert_timeout(follower.wait_for(position, MOMENT).await, "from epoch 0");
+        assert_unavailable(follower.wait_for(position, MOMENT).await, "from epoch 0");
     }
     let (result, ()) = tokio::join!(follower.wait_for(400, MOMENT), polling.stop());
     assert_eq!(result, Err(WaitError::Unregistered("a".into())));
@@ -198,7 +221,7 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
     let result = measured.wait_for(1, MOMENT).await;
     assert_eq!(result, Err(WaitError::NoPositions("c".into())));
     measured.push(idle().waitable(false).stopped(true)).unwrap();
-    assert_timeout(measured.wait_for(1, MOMENT).await, "stopped");
+    assert_unavailable(measured.wait_for(1, MOMENT).await, "stopped");
 }
 
 #[tokio::test(start_paused = true)]
@@ -234,7 +257,7 @@ async fn a_slow_response_is_stale_when_it_arrives() {
 
     let (_health, monitor) = started();
     let polling = monitor.poll("db", Slow).start().unwrap();
-    polling.watch().next().await;
+    polling.clone().next().await;
     assert_eq!(within(&monitor.select()), "");
     assert_eq!(monitor.followers_within(2 * LIMIT).unwrap().len(), 1);
 }
@@ -292,5 +315,165 @@ async fn a_follower_is_excluded_by_either_spelling() {
     monitor.follower("16_main").unwrap().push(idle()).unwrap();
     for name in ["16/main", "16_main"] {
         assert_eq!(within(&monitor.select().exclude(name)), "ab");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
+    type Fault = fn(&Source);
+    #[rustfmt::skip]
+    let faults: [(Fault, u64, &str, bool); 7] = [
+        (|it| it.set(&[("a", idle().stopped(true))]), 1, "stopped", true),
+        (|it| it.set(&[("a", Sample::new(200, 100))]), 4, "applied 100 of 150", true),
+        (|it| it.set(&[("a", Sample::new(200, 100))]), 15, "stalled", true),
+        (|it| it.set(&[("a", Sample::new(100, 150))]), 4, "ahead", false),
+        (|it| it.set(&[("b", idle())]), 3, "does not name it", false),
+        (|it| it.fail(SourceError::new("refused")), 3, "refused", false),
+        (|it| *it.0.lock().unwrap() = None, 7, "no answer", false),
+    ];
+    for (fault, seconds, reason, has_earlier_writes) in faults {
+        let (_health, monitor, source, _) = polled().await;
+        let follower = monitor.get("a").unwrap();
+        fault(&source);
+        sleep(secs(seconds) + MOMENT).await;
+        assert_unavailable(follower.wait_for(150, Duration::ZERO).await, reason);
+        assert_unavailable(follower.wait_for(150, MOMENT).await, reason);
+        assert_eq!(
+            follower.wait_for(100, MOMENT).await.is_ok(),
+            has_earlier_writes
+        );
+
+        source.set(&[("a", Sample::new(200, 200))]);
+        sleep(secs(10)).await;
+        follower.wait_for(150, MOMENT).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_outlasts_a_failed_poll_and_a_short_pause() {
+    let (_health, monitor, source, mut polling) = polled().await;
+    let follower = monitor.get("a").unwrap();
+    source.fail(SourceError::new("reset"));
+    while polling.next().await.unwrap().error.is_none() {}
+    source.set(&[("a", Sample::new(150, 150))]);
+    follower.wait_for(150, MOMENT).await.unwrap();
+
+    source.set(&[("a", Sample::new(200, 150))]);
+    let resume = async {
+        sleep(secs(4)).await;
+        source.set(&[("a", Sample::new(200, 200))]);
+    };
+    tokio::join!(follower.wait_for(200, secs(5)), resume)
+        .0
+        .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_leader_without_followers_is_not_throttled() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (_health, monitor) = started();
+    let ready = async |leader| {
+        let throttle = monitor.select().leader(leader).throttle(LIMIT);
+        throttle.timeout(secs(3)).ready().await
+    };
+    let (source, candidate) = (Source::default(), Source::default());
+    source.lead(1, &[]);
+    monitor.poll("db", source.clone()).start().unwrap();
+    write(&mut monitor.throttle(LIMIT).timeout(MOMENT), 100).await;
+    assert_eq!(log.lines_with("not throttled").len(), 1);
+
+    assert_timeout(ready("typo").await, "no source");
+    let poller = |leader| monitor.poll(leader, source.clone());
+    poller("two").min_followers(2).start().unwrap();
+    assert_timeout(ready("two").await, "at least 2");
+    poller("named").expect("x").start().unwrap();
+    assert_timeout(ready("named").await, "does not name it");
+    *candidate.0.lock().unwrap() = Some(Ok(Readings::new().complete()));
+    monitor.poll("raft", candidate).start().unwrap();
+    assert_timeout(ready("raft").await, "no follower");
+    source.fail(SourceError::new("refused"));
+    sleep(secs(2)).await;
+    assert_timeout(ready("db").await, "refused");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_throttle_continues_when_a_lost_follower_is_replaced_or_expires() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (_health, monitor, source, _) = polled().await;
+    let mut throttle = monitor.throttle(LIMIT).timeout(secs(3));
+    source.lead(0, &["a"]);
+    sleep(LIMIT).await;
+    assert_timeout(throttle.ready().await, "b: ");
+    source.lead(0, &["a", "c"]);
+    write(&mut throttle, 10).await;
+
+    source.lead(0, &[]);
+    sleep(secs(3_590)).await;
+    assert_timeout(throttle.ready().await, "does not name it");
+    sleep(secs(20)).await;
+    write(&mut throttle, 10).await;
+    assert_eq!(log.lines_with("no longer monitored").len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_failover_the_throttle_waits_for_followers_and_no_alert_fires() {
+    let (_health, monitor, source, _) = polled().await;
+    let mut throttle = monitor.throttle(LIMIT).timeout(secs(30));
+    source.lead(1, &[]);
+    sleep(LIMIT).await;
+    assert_timeout(throttle.ready().await, "the new leader");
+    sleep(secs(60)).await;
+    assert_timeout(throttle.ready().await, "no follower");
+    source.lead(1, &["b"]);
+    write(&mut throttle, 10).await;
+    assert_eq!(alert_log(&monitor), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_permanent_error_fails_the_throttle_unless_its_followers_are_excluded() {
+    let (_health, monitor, _, _) = polled().await;
+    let source = Source::default();
+    source.fail(SourceError::new("wrong password").permanent(true));
+    let expected = Err(WaitError::Source("source of db: wrong password".into()));
+    let polling = monitor.poll("db", source.clone()).start().unwrap();
+    assert_eq!(monitor.throttle(LIMIT).ready().await, expected);
+    polling.stop().await;
+
+    let poller = monitor.poll("db", source).prefix("x:").expect("c");
+    poller.start().unwrap();
+    assert_eq!(monitor.throttle(LIMIT).ready().await, expected);
+    write(&mut monitor.select().exclude("x:c").throttle(LIMIT), 10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reason_names_a_limit_that_is_too_close_to_the_usual_delay() {
+    /// The leader writes one position per millisecond, and the follower is this many behind.
+    struct Delayed(Instant, u64);
+
+    #[async_trait]
+    impl LagSource for Delayed {
+        async fn poll(&self) -> Result<Readings, SourceError> {
+            let leader = 10_000 + u64::try_from(self.0.elapsed().as_millis()).unwrap();
+            let sample = Sample::new(leader, leader - self.1);
+            Ok(Readings::new().follower(FollowerReading::new("a", Ok(sample))))
+        }
+    }
+
+    for (delay, words) in [
+        (1_200, "too close to its usual delay of 1.2s"),
+        (100, "earlier writes"),
+    ] {
+        let (_health, monitor) = started();
+        monitor
+            .poll("db", Delayed(Instant::now(), delay))
+            .start()
+            .unwrap();
+        let mut throttle = monitor.throttle(LIMIT);
+        write(&mut throttle, 20).await;
+        let mut throttle = throttle.timeout(Duration::ZERO);
+        while throttle.ready().await.is_ok() {}
+        assert_timeout(throttle.ready().await, words);
     }
 }

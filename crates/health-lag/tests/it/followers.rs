@@ -1,9 +1,8 @@
 //! Several followers of one leader.
 
-use health_core::integration::extension_command;
-use health_lag::{LagError, LagMonitor, Sample, SourceError};
+use health_lag::{LagError, LagMonitor, Sample};
 
-use crate::{At, conditions, push, secs, started, status, unstarted};
+use crate::{At, conditions, push, secs, status, unstarted};
 
 fn two_followers() -> (LagMonitor, [health_lag::Follower; 2]) {
     let monitor = unstarted();
@@ -66,17 +65,4 @@ async fn a_name_is_free_again_once_its_follower_is_unregistered() {
         .collect();
     assert_eq!(names, ["a", "b"]);
     assert_eq!(monitor.statistics().followers, 2);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_operator_can_retire_only_a_lost_follower() {
-    let (health, monitor) = started();
-    let command = extension_command(&health, "retire-follower").unwrap();
-    let retire = || command.run("ann", serde_json::json!({"follower": "b"}));
-    let follower = monitor.follower("b").unwrap();
-    follower.push(Sample::new(7, 7)).unwrap();
-    retire().await.unwrap_err();
-    follower.failed(&SourceError::new("no link"));
-    retire().await.unwrap();
-    assert!(monitor.followers().is_empty());
 }

@@ -70,7 +70,7 @@ fn polling_leaks_nothing() {
                 .poll("leader", FlakySource::default())
                 .start()
                 .unwrap();
-            let mut watch = polling.watch();
+            let mut watch = polling.clone();
             let mut until = async |polls| while watch.next().await.unwrap().polls < polls {};
             until(WARM).await;
             let before = resources();

@@ -42,7 +42,6 @@ impl MonitoredFollower {
         self.monitor
             .poll("primary", source)
             .interval(Duration::from_millis(50))
-            .max_backoff(Duration::from_millis(50))
             .timeout(Duration::from_millis(500))
             .expect(&self.follower)
             .start()
@@ -69,7 +68,7 @@ impl MonitoredFollower {
     /// Asserts that ten more polls add no sample.
     pub(crate) async fn assert_no_sample(&self, polling: &Polling) {
         let samples = self.status().samples;
-        let mut watch = polling.watch();
+        let mut watch = polling.clone();
         let polls = watch.next().await.unwrap().polls;
         while watch.next().await.unwrap().polls < polls + 10 {}
         assert_eq!(self.status().samples, samples);

@@ -6,9 +6,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::model::Cause;
 use health_lag::{
-    Condition, FollowerReading, LagMonitor, LagSource, PollError, PollState, PollWatch, Readings,
+    Condition, FollowerReading, LagMonitor, LagSource, PollError, PollState, Polling, Readings,
     Sample, SourceError,
 };
 use tokio::runtime::Handle;
@@ -100,7 +99,7 @@ impl LagSource for ScriptedSource {
     }
 }
 
-async fn next(watch: &mut PollWatch) -> Arc<PollState> {
+async fn next(watch: &mut Polling) -> Arc<PollState> {
     watch.next().await.unwrap()
 }
 
@@ -116,20 +115,17 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
     ]);
     let (_health, monitor) = started();
     let polling = monitor.poll("db", script.clone()).start().unwrap();
-    let mut watch = polling.watch();
+    let mut watch = polling.clone();
     for (expected, samples) in [
         (None, 1),
-        (
-            Some((Cause::Reported, "no host in redis://***@db/1; see")),
-            1,
-        ),
-        (Some((Cause::Timeout, "gave no answer within 5s")), 1),
-        (Some((Cause::Panic, "panicked: no such table")), 1),
-        (Some((Cause::Panic, "panicked: before the future")), 1),
+        (Some("no host in redis://***@db/1; see"), 1),
+        (Some("gave no answer within 5s"), 1),
+        (Some("panicked: no such table"), 1),
+        (Some("panicked: before the future"), 1),
         (None, 2),
     ] {
         let state = next(&mut watch).await;
-        let error = state.error.as_ref().map(|it| (it.cause(), it.message()));
+        let error = state.error.as_ref().map(SourceError::message);
         assert_eq!(error, expected);
         assert_eq!(state.followers["a"].sample.is_err(), expected.is_some());
         let status = monitor.get("a").unwrap().status().unwrap();
@@ -149,7 +145,7 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
         PollBehaviour::Fails,
         PollBehaviour::Hangs,
         PollBehaviour::Panics,
-        PollBehaviour::Names(&["b"]),
+        PollBehaviour::Names(&[]),
     ] {
         let script = ScriptedSource::new(&[
             PollBehaviour::Names(&["a"]),
@@ -184,10 +180,9 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
         .poll("db", script.clone())
         .interval(Duration::from_millis(5))
         .timeout(Duration::from_millis(20))
-        .max_backoff(Duration::from_millis(5))
         .start()
         .unwrap();
-    let mut watch = polling.watch();
+    let mut watch = polling.clone();
     while !next(&mut watch)
         .await
         .error
@@ -218,17 +213,16 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
     let polling = monitor
         .poll("db", script.clone())
         .interval(Duration::from_millis(500))
-        .max_backoff(secs(3))
         .start()
         .unwrap();
-    let mut watch = polling.watch();
+    let mut watch = polling.clone();
     for _ in 0..8 {
         next(&mut watch).await;
     }
     let begun = script.begun.lock().unwrap().clone();
     let pauses = begun.windows(2).map(|two| (two[1] - two[0]).as_millis());
     let pauses: Vec<_> = pauses.collect();
-    assert_eq!(pauses, [500, 500, 1_000, 2_000, 8_000, 3_000, 500]);
+    assert_eq!(pauses, [500, 500, 1_000, 2_000, 9_000, 5_000, 500]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -270,10 +264,6 @@ fn an_invalid_poller_is_refused() {
     for (poller, words) in [
         (poller().interval(Duration::ZERO), "the interval is 0ns"),
         (poller().timeout(Duration::MAX), "the timeout is"),
-        (
-            poller().max_backoff(secs(1)).interval(secs(2)),
-            "max_backoff is 1s",
-        ),
     ] {
         let error = poller.start().unwrap_err();
         assert!(error.to_string().contains(words), "{error}");

@@ -199,7 +199,7 @@ impl LagSource for MysqlHeartbeat {
         let previous = self.seen().take();
         let replica = Server::query(&self.replica).await?;
         if self.promotion.detect(&replica, Some(&self.primary)).await {
-            return Ok(Readings::new().promoted(&self.name));
+            return Ok(Readings::new().complete());
         }
         let primary = Server::query_primary(&self.primary).await?;
         replica.check_is_not(&primary)?;

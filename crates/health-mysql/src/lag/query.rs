@@ -26,10 +26,12 @@ pub(super) fn value<T: FromStr>(answer: &ResultSet, column: usize) -> Result<T, 
 }
 
 pub(super) fn source_error(error: ServerError) -> SourceError {
+    let is_permanent = error.kind().is_permanent();
     let (message, private) = error.into_parts(NAME);
+    let error = SourceError::new(message).permanent(is_permanent);
     match private {
-        Some(private) => SourceError::new(message).with_error(private),
-        None => SourceError::new(message),
+        Some(private) => error.with_error(private),
+        None => error,
     }
 }
 

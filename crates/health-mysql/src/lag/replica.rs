@@ -6,10 +6,8 @@ use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_lag::{LagSource, Readings, Sample, SourceError};
 
-use super::binlog::Binlogs;
 use super::heartbeat_table::HeartbeatTable;
 use super::progress::Progress;
-use super::query::{query, unexpected_answer};
 use super::reading::reading;
 use super::topology::{Promotion, Server};
 use super::transactions::{Gtids, Transactions};
@@ -21,8 +19,7 @@ use crate::replication::Channel;
 /// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a
 /// lower bound. Details: `receives`, `applies`, and `seconds_behind` as the server computes it.
 ///
-/// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`, and for
-/// [`by_file`](Self::by_file) also `BINLOG MONITOR` on the primary.
+/// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`.
 ///
 /// # Examples
 ///
@@ -31,7 +28,7 @@ use crate::replication::Channel;
 /// # use health_mysql::ConnectionSource as Pool;
 ///
 /// # fn example(monitor: health_lag::LagMonitor, db1: Pool, db2: Pool) -> Result<(), health_lag::PollError> {
-/// monitor.poll("db1", MysqlReplica::by_gtid("db2", db2).primary(db1)).start()?;
+/// monitor.poll("db1", MysqlReplica::new("db2", db2).primary(db1)).start()?;
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
@@ -42,8 +39,6 @@ pub struct MysqlReplica {
     is_multi_primary: bool,
     channel: Option<String>,
     heartbeat: Option<HeartbeatTable>,
-    /// `None` if the positions are GTIDs.
-    binlogs: Option<Mutex<Binlogs>>,
     progress: Mutex<Progress>,
     promotion: Promotion,
 }
@@ -54,7 +49,10 @@ impl MysqlReplica {
     /// Without its [primary](Self::primary) the replica is compared with what it has received; MariaDB
     /// needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers. Transactions that
     /// only the replica has do not count.
-    pub fn by_gtid(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
+    ///
+    /// Without GTIDs the lag is a lower bound: the server's own `Seconds_Behind_Source`, or the age of a
+    /// [heartbeat](Self::heartbeat).
+    pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
             replica: replica.into(),
@@ -62,22 +60,8 @@ impl MysqlReplica {
             is_multi_primary: false,
             channel: None,
             heartbeat: None,
-            binlogs: None,
             progress: Mutex::default(),
             promotion: Promotion::default(),
-        }
-    }
-
-    /// Measures by the files of the binary log: a position is a number of bytes. The replica must
-    /// follow `primary` directly.
-    pub fn by_file(
-        name: impl Into<String>,
-        replica: impl Into<ConnectionSource>,
-        primary: impl Into<ConnectionSource>,
-    ) -> Self {
-        Self {
-            binlogs: Some(Mutex::default()),
-            ..Self::by_gtid(name, replica).primary(primary)
         }
     }
 
@@ -123,11 +107,13 @@ impl MysqlReplica {
         replica: &Server,
         channel: &Channel,
     ) -> Result<Sample, SourceError> {
-        let gtids = Gtids::query(&self.replica, &replica.version).await?;
+        let Some(gtids) = Gtids::query(&self.replica, &replica.version).await? else {
+            return Ok(sample_without_positions(channel));
+        };
         let found = Transactions::find(replica, channel, &gtids, None)?;
-        let received = found.received.as_ref().ok_or_else(|| {
-            SourceError::new("the replica does not replicate by GTID; CHANGE MASTER TO MASTER_USE_GTID=slave_pos, or give its primary")
-        })?;
+        let Some(received) = &found.received else {
+            return Ok(sample_without_positions(channel));
+        };
         // With a single origin, the replica counts the same transactions as its primary.
         let all = received.union(&found.applied);
         let counts_all = replica.channels.len() == 1 && all.origins() <= 1;
@@ -149,15 +135,14 @@ impl MysqlReplica {
     ) -> Result<Sample, SourceError> {
         replica.check_is_not(primary)?;
         if !primary.has_binlog {
-            return Err(SourceError::new("the primary writes no binary log"));
-        }
-        if let Some(binlogs) = &self.binlogs {
-            check_follows(channel, primary)?;
-            let sample = sample_by_file(channel, source, binlogs).await?;
-            return Ok(sample.epoch(primary.id).waitable(false));
+            return Err(SourceError::new("the primary writes no binary log").permanent(true));
         }
         let applied = Gtids::query(&self.replica, &replica.version).await?;
         let written = Gtids::query(source, &primary.version).await?;
+        let Some((applied, written)) = applied.zip(written) else {
+            check_follows(channel, primary)?;
+            return Ok(sample_without_positions(channel));
+        };
         let found = Transactions::find(replica, channel, &applied, Some(&written))?;
         // In a cascade the replica follows another server, but all transactions come from the top.
         if !found.are_from_primary {
@@ -176,7 +161,7 @@ impl LagSource for MysqlReplica {
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
         if self.promotion.detect(&replica, self.primary.as_ref()).await {
-            return Ok(readings.promoted(&self.name));
+            return Ok(readings.complete());
         }
         let channel = replica.channel(self.channel.as_deref())?;
         let (mut sample, upstream) = match &self.primary {
@@ -192,7 +177,7 @@ impl LagSource for MysqlReplica {
                 let upstream = primary
                     .upstream(&replica)
                     .filter(|_| !self.is_multi_primary);
-                if upstream.is_none() {
+                if upstream.is_none() && !sample.unproven {
                     readings = readings.leader(sample.leader, sample.epoch);
                 }
                 (sample, upstream.cloned())
@@ -207,26 +192,12 @@ impl LagSource for MysqlReplica {
     }
 }
 
-async fn sample_by_file(
-    channel: &Channel,
-    primary: &ConnectionSource,
-    binlogs: &Mutex<Binlogs>,
-) -> Result<Sample, SourceError> {
-    let rows = query(primary, "SHOW BINARY LOGS").await?.rows;
-    let files: Option<Vec<_>> = rows
-        .iter()
-        .map(|row| Some((row.value(0)?, row.value(1)?)))
-        .collect();
-    let mut binlogs = binlogs.lock().unwrap_or_else(PoisonError::into_inner);
-    let leader = files
-        .and_then(|files| binlogs.update(&files))
-        .ok_or_else(unexpected_answer)?;
-    let position =
-        |(file, offset): &(String, u64)| binlogs.position(file, *offset).filter(|it| *it <= leader);
-    let applied = position(&channel.applied).ok_or_else(|| {
-        SourceError::new("the replica is at a position of the log that its primary no longer has")
-    })?;
-    Ok(Sample::new(leader, applied).received(position(&channel.received)))
+/// A sample whose lag is only what the server reports.
+fn sample_without_positions(channel: &Channel) -> Sample {
+    Sample::new(0, 0)
+        .epoch(channel.primary_id)
+        .waitable(false)
+        .unproven(true)
 }
 
 fn check_follows(channel: &Channel, primary: &Server) -> Result<(), SourceError> {

@@ -72,7 +72,8 @@ impl Server {
                 .find(|it| it.name.eq_ignore_ascii_case(name))
                 .ok_or("the replica has no channel of this name"),
         };
-        channel.map_err(SourceError::new)
+        // A server without channels may be in the middle of a failover.
+        channel.map_err(|message| SourceError::new(message).permanent(!self.channels.is_empty()))
     }
 
     /// The ids of the servers that the other channels follow.

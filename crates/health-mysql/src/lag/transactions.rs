@@ -24,28 +24,27 @@ pub(super) struct MariadbGtids {
 }
 
 impl Gtids {
+    /// `None` unless all transactions have ids.
     pub(super) async fn query(
         source: &ConnectionSource,
         version: &str,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<Option<Self>, SourceError> {
         if is_mariadb(version) {
             let sql = "SELECT @@global.gtid_binlog_pos, @@global.gtid_slave_pos, \
                 CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
             let row = query(source, sql).await?;
             let column = |index| position(&value::<String>(&row, index)?);
-            return Ok(Self::Mariadb(MariadbGtids {
+            return Ok(Some(Self::Mariadb(MariadbGtids {
                 written: column(0)?,
                 replicated: column(1)?,
                 history: column(2)?,
-            }));
+            })));
         }
         let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;
         if value::<String>(&row, 0)? != "ON" {
-            return Err(SourceError::new(
-                "not all transactions have ids: gtid_mode is not ON",
-            ));
+            return Ok(None);
         }
-        set(&value::<String>(&row, 1)?).map(Self::Mysql)
+        Ok(Some(Self::Mysql(set(&value::<String>(&row, 1)?)?)))
     }
 
     /// The transactions that the server offers to its replicas.
@@ -83,8 +82,9 @@ impl Transactions {
                 Self::of_mariadb(server, channel, replica, Some(primary))
             }
             _ => Err(SourceError::new(
-                "the GTIDs of MySQL and MariaDB are not comparable; use MysqlReplica::by_file, or a heartbeat",
-            )),
+                "the GTIDs of MySQL and MariaDB are not comparable; use MysqlHeartbeat",
+            )
+            .permanent(true)),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::connection::{ConnectionSource, is_off};
 /// Call it after the commit. It takes two round trips, and needs no privileges.
 ///
 /// The position is a number of transactions, so the follower's source must be
-/// [`MysqlReplica::by_gtid`](super::MysqlReplica::by_gtid). That source needs the primary if the
+/// a [`MysqlReplica`](super::MysqlReplica). That source needs the primary if the
 /// replica has several UUIDs or domains, or is in a cascade. With other sources the wait fails.
 ///
 /// # Errors
@@ -47,5 +47,8 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
         return Err(SourceError::new("the primary is read-only"));
     }
     let gtids = Gtids::query(&primary, &value::<String>(&row, 2)?).await?;
+    let gtids = gtids.ok_or_else(|| {
+        SourceError::new("the primary has no GTIDs: gtid_mode is not ON").permanent(true)
+    })?;
     Ok(Position::new(gtids.written().count(), value(&row, 1)?))
 }

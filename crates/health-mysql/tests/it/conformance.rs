@@ -34,7 +34,7 @@ impl ServerCheck for Mysql {
         let source = || ConnectionSource::connect(&format!("mysql://app@{host}/app")).unwrap();
         vec![
             MysqlCheck::new(source()).into(),
-            as_check(MysqlReplica::by_gtid("replica", source())),
+            as_check(MysqlReplica::new("replica", source())),
             as_check(MysqlHeartbeat::new("replica", source(), source(), "ops.heartbeat").unwrap()),
         ]
     }

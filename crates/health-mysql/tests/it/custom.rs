@@ -39,8 +39,8 @@ async fn any_client_gets_the_check_and_the_lag_sources() {
     let state = result(check.expect_role(DatabaseRole::Replica)).await;
     assert!(state.healthy(), "{state:?}");
 
-    let by_file = MysqlReplica::by_file("r", source(&replica), source(&primary));
-    Polled::new("r", by_file).caught_up().await;
+    let by_gtid = MysqlReplica::new("r", source(&replica)).primary(source(&primary));
+    Polled::new("r", by_gtid).caught_up().await;
     let heartbeat = MysqlHeartbeat::new("r", source(&replica), source(&primary), "service.new");
     Polled::new("r", heartbeat.unwrap().write())
         .sample("a heartbeat", |it| it.applied > 0)

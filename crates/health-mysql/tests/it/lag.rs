@@ -1,4 +1,4 @@
-//! The lag of a replica: by GTID with its primary and without, by files, and by a heartbeat.
+//! The lag of a replica: by GTID with its primary and without, and by a heartbeat.
 
 use health_lag::LagSource;
 use health_mysql::ConnectionSource;
@@ -35,17 +35,12 @@ pub(super) async fn load(conn: &mut Conn, transactions: u32) {
 }
 
 pub(super) fn by_gtid(replica: &Server, primary: &Server) -> Polled {
-    let source = MysqlReplica::by_gtid("r", root(replica));
+    let source = MysqlReplica::new("r", root(replica));
     Polled::new("r", source.primary(root(primary)))
 }
 
 pub(super) fn by_gtid_alone(replica: &Server) -> Polled {
-    Polled::new("r", MysqlReplica::by_gtid("r", root(replica)))
-}
-
-pub(super) fn by_file(replica: &Server, primary: &Server) -> Polled {
-    let source = MysqlReplica::by_file("r", root(replica), root(primary));
-    Polled::new("r", source)
+    Polled::new("r", MysqlReplica::new("r", root(replica)))
 }
 
 pub(super) fn heartbeat(replica: &Server, primary: &Server) -> MysqlHeartbeat {
@@ -59,18 +54,14 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     let mut on_primary = admin(primary.port).await;
     let mut on_replica = admin(replica.port).await;
     load(&mut on_primary, 10).await;
-    let [gtid, alone, file] = &[
-        by_gtid(&replica, &primary),
-        by_gtid_alone(&replica),
-        by_file(&replica, &primary),
-    ];
-    let all = [gtid, alone, file];
-    for (source, unproven) in all.into_iter().zip([false, true, false]) {
+    let [gtid, alone] = &[by_gtid(&replica, &primary), by_gtid_alone(&replica)];
+    let all = [gtid, alone];
+    for (source, unproven) in all.into_iter().zip([false, true]) {
         let sample = source.caught_up().await;
         assert_eq!((sample.epoch, sample.unproven), (1, unproven));
     }
     let pool = sqlx(&address("watcher", replica.port), 1);
-    Polled::new("r", MysqlReplica::by_gtid("r", pool))
+    Polled::new("r", MysqlReplica::new("r", pool))
         .caught_up()
         .await;
 
@@ -82,10 +73,10 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     // Broken and behind. A new file of the log changes no position.
     run(&mut on_primary, "FLUSH BINARY LOGS").await;
     load(&mut on_primary, 50).await;
-    for (source, min) in all.into_iter().zip([50, 50, 50_000]) {
+    for source in all {
         source
             .sample("the load", |sample| {
-                sample.behind() >= min && sample.received == Some(sample.leader)
+                sample.behind() >= 50 && sample.received == Some(sample.leader)
             })
             .await;
     }
@@ -102,11 +93,8 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     // Only the primary knows what the replica has not received.
     run(&mut on_replica, "STOP SLAVE IO_THREAD").await;
     load(&mut on_primary, 10).await;
-    for source in [gtid, file] {
-        source
-            .sample("the load", |sample| sample.behind() >= 10)
-            .await;
-    }
+    gtid.sample("the load", |sample| sample.behind() >= 10)
+        .await;
     assert!(alone.remarked("its IO thread does not run").await.stopped);
     run(&mut on_replica, "START SLAVE IO_THREAD").await;
 
@@ -129,29 +117,25 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
 async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
     let primary = start().await;
     let replica = start_replica(&primary).await;
-    let alone = |server: &Server| MysqlReplica::by_gtid("r", root(server));
-    let as_watcher =
-        || MysqlReplica::by_file("r", user(&replica, "watcher"), user(&primary, "watcher"));
+    let alone = |server: &Server| MysqlReplica::new("r", root(server));
     for (source, words) in [
         (alone(&primary), "is not a replica"),
         (alone(&replica).primary(root(&replica)), "is its primary"),
         (alone(&replica).channel("other"), "no channel of this name"),
         (
-            MysqlReplica::by_gtid("r", user(&replica, "app")),
+            MysqlReplica::new("r", user(&replica, "app")),
             "SLAVE MONITOR",
         ),
-        (as_watcher(), "BINLOG MONITOR"),
     ] {
         let error = source.poll().await.unwrap_err();
         assert!(error.message().contains(words), "{error}");
+        let is_permanent = words.contains("channel") || words.contains("MONITOR");
+        assert_eq!(error.is_permanent(), is_permanent, "{error}");
         assert!(!format!("{error} {error:?}").contains(PASSWORD));
     }
     let mut on_primary = admin(primary.port).await;
-    let grant = "GRANT BINLOG MONITOR ON *.* TO watcher@'%', watcher@'localhost'";
-    run(&mut on_primary, grant).await;
-    Polled::new("r", as_watcher()).caught_up().await;
 
-    // Without GTID the primary is needed.
+    // Without GTID and primary, only the server's own value is known.
     let mut on_replica = admin(replica.port).await;
     for sql in [
         "STOP SLAVE",
@@ -161,7 +145,8 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
         run(&mut on_replica, sql).await;
     }
     let without_primary = by_gtid_alone(&replica);
-    without_primary.unknown("MASTER_USE_GTID=slave_pos").await;
+    let sample = without_primary.caught_up().await;
+    assert!(sample.unproven && !sample.waitable && sample.reported_lag.is_some());
     load(&mut on_primary, 10).await;
     by_gtid(&replica, &primary).caught_up().await;
     end(replica);
@@ -201,9 +186,7 @@ async fn a_failover_begins_another_epoch() {
     for sql in [&follow, "START SLAVE"] {
         run(&mut on_first, sql).await;
     }
-    for source in [by_gtid(&first, &second), by_file(&first, &second)] {
-        assert_eq!(source.caught_up().await.epoch, 2);
-    }
+    assert_eq!(by_gtid(&first, &second).caught_up().await.epoch, 2);
     end(first);
     end(second);
 }

@@ -102,7 +102,7 @@ async fn a_server_that_refuses_plain_text() {
             Err(words) => assert_failed_with(&state, words),
         }
         // A source that can query this server finds that it is a primary.
-        let source = MysqlReplica::by_gtid("r", ConnectionSource::connect(&url).unwrap());
+        let source = MysqlReplica::new("r", ConnectionSource::connect(&url).unwrap());
         let polled = format!("{:?}", source.poll().await);
         let words = expected.err().unwrap_or("is not a replica");
         assert!(polled.contains(words), "{url}: {polled}");

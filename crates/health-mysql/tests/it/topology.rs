@@ -8,7 +8,7 @@ use health_testkit::lag::Polled;
 use health_testkit::mysql::{admin, start_with};
 use health_testkit::server::Server;
 
-use crate::lag::{by_file, by_gtid, by_gtid_alone, heartbeat, load, root, run};
+use crate::lag::{by_gtid, by_gtid_alone, heartbeat, load, root, run};
 
 async fn on(server: &Server, statements: &str) {
     let mut connection = admin(server.port).await;
@@ -46,18 +46,15 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     follow(&leaf, &middle, "").await;
     let by_top = by_gtid(&leaf, &top);
     assert!(!by_top.caught_up().await.unproven);
-    let by_middle = [by_gtid(&leaf, &middle), by_file(&leaf, &middle)];
-    for source in &by_middle {
-        assert!(source.caught_up().await.unproven);
-    }
-    let declared = MysqlReplica::by_gtid("r", root(&leaf)).primary(root(&middle));
+    let by_middle = by_gtid(&leaf, &middle);
+    assert!(by_middle.caught_up().await.unproven);
+    let declared = MysqlReplica::new("r", root(&leaf)).primary(root(&middle));
     assert!(
         !Polled::new("r", declared.multi_primary())
             .caught_up()
             .await
             .unproven
     );
-    by_file(&leaf, &top).unknown("follows server 2").await;
     Polled::new("r", heartbeat(&leaf, &middle).write())
         .unknown("is itself a replica")
         .await;
@@ -65,9 +62,7 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     on(&middle, "STOP SLAVE").await;
     on(&top, "CREATE DATABASE lost").await;
     by_top.sample("the write", |it| it.behind() == 1).await;
-    for source in &by_middle {
-        assert!(source.remarked("has stopped").await.stopped);
-    }
+    assert!(by_middle.remarked("has stopped").await.stopped);
 
     // The middle takes over, and reaches the sequence number of the top.
     on(&middle, "RESET SLAVE ALL; CREATE DATABASE other").await;
@@ -81,7 +76,7 @@ async fn a_busy_channel_does_not_hide_a_stopped_one() {
     on(&quiet, "CREATE DATABASE first").await;
     follow(&replica, &quiet, "quiet").await;
     by_gtid_alone(&replica).unknown("name its channel").await;
-    let channel = |name| MysqlReplica::by_gtid("r", root(&replica)).channel(name);
+    let channel = |name| MysqlReplica::new("r", root(&replica)).channel(name);
     let sources = |name, primary| {
         [channel(name).primary(root(primary)), channel(name)].map(|it| Polled::new("r", it))
     };
@@ -105,18 +100,13 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     let old = [
         Polled::new("r", heartbeat(&second, &first).write()),
         by_gtid(&second, &first),
-        by_file(&second, &first),
     ];
     for source in &old {
         source.caught_up().await;
     }
     on(&second, "STOP SLAVE; RESET SLAVE ALL").await;
     follow(&first, &second, "").await;
-    for source in [
-        by_gtid(&first, &second),
-        by_gtid_alone(&first),
-        by_file(&first, &second),
-    ] {
+    for source in [by_gtid(&first, &second), by_gtid_alone(&first)] {
         source.caught_up().await;
     }
     for source in &old {
@@ -156,7 +146,7 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     .await;
     let watched = by_gtid(&replica, &primary);
     watched.caught_up().await;
-    let alone = MysqlReplica::by_gtid("r", root(&replica)).heartbeat("service.heartbeat");
+    let alone = MysqlReplica::new("r", root(&replica)).heartbeat("service.heartbeat");
     assert_first_poll(Polled::new("r", alone.unwrap())).await;
 
     let mut backup = admin(replica.port).await;
@@ -183,11 +173,7 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
             it.reported_lag >= Some(Duration::from_secs(90))
         })
         .await;
-    for source in [
-        by_gtid(&replica, &primary),
-        by_gtid_alone(&replica),
-        by_file(&replica, &primary),
-    ] {
+    for source in [by_gtid(&replica, &primary), by_gtid_alone(&replica)] {
         assert_first_poll(source).await;
     }
 }

@@ -12,7 +12,6 @@ use health_checks::server;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
-use super::promotion::Promotion;
 use super::{duration, leader, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
@@ -51,7 +50,7 @@ pub enum NamedBy {
 /// apply nothing (`pg_receivewal`, backups), are left out; for subscribers see
 /// [`PostgresSlots`](super::PostgresSlots). Details: `state`, `sync_state`.
 ///
-/// If the address follows a failover, the promoted standby is retired. The primary cannot see that replay is
+/// If the address follows a failover, the standbys are counted anew. The primary cannot see that replay is
 /// paused: such a standby is stalled once it has been behind for 10 s by default.
 ///
 /// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails.
@@ -79,7 +78,6 @@ struct History {
     /// standbys are not compared with ours.
     replies: HashMap<String, (String, Instant)>,
     flush: FlushPosition,
-    promotion: Promotion,
 }
 
 impl PostgresPrimary {
@@ -125,7 +123,6 @@ impl PostgresPrimary {
             .flush
             .observe(end, text(primary, 2)?.unwrap_or_default());
         let mut earlier_replies = mem::take(&mut history.replies);
-        let mut names = Vec::new();
         for row in standbys {
             let (slot, address) = (text(row, 1)?, text(row, 2)?);
             let name = self
@@ -136,7 +133,8 @@ impl PostgresPrimary {
             let Some(state) = text(row, 3)? else {
                 return Err(SourceError::new(
                     "postgres hides the standbys from this user; GRANT pg_monitor TO it",
-                ));
+                )
+                .permanent(true));
             };
             let Some(applied) = position(row, 6)? else {
                 // `pg_receivewal` and the like apply nothing.
@@ -171,18 +169,8 @@ impl PostgresPrimary {
                 reading = reading.detail("sync_state", sync_state);
             }
             readings = readings.follower(reading);
-            names.push(name.to_owned());
         }
-        let configured = self.name(text(primary, 3)?, text(primary, 4)?, text(primary, 5)?);
-        Ok(
-            match history
-                .promotion
-                .observe(timeline, configured, text(primary, 6)?, names)
-            {
-                Some(name) => readings.promoted(name),
-                None => readings,
-            },
-        )
+        Ok(readings)
     }
 
     fn name<'a>(

@@ -9,7 +9,6 @@ use health_checks::InvalidCheck;
 use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
-use super::promotion::Promotion;
 use super::{boolean, duration, leader, number, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
@@ -41,7 +40,8 @@ const SQL: &str = concat!(
 /// subscription a copy belongs to.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has
-/// lost its log has no data. A dropped slot is retired, but one that a failover loses is not.
+/// lost its log has no data. A slot that is dropped, or lost in a failover, is no longer monitored
+/// unless it is [expected](health_lag::Poller::expect).
 /// Details: `type`, `active`,
 /// `retained_bytes` (the log that is kept for the slot), and from PostgreSQL 13 on `wal_status` and,
 /// with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot loses its
@@ -67,7 +67,7 @@ const SQL: &str = concat!(
 pub struct PostgresSlots {
     source: ConnectionSource,
     logical_only: bool,
-    history: Mutex<(FlushPosition, Promotion)>,
+    flush: Mutex<FlushPosition>,
 }
 
 impl PostgresSlots {
@@ -76,7 +76,7 @@ impl PostgresSlots {
         Self {
             source: source.into(),
             logical_only: false,
-            history: Mutex::default(),
+            flush: Mutex::default(),
         }
     }
 
@@ -100,24 +100,15 @@ impl PostgresSlots {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline).complete();
-        let (flush, promotion) = &mut *self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let flush = &mut *self.flush.lock().unwrap_or_else(PoisonError::into_inner);
         flush.observe(end, text(primary, 2)?.unwrap_or_default());
-        let mut physical = Vec::new();
         for row in slots {
             let slot = Slot::read(row)?;
-            if !slot.is_logical {
-                physical.push(slot.name.to_owned());
-            }
             if slot.is_logical || !self.logical_only {
                 readings = readings.follower(slot.reading(end, timeline, flush));
             }
         }
-        Ok(
-            match promotion.observe(timeline, text(primary, 4)?, None, physical) {
-                Some(name) => readings.promoted(name),
-                None => readings,
-            },
-        )
+        Ok(readings)
     }
 }
 

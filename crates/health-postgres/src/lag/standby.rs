@@ -8,11 +8,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
+use health_checks::server;
 use health_lag::{FollowerReading, LagSource, Readings, SourceError};
 use tokio::time::{sleep, timeout};
 
 use self::state::StandbyState;
-use super::{leader, position, query, text, unexpected_answer};
+use super::{TIMEOUT, error_of, leader, position, query, text, unexpected_answer};
+use crate::NAME;
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Adds the identity of the database system to the position of a primary.
@@ -35,7 +37,7 @@ const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(500);
 ///
 /// A standby is not healthy while replay is paused, while it is not connected (also if it restores from an
 /// archive), or after a minute without a message from its primary. A remark says why replay waits. A promoted
-/// standby is retired, unless the given primary still runs as another primary. Detail: `paused`.
+/// standby is no longer monitored, unless the given primary still runs as another primary. Detail: `paused`.
 ///
 /// The user needs `pg_monitor` on the standby. Without it there is no data.
 ///
@@ -106,7 +108,7 @@ impl PostgresStandby {
             let has_replayed = position(replay, 0)?.is_some();
             let promotion = self.verify_promotion(identity, timeline, has_replayed);
             return Ok(match promotion.await {
-                Ok(()) => Readings::new().promoted(&self.name),
+                Ok(()) => Readings::new().complete(),
                 Err(error) => {
                     Readings::new().follower(FollowerReading::new(&self.name, Err(error)))
                 }
@@ -137,20 +139,14 @@ impl PostgresStandby {
         let Some(primary) = &self.primary else {
             return Ok(None);
         };
-        let rows = query(primary, IDENTITY_SQL, Target::Primary)
-            .await
-            .map_err(|error| {
-                let named = SourceError::new(format!("the primary of {}: {error}", self.name));
-                match error.error() {
-                    Some(private) => named.with_error(private.to_string()),
-                    None => named,
-                }
-            })?;
+        let name = format!("the primary of {}: {NAME}", self.name);
+        let answer = primary.query(IDENTITY_SQL, Target::Primary, server::now() + TIMEOUT);
+        let rows = answer.await.map_err(|error| error_of(&name, error))?.rows;
         let row = rows.first().ok_or_else(unexpected_answer)?;
         if text(row, 2)? != text(identity, 2)? {
-            return Err(SourceError::new(
-                "the standby is not a copy of this primary",
-            ));
+            return Err(
+                SourceError::new("the standby is not a copy of this primary").permanent(true),
+            );
         }
         leader(row).map(Some)
     }

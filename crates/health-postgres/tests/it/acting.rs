@@ -3,12 +3,36 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{LagMonitor, WaitError};
+use health_lag::{Follower, LagMonitor, LagSource, WaitError};
 use health_postgres::lag::{PostgresPrimary, PostgresStandby, write_position};
-use health_testkit::harness::WAIT_LIMIT;
-use health_testkit::postgres::{admin, admin_address, client, end, start, start_standby};
+use health_testkit::harness::{WAIT_LIMIT, eventually};
+use health_testkit::postgres::{address, admin, admin_address, client, end, start, start_standby};
 
-use crate::run;
+use crate::lag::{STANDBY, primary_source, start_streaming_standby, wait_until_true, write};
+use crate::{run, set};
+
+const LIMIT: Duration = Duration::from_secs(2);
+
+fn node(source: impl LagSource) -> (Health, LagMonitor) {
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    monitor.poll("db", source).start().unwrap();
+    health.start().unwrap();
+    (health, monitor)
+}
+
+/// Waits until the follower has a current sample.
+async fn connected(monitor: &LagMonitor, name: &str) -> Follower {
+    eventually(name, || {
+        let status = monitor.get(name).and_then(|it| it.status());
+        let has_sample = status
+            .as_ref()
+            .is_some_and(|it| it.lag.is_some() && it.source_error.is_none());
+        (!has_sample).then_some(status)
+    })
+    .await;
+    monitor.get(name).unwrap()
+}
 
 #[tokio::test]
 async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
@@ -27,6 +51,9 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
     health.start().unwrap();
 
     run(&writer, "CREATE TABLE t (); CREATE TABLE u ()").await;
+    for follower in monitor.followers() {
+        connected(&monitor, follower.name()).await;
+    }
     let mut rows = 0_i64;
     for (synchronous, afterwards) in [
         ("on", ""),
@@ -72,5 +99,92 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
 
     health.stop().await;
     end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_backfill_runs_without_standbys_and_survives_a_replacement() {
+    let primary = start().await;
+    let (_health, monitor) = node(primary_source(&primary));
+    let mut throttle = monitor.throttle(LIMIT).timeout(WAIT_LIMIT);
+    throttle.ready().await.unwrap();
+
+    let (first, second) = (start_standby(&primary), start_standby(&primary));
+    let rename = async |port, name: &str| {
+        let conninfo = format!("{}?application_name={name}", admin_address(primary.port));
+        set(&admin(port).await, "primary_conninfo", &conninfo).await;
+        connected(&monitor, name).await
+    };
+    rename(first.port, "first").await;
+    let old = rename(second.port, "old").await;
+    throttle.ready().await.unwrap();
+
+    end(second);
+    eventually("the loss", || {
+        old.status().filter(|it| it.source_error.is_none())
+    })
+    .await;
+    let error = throttle.clone().timeout(LIMIT).ready().await.unwrap_err();
+    assert!(error.to_string().contains("old: "), "{error}");
+    let third = start_streaming_standby(&primary).await;
+    throttle.ready().await.unwrap();
+    assert!(old.status().is_none());
+
+    let (_health, unprivileged) =
+        node(PostgresPrimary::connect(&address("app", primary.port)).unwrap());
+    let result = unprivileged
+        .throttle(LIMIT)
+        .timeout(WAIT_LIMIT)
+        .ready()
+        .await;
+    assert!(
+        matches!(&result, Err(WaitError::Source(it)) if it.contains("pg_monitor")),
+        "{result:?}"
+    );
+    [first, third, primary].into_iter().for_each(end);
+}
+
+#[tokio::test]
+async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (writer, reader) = (admin(primary.port).await, admin(standby.port).await);
+    let (_health, monitor) = node(primary_source(&primary));
+    let follower = connected(&monitor, STANDBY).await;
+    let mut throttle = monitor.throttle(LIMIT).timeout(WAIT_LIMIT);
+    set(&reader, "recovery_min_apply_delay", "1200ms").await;
+    for _ in 0..4 {
+        throttle.ready().await.unwrap();
+        write(&writer, 1).await;
+    }
+    let mut throttle = throttle.timeout(Duration::ZERO);
+    while throttle.ready().await.is_ok() {}
+    let reason = throttle.reason().unwrap();
+    assert!(reason.contains("too close to its usual delay"), "{reason}");
+
+    run(&reader, "SELECT pg_wal_replay_pause()").await;
+    wait_until_true(&reader, "SELECT pg_get_wal_replay_pause_state() = 'paused'").await;
+    write(&writer, 1).await;
+    let position = write_position(admin(primary.port).await).await.unwrap();
+    let fails_at_once = async |words: &str| {
+        let result = follower.wait_for(position, Duration::ZERO).await;
+        assert!(
+            matches!(&result, Err(WaitError::Unavailable(it)) if it.contains(words)),
+            "{result:?}"
+        );
+    };
+    eventually("a standstill", || {
+        follower
+            .status()
+            .filter(|it| it.no_progress < Some(2 * LIMIT))
+    })
+    .await;
+    fails_at_once("has applied").await;
+    end(standby);
+    eventually("the loss", || {
+        follower.status().filter(|it| it.silence < LIMIT)
+    })
+    .await;
+    fails_at_once("does not name it").await;
     end(primary);
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    FollowerReading, LagMonitor, LagOptions, LagSource, PollState, PollWatch, Sample, SourceError,
+    FollowerReading, LagMonitor, LagOptions, LagSource, PollState, Polling, Sample, SourceError,
 };
 use health_postgres::lag::{NamedBy, PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::harness::{WAIT_LIMIT, eventually, until};
@@ -26,7 +26,7 @@ const SHORT: Duration = Duration::from_secs(2);
 /// A source that a monitor polls in the background.
 pub(super) struct WatchedSource {
     _health: Health,
-    watch: PollWatch,
+    watch: Polling,
 }
 
 impl WatchedSource {
@@ -37,12 +37,11 @@ impl WatchedSource {
             .unwrap()
             .poll("test", source)
             .interval(Duration::from_millis(20))
-            .max_backoff(Duration::from_millis(20))
             .timeout(Duration::from_secs(1))
             .start()
             .unwrap();
         Self {
-            watch: polling.watch(),
+            watch: polling.clone(),
             _health: health,
         }
     }
@@ -305,7 +304,7 @@ async fn connections_and_privileges() {
                     Ok(_) => assert!(is_granted),
                     Err(error) => {
                         let is_hidden = error.message().contains("GRANT pg_monitor TO it");
-                        assert!(is_hidden && !is_granted, "{error}");
+                        assert!(is_hidden && error.is_permanent() && !is_granted, "{error}");
                     }
                 }
             }
@@ -349,7 +348,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     let state = from_primary
         .until("a poll", |state| state.error.is_none())
         .await;
-    assert!(state.leader.unwrap().position > 0);
+    assert!(state.leader_position.unwrap() > 0);
     standby.restart();
     from_primary.caught_up(STANDBY).await;
     from_standby.caught_up(STANDBY).await;
@@ -397,15 +396,13 @@ async fn a_failover_begins_another_epoch() {
     run(&on_standby, "SELECT pg_promote()").await;
     follower
         .until("the promotion", |state| {
-            state.promoted.is_some() && state.followers.is_empty()
+            state.error.is_none() && state.followers.is_empty()
         })
         .await;
     let state = new
-        .until("the new timeline", |state| {
-            state.leader.is_some_and(|leader| leader.epoch == 2)
-        })
+        .until("the new timeline", |state| state.epoch == Some(2))
         .await;
-    assert!(state.leader.unwrap().position >= before.leader);
+    assert!(state.leader_position.unwrap() >= before.leader);
 
     // A standby of the new primary, by the name of its slot.
     let second = start_streaming_standby(&standby).await;

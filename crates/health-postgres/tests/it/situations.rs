@@ -5,8 +5,7 @@ use std::time::Duration;
 use health_core::CheckStatus::{self, Healthy, Unhealthy};
 use health_core::Health;
 use health_lag::{
-    AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, PollWatch,
-    Poller,
+    AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, Poller, Polling,
 };
 use health_postgres::ConnectionSource;
 use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
@@ -28,7 +27,7 @@ const CRITICAL: Duration = Duration::from_secs(1);
 struct Node {
     health: Health,
     monitor: LagMonitor,
-    polls: PollWatch,
+    polls: Polling,
 }
 
 impl Node {
@@ -50,11 +49,8 @@ impl Node {
             ..LagOptions::default()
         };
         let monitor = LagMonitor::with_options(&health, options.or(short)).unwrap();
-        let poller = monitor
-            .poll("db", source)
-            .interval(INTERVAL)
-            .max_backoff(INTERVAL);
-        let polls = configure_poller(poller).start().unwrap().watch();
+        let poller = monitor.poll("db", source).interval(INTERVAL);
+        let polls = configure_poller(poller).start().unwrap();
         health.start().unwrap();
         Self {
             health,
@@ -322,7 +318,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
 }
 
 #[tokio::test]
-async fn a_lost_standby_counts_until_it_is_retired() {
+async fn a_lost_standby_counts_until_it_is_unregistered() {
     let primary = start().await;
     let first = start_streaming_standby(&primary).await;
     let two = Node::with(primary_source(&primary), LagOptions::default(), |it| {
@@ -350,7 +346,7 @@ async fn a_lost_standby_counts_until_it_is_retired() {
 }
 
 #[tokio::test]
-async fn a_promoted_standby_is_retired_once_the_old_primary_is_gone() {
+async fn a_promoted_standby_raises_no_alarm_once_the_old_primary_is_gone() {
     let primary = start().await;
     let standby = start_streaming_standby(&primary).await;
     follow(&standby, primary.port, "db2").await;
@@ -358,13 +354,7 @@ async fn a_promoted_standby_is_retired_once_the_old_primary_is_gone() {
         "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
         primary.port, standby.port
     );
-    let of_primary = || {
-        Node::with(
-            PostgresPrimary::connect(&hosts).unwrap(),
-            LagOptions::default(),
-            |it| it.expect("db2"),
-        )
-    };
+    let of_primary = || Node::start(PostgresPrimary::connect(&hosts).unwrap());
     let nodes = [Node::start(pair(&standby, &primary)), of_primary()];
     for node in &nodes {
         node.reports(Healthy, "caught up").await;

@@ -1,6 +1,6 @@
 //! Replication lag of a primary and its replica: loaded, suspended, cut off, killed, failed over.
 
-use health_lag::Position;
+use health_lag::{LagSource, Position};
 use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
 use health_testkit::lag::{HANGS, MISSING, Polled};
 use health_testkit::server::Server;
@@ -98,6 +98,8 @@ async fn a_replica_without_a_link_is_stopped() {
     let () = execute(&mut on_replica, "CONFIG SET masterauth wrong").await;
     let () = execute(&mut on_primary, "ACL SETUSER default >right").await;
     let _: u32 = execute(&mut on_primary, "CLIENT KILL TYPE replica").await;
+    let without_password = RedisPrimary::new(client(&primary));
+    assert!(without_password.poll().await.unwrap_err().is_permanent());
     let with_password = format!("redis://:right@127.0.0.1:{}", primary.port);
     let source = RedisReplica::new("replica", client(&replica));
     let by_both = Polled::new(
@@ -130,7 +132,7 @@ async fn a_failover_begins_another_epoch() {
     assert!(alone.remarked("has no link").await.stopped);
     let mut on_replica = connection(&replica).await;
     let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
-    for source in [&alone, &old, &by_primary(&replica, &replica)] {
+    for source in [&alone, &old] {
         source.promoted().await;
     }
     by_replica(&replica)

@@ -16,6 +16,8 @@ use crate::convert::float;
 const PROBE_GAIN: f64 = 1.25;
 /// A history has about this many points per limit.
 const RESOLUTION: u32 = 200;
+/// Up to this many batches in flight, the lag is the follower's own delay rather than a queue of batches.
+const FEW_BATCHES: f64 = 3.0;
 
 /// A sample whose lag is proven.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +50,8 @@ pub(super) struct Window {
     /// The size of the window in both units.
     batches: f64,
     positions: f64,
+    /// The last two lags just before the follower made progress with few batches in flight.
+    delays: [Duration; 2],
 }
 
 impl Window {
@@ -64,6 +68,7 @@ impl Window {
             applied_positions: history(0.0),
             batches: 0.0,
             positions: 0.0,
+            delays: [Duration::ZERO; 2],
         }
     }
 
@@ -85,6 +90,10 @@ impl Window {
         }
         let batches = self.written_batches.value_at(progress.applied_until());
         let positions = float(progress.applied - self.origin);
+        let was_busy = progress.applied > last.applied || !last.lag.is_zero();
+        if was_busy && float(written) - batches <= FEW_BATCHES {
+            self.delays = [self.delays[1], last.lag];
+        }
         self.applied_batches.push(at, batches);
         self.applied_positions.push(at, positions);
 
@@ -95,6 +104,11 @@ impl Window {
             self.batches = (self.batches * PROBE_GAIN).ceil();
             self.positions *= PROBE_GAIN;
         }
+    }
+
+    /// How long the follower needs to apply and report a write that is not queued behind other batches.
+    pub(super) fn usual_delay(&self) -> Duration {
+        self.delays[0].min(self.delays[1])
     }
 
     /// Whether another batch may start after `started` batches.

@@ -1,22 +1,23 @@
-//! The followers that a source names: registers them, pushes their samples, and retires them.
+//! The followers that a source names: registers them, pushes their samples, and removes them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use super::group::Group;
+use super::group::{Group, merge};
+use super::roster::Roster;
 use crate::error::LagError;
 use crate::measure::position::{Leader, PreviousSample};
 use crate::measure::sample::Sample;
-use crate::measure::source::{FollowerReading, LeaderReading, Readings, SourceError};
+use crate::measure::source::{FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, valid_name};
 use crate::monitor::shared::lock;
 use crate::monitor::tracker::PollTiming;
 
-/// The maximum number of followers of one source. If there are more, those that are not named are
-/// unregistered first.
+/// The maximum number of followers of one source.
 const MAX_FOLLOWERS: usize = 10_000;
+const DEFAULT_EXPIRY: Duration = Duration::from_secs(3_600);
 
 type ByName = BTreeMap<String, Vec<FollowerReading>>;
 
@@ -25,13 +26,9 @@ type ByName = BTreeMap<String, Vec<FollowerReading>>;
 pub(super) struct PolledFollowers {
     pub(super) monitor: LagMonitor,
     pub(super) prefix: String,
-    pub(super) min_followers: usize,
-    pub(super) retire_after: Duration,
+    pub(super) roster: Roster,
     pub(super) timing: PollTiming,
     leader: String,
-    expected: BTreeSet<String>,
-    /// The follower that has become the leader, and in which epoch.
-    promoted: Option<(String, Option<u64>)>,
     /// Stands in for the followers that are missing to the minimum.
     placeholder: Option<Follower>,
     known: BTreeMap<String, PolledFollower>,
@@ -45,22 +42,18 @@ pub(super) struct PolledFollowers {
 struct PolledFollower {
     follower: Follower,
     group: Group,
-    /// When the source last named the whole group, and the leader's epoch then.
-    last_named: Instant,
-    epoch: Option<u64>,
 }
 
 impl PolledFollowers {
     pub(super) fn new(monitor: LagMonitor, leader: &str) -> Self {
+        let mut roster = Roster::default();
+        roster.expire_after = DEFAULT_EXPIRY;
         Self {
             leader: valid_name(&monitor.shared.redaction.line(leader)),
             monitor,
             prefix: String::new(),
-            min_followers: 0,
-            retire_after: Duration::MAX,
+            roster,
             timing: PollTiming::default(),
-            expected: BTreeSet::new(),
-            promoted: None,
             placeholder: None,
             known: BTreeMap::new(),
             history: Weak::new(),
@@ -73,19 +66,17 @@ impl PolledFollowers {
     }
 
     /// Registers a required follower.
-    pub(super) fn expect(&mut self, name: &str, now: Instant) -> Result<(), LagError> {
+    pub(super) fn expect(&mut self, name: &str) -> Result<(), LagError> {
         let name = self.monitor.shared.redaction.line(name);
-        self.add(&name, now)?;
-        self.expected.insert(name);
+        self.add(&name)?;
+        self.roster.expected.insert(name);
         Ok(())
     }
 
-    fn add(&mut self, name: &str, now: Instant) -> Result<(), LagError> {
+    fn add(&mut self, name: &str) -> Result<(), LagError> {
         let known = PolledFollower {
             follower: self.register(name)?,
             group: Group::default(),
-            last_named: now,
-            epoch: None,
         };
         let history = self.history.upgrade().unwrap_or_default();
         self.history = Arc::downgrade(&history);
@@ -114,21 +105,15 @@ impl PolledFollowers {
             .for_each(Follower::unregister);
     }
 
-    /// Pushes the result of a poll. Returns what is known of each follower, and how many were refused.
-    pub(super) fn update(
-        &mut self,
-        readings: Readings,
-        now: Instant,
-    ) -> (BTreeMap<String, FollowerReading>, usize) {
-        let epoch = readings.leader.map(|it| it.epoch);
+    /// Pushes the result of a poll, and records it in `state`.
+    pub(super) fn update(&mut self, readings: Readings, now: Instant, state: &mut PollState) {
         // A node that does not lead, such as a Raft follower, needs no followers.
-        let leads = !readings.complete || epoch.is_some() || !readings.followers.is_empty();
-        self.require(
-            if leads { self.min_followers } else { 0 },
-            readings.followers.len(),
-        );
-        self.promote(readings.promoted_follower(), epoch);
+        let leads =
+            !readings.complete || readings.leader.is_some() || !readings.followers.is_empty();
+        let min_followers = if leads { self.roster.min_followers } else { 0 };
+        self.require(min_followers, readings.followers.len());
 
+        let epoch = readings.epoch();
         let mut named = ByName::new();
         for reading in readings.followers {
             let reading = reading.redacted(&self.monitor.shared.redaction);
@@ -137,26 +122,25 @@ impl PolledFollowers {
                 .or_default()
                 .push(reading);
         }
-        let promoted = self.promoted.as_ref().map(|(name, _)| name);
-        for name in self.expected.iter().filter(|it| Some(*it) != promoted) {
-            named.entry(name.clone()).or_default();
-        }
-        self.retire(&named, readings.complete, epoch, now);
-        for name in self.known.keys() {
+        self.count(&named, epoch, readings.complete, now);
+        for name in self.known.keys().chain(&self.roster.expected) {
             named.entry(name.clone()).or_default();
         }
 
         let count = named.len();
         let pushed = named.into_iter().filter_map(|(name, readings)| {
-            let reading = self.push(&name, readings, epoch, now)?;
+            let reading = self.push(&name, readings)?;
             Some((name, reading))
         });
-        let pushed: BTreeMap<_, _> = pushed.collect();
-        if let Some(leader) = readings.leader {
-            self.push_leader(leader);
+        state.followers = pushed.collect();
+        state.unmonitored = count - state.followers.len();
+        state.is_reconnecting = self.roster.is_reconnecting(now);
+        state.is_standalone = leads && count + min_followers == 0 && self.roster.is_standalone(now);
+        state.epoch = epoch.or(state.epoch);
+        if let Some((position, epoch)) = readings.leader {
+            state.leader_position = Some(position);
+            self.push_leader(position, epoch);
         }
-        let refused = count - pushed.len();
-        (pushed, refused)
     }
 
     /// Keeps the placeholder registered while there are too few followers.
@@ -170,57 +154,44 @@ impl PolledFollowers {
         }
     }
 
-    /// Retires one follower for each promotion.
-    fn promote(&mut self, name: Option<&str>, epoch: Option<u64>) {
-        let promoted = name.map(|name| (self.monitor.shared.redaction.line(name), epoch));
-        if promoted != self.promoted
-            && let Some((name, _)) = &promoted
-            && let Some(known) = self.known.get_mut(name)
+    /// Updates the roster, and unregisters the followers that it no longer counts.
+    fn count(&mut self, named: &ByName, epoch: Option<u64>, is_complete: bool, now: Instant) {
+        let roster = &mut self.roster;
+        for (name, _) in self
+            .known
+            .iter()
+            .filter(|it| !it.1.follower.is_registered())
         {
-            tracing::warn!(
-                follower = known.follower.name(),
-                "a follower was promoted, and is no longer expected"
-            );
-            match known.group.size {
-                0 | 1 => known.follower.unregister(),
-                _ => known.group.size -= 1,
-            }
+            roster.remove(name);
         }
-        self.promoted = promoted;
-    }
-
-    /// Retires the lost followers that are due, and forgets all that are no longer registered.
-    fn retire(&mut self, named: &ByName, is_complete: bool, epoch: Option<u64>, now: Instant) {
-        let is_full = self.known.len() >= MAX_FOLLOWERS;
+        let connected = named.iter().map(|(name, readings)| {
+            let known = self.known.get_mut(name);
+            let count = known.map(|it| it.group.connected(readings, roster.count(name)));
+            (name.clone(), count.unwrap_or(readings.len()))
+        });
+        let connected = connected.collect();
+        for follower in roster.update(&connected, epoch, now) {
+            let (leader, time) = (&self.leader, roster.expire_after);
+            tracing::warn!(%leader, %follower, "a follower has been lost for {time:?}, and is no longer monitored");
+        }
+        if is_complete {
+            roster.remove_lost(usize::MAX, Duration::ZERO, now);
+        }
         self.known.retain(|name, known| {
-            let is_removed = is_complete && (epoch.is_none() || epoch == known.epoch);
-            let is_old = now.saturating_duration_since(known.last_named) >= self.retire_after;
-            if is_removed || is_old || is_full {
-                match named.get(name) {
-                    Some(readings) => known.group.size = known.group.size.min(readings.len()),
-                    None => known.follower.unregister(),
-                }
+            if roster.count(name) == 0 && !roster.expected.contains(name) {
+                known.follower.unregister();
             }
             known.follower.is_registered()
         });
     }
 
     /// Pushes the readings of one name. Returns `None` if the follower cannot be registered.
-    fn push(
-        &mut self,
-        name: &str,
-        readings: Vec<FollowerReading>,
-        epoch: Option<u64>,
-        now: Instant,
-    ) -> Option<FollowerReading> {
+    fn push(&mut self, name: &str, readings: Vec<FollowerReading>) -> Option<FollowerReading> {
         if !self.known.contains_key(name) && self.known.len() < MAX_FOLLOWERS {
-            self.add(name, now).ok()?;
+            self.add(name).ok()?;
         }
-        let known = self.known.get_mut(name)?;
-        if readings.len() >= known.group.size {
-            (known.last_named, known.epoch) = (now, epoch);
-        }
-        let reading = known.group.merge(name, readings);
+        let known = self.known.get(name)?;
+        let reading = merge(name, readings, self.roster.count(name));
         known
             .follower
             .describe_poll(self.timing, reading.remark.as_deref());
@@ -233,9 +204,9 @@ impl PolledFollowers {
     }
 
     /// Records the position of the leader as the sample of a follower that has applied everything.
-    fn push_leader(&mut self, reading: LeaderReading) {
+    fn push_leader(&mut self, position: u64, epoch: u64) {
         if let Some(leader) = self.history.upgrade() {
-            let sample = Sample::new(reading.position, reading.position).epoch(reading.epoch);
+            let sample = Sample::new(position, position).epoch(epoch);
             let mut leader = lock(&leader);
             leader.interval = self.timing.interval.max(self.timing.latency);
             leader.measure(&mut self.previous, &sample, self.monitor.now());
@@ -259,6 +230,12 @@ impl PolledFollowers {
 mod tests {
     use super::*;
 
+    fn update(followers: &mut PolledFollowers, readings: Readings, now: Instant) -> PollState {
+        let mut state = PollState::default();
+        followers.update(readings, now, &mut state);
+        state
+    }
+
     fn readings(names: &[&str]) -> Readings {
         names.iter().fold(Readings::new(), |readings, name| {
             readings.follower(FollowerReading::new(*name, Ok(Sample::new(7, 5))))
@@ -267,12 +244,11 @@ mod tests {
 
     /// The followers that are registered after polls a minute apart.
     #[test]
-    fn followers_are_registered_when_they_are_named_and_later_retired() {
+    fn followers_are_registered_when_they_are_named_and_later_expire() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let origin = crate::clock::instant();
-        followers.retire_after = Duration::from_secs(3_600);
-        followers.expect("must", origin).unwrap();
+        followers.expect("must").unwrap();
         let names = || -> Vec<String> {
             let followers = monitor.followers();
             followers.iter().map(|it| it.name().to_owned()).collect()
@@ -280,11 +256,16 @@ mod tests {
         for (minute, readings, expected) in [
             (0, readings(&["a", "b"]), &["a", "b", "must"][..]),
             (1, readings(&["a"]), &["a", "b", "must"]),
-            (59, readings(&["a"]), &["a", "b", "must"]),
-            (60, readings(&["a"]), &["a", "must"]),
-            (61, readings(&["c"]).complete(), &["c", "must"]),
+            (60, readings(&["a"]), &["a", "b", "must"]),
+            (61, readings(&["a"]), &["a", "must"]),
+            (62, readings(&["a", "c"]), &["a", "c", "must"]),
+            (63, readings(&["c"]).complete(), &["c", "must"]),
         ] {
-            followers.update(readings, origin + Duration::from_secs(minute * 60));
+            update(
+                &mut followers,
+                readings,
+                origin + Duration::from_secs(minute * 60),
+            );
             assert_eq!(names(), expected, "minute {minute}");
         }
         let status = |name: &str| monitor.get(name).unwrap().status().unwrap();
@@ -292,30 +273,30 @@ mod tests {
 
         // Names that become equal stay apart, and so do followers of other leaders.
         monitor.follower_of("z", "db2").unwrap();
-        followers.update(readings(&["x y", "x_y", "z"]), origin);
+        update(&mut followers, readings(&["c", "x y", "x_y", "z"]), origin);
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);
         // Another source of the same leader goes on with its followers.
         let mut next = PolledFollowers::new(monitor.clone(), "db1");
-        next.update(readings(&["c"]), origin);
-        assert_eq!(status("c").samples, 2);
+        update(&mut next, readings(&["c"]), origin);
+        assert_eq!(status("c").samples, 4);
         // Stopping the first source does not remove what the second one needs.
-        next.expect("must", origin).unwrap();
+        next.expect("must").unwrap();
         followers.unregister_all();
-        next.update(readings(&["c"]), origin);
+        update(&mut next, readings(&["c"]), origin);
         assert_eq!(names(), ["c", "must", "z"]);
     }
 
     #[test]
-    fn a_lost_follower_stays_until_it_is_retired_or_promoted() {
+    fn a_lost_follower_stays_until_it_is_replaced_or_unregistered() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let mut now = crate::clock::instant();
-        followers.expect("a", now).unwrap();
-        followers.min_followers = 2;
+        followers.expect("a").unwrap();
+        followers.roster.min_followers = 2;
         let mut lost_after = |readings| {
-            now += Duration::from_secs(86_400);
-            followers.update(readings, now);
+            now += Duration::from_secs(1);
+            update(&mut followers, readings, now);
             let lost = monitor
                 .statuses()
                 .into_iter()
@@ -327,15 +308,15 @@ mod tests {
             (of(&["a"], 1), "missing:db1"),
             (of(&["a", "b", "b", "c"], 1), ""),
             (of(&["a", "b"], 1), "b c"),
-            (of(&["b", "b", "c"], 2).promoted("a"), ""),
-            (of(&["b", "c"], 3).promoted("b"), "a"),
-            (of(&["a", "c"], 3).promoted("b"), "b"),
-            (of(&["a", "b"], 4).complete(), "c"),
+            (of(&["b", "c"], 2), "a"),
+            (of(&["a", "b", "c"], 2), ""),
+            (of(&["a", "b", "d"], 2), ""),
+            (of(&["a", "b"], 2), "d"),
         ] {
             assert_eq!(lost_after(readings.clone()), lost, "{readings:?}");
         }
-        monitor.get("c").unwrap().unregister();
-        assert_eq!(lost_after(of(&["a", "b"], 4)), "");
+        monitor.get("d").unwrap().unregister();
+        assert_eq!(lost_after(of(&["a", "b"], 2)), "");
     }
 
     #[test]
@@ -350,8 +331,11 @@ mod tests {
             readings(&names.iter().map(String::as_str).collect::<Vec<_>>())
         };
         for from in [0, 50_000] {
-            let (known, refused) = followers.update(many(from), now);
-            assert_eq!((known.len(), refused), (MAX_FOLLOWERS, 5));
+            let state = update(&mut followers, many(from), now);
+            assert_eq!(
+                (state.followers.len(), state.unmonitored),
+                (MAX_FOLLOWERS, 5)
+            );
             assert_eq!(monitor.followers().len(), MAX_FOLLOWERS);
         }
     }
@@ -364,14 +348,22 @@ mod tests {
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let reading = |leader, applied| FollowerReading::new("a", Ok(Sample::new(leader, applied)));
         let now = crate::clock::instant();
-        followers.update(Readings::new().follower(reading(100, 100)), now);
+        update(
+            &mut followers,
+            Readings::new().follower(reading(100, 100)),
+            now,
+        );
         // The leader writes for a second after 10 s, and then no more.
         for second in 1..=20 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let position = if second > 10 { 200 } else { 100 };
-            followers.update(Readings::new().leader(position, 0), now);
+            update(&mut followers, Readings::new().leader(position, 0), now);
         }
-        followers.update(Readings::new().follower(reading(200, 150)), now);
+        update(
+            &mut followers,
+            Readings::new().follower(reading(200, 150)),
+            now,
+        );
         let lag = monitor.get("a").unwrap().status().unwrap().lag_duration();
         let lag = lag.unwrap().as_secs_f64();
         assert!((9.0..=10.0).contains(&lag), "{lag}");

@@ -1,4 +1,4 @@
-//! Merges the readings of followers that share a name, and notices when one of them is lost.
+//! Counts and merges the readings of followers that share a name.
 
 use std::time::Instant;
 
@@ -7,9 +7,7 @@ use crate::measure::source::{FollowerReading, SourceError};
 /// The followers of one name. Usually there is one.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    /// How many followers have had the name at once, and are not retired.
-    pub(super) size: usize,
-    /// Set when the leader names more followers than `size`.
+    /// Set while the leader lists more connections than there are known followers.
     surplus: Option<Surplus>,
 }
 
@@ -22,34 +20,15 @@ struct Surplus {
 }
 
 impl Group {
-    /// Returns the worst reading, or an error if a follower is missing.
-    pub(super) fn merge(&mut self, name: &str, readings: Vec<FollowerReading>) -> FollowerReading {
-        self.grow(&readings);
-        let (count, size) = (readings.len(), self.size);
-        let worst = readings.into_iter().min_by_key(|reading| {
-            let sample = reading.sample.as_ref().ok();
-            sample.map(|it| (!it.stopped, it.applied))
-        });
-        let error = match worst {
-            Some(worst) if count >= size => return worst,
-            Some(_) => SourceError::new(format!(
-                "its leader names only {count} of the {size} followers with this name"
-            )),
-            None => SourceError::new("its leader does not name it"),
-        };
-        FollowerReading::new(name, Err(error))
-    }
-
+    /// The number of connected followers, where `known` have been counted before.
+    ///
     /// After a follower reconnects, its leader may list the dead connection too. So the group grows only by
     /// connections that have received or replied since they were first listed together.
-    fn grow(&mut self, readings: &[FollowerReading]) {
+    pub(super) fn connected(&mut self, readings: &[FollowerReading], known: usize) -> usize {
         let count = readings.len();
-        if self.size == 0 {
-            self.size = count.max(1);
-        }
         self.surplus.take_if(|it| it.count != count);
-        if count <= self.size {
-            return;
+        if known == 0 || count <= known {
+            return count;
         }
         let received = |reading: &FollowerReading| {
             let sample = reading.sample.as_ref().ok()?;
@@ -63,8 +42,25 @@ impl Group {
         let alive = readings
             .iter()
             .filter(|it| received(it) > first.received || it.replied > first.replied);
-        self.size = self.size.max(alive.count());
+        known.max(alive.count())
     }
+}
+
+/// Returns the worst reading, or an error if there are fewer than `size`.
+pub(super) fn merge(name: &str, readings: Vec<FollowerReading>, size: usize) -> FollowerReading {
+    let count = readings.len();
+    let worst = readings.into_iter().min_by_key(|reading| {
+        let sample = reading.sample.as_ref().ok();
+        sample.map(|it| (!it.stopped, it.applied))
+    });
+    let error = match worst {
+        Some(worst) if count >= size => return worst,
+        Some(_) => SourceError::new(format!(
+            "its leader names only {count} of the {size} followers with this name"
+        )),
+        None => SourceError::new("its leader does not name it"),
+    };
+    FollowerReading::new(name, Err(error))
 }
 
 #[cfg(test)]
@@ -76,7 +72,7 @@ mod tests {
 
     #[test]
     fn the_slowest_follower_counts_and_a_lost_one_is_an_error() {
-        let mut group = Group::default();
+        let (mut group, mut size) = (Group::default(), 0);
         for (case, applied, expected) in [
             ("one", &[10][..], Some(10)),
             ("it reconnects", &[10, 20], Some(10)),
@@ -88,14 +84,16 @@ mod tests {
             ("both return", &[100, 100], Some(100)),
         ] {
             let reading = |applied: &u64| FollowerReading::new("a", Ok(Sample::new(100, *applied)));
-            let merged = group.merge("a", applied.iter().map(reading).collect());
+            let readings: Vec<_> = applied.iter().map(reading).collect();
+            size = size.max(group.connected(&readings, size));
+            let merged = merge("a", readings, size);
             assert_eq!(merged.sample.ok().map(|it| it.applied), expected, "{case}");
         }
     }
 
     #[test]
     fn on_an_idle_leader_only_connections_that_reply_count() {
-        let (mut group, origin) = (Group::default(), crate::clock::instant());
+        let (mut group, mut size, origin) = (Group::default(), 0, crate::clock::instant());
         for (case, replies, is_complete) in [
             ("one", &[0][..], true),
             ("it reconnects", &[0, 5], true),
@@ -109,7 +107,9 @@ mod tests {
                 FollowerReading::new("a", Ok(Sample::new(7, 7)))
                     .replied(origin + Duration::from_secs(*second))
             });
-            let merged = group.merge("a", readings.collect());
+            let readings: Vec<_> = readings.collect();
+            size = size.max(group.connected(&readings, size));
+            let merged = merge("a", readings, size);
             assert_eq!(merged.sample.is_ok(), is_complete, "{case}");
         }
     }

@@ -128,7 +128,8 @@ fn link_error(receiver: &TextRow, silence: Duration) -> Result<Option<String>, S
     match (text(receiver, 1)?, text(receiver, 2)?) {
         (Some(_), None) => Err(SourceError::new(
             "postgres hides its WAL receiver from this user; GRANT pg_monitor TO it",
-        )),
+        )
+        .permanent(true)),
         (_, Some("streaming")) if duration(receiver, 6)? > Some(silence) => Ok(Some(format!(
             "the standby has had no message from its primary for more than {silence:?}"
         ))),
