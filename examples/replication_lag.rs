@@ -1,8 +1,9 @@
-//! Turns the log positions of a leader and a follower into a lag in seconds, a forecast and alerts.
+//! Turns the log positions of a leader and a follower into a lag in seconds, and predicts it by linear regression.
 //!
-//! The simulated follower falls behind for a minute, and then catches up. Watch the log, or open the page.
+//! The simulated follower falls behind for a minute, and then catches up. The program prints the measured
+//! and the predicted lag side by side. The log shows the alerts, and the page a chart.
 //! The example `everything` polls the positions from PostgreSQL instead.
-#![expect(clippy::print_stdout, reason = "prints its address")]
+#![expect(clippy::print_stdout, reason = "prints its address and the lag")]
 
 use std::error::Error;
 use std::time::Duration;
@@ -41,6 +42,15 @@ async fn replicate(mut worker: Worker, standby: Follower) -> Result<(), BoxError
         written += 100;
         applied = written.min(applied + rate);
         standby.push(Sample::new(written, applied))?;
+        let status = standby.status().ok_or("the follower is not registered")?;
+        if let (Some(measured), Some(predicted)) = (status.lag_duration(), status.predicted) {
+            println!(
+                "measured {:4.1} s | predicted {:4.1} s in {:?}",
+                measured.as_secs_f64(),
+                predicted.lag.as_secs_f64(),
+                predicted.horizon,
+            );
+        }
     }
     Ok(())
 }

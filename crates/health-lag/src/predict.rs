@@ -2,3 +2,5 @@
 
 pub(crate) mod breach;
 pub(crate) mod forecast;
+pub(crate) mod history;
+mod regression;

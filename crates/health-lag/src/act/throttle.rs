@@ -268,12 +268,12 @@ impl Gate {
                 continue;
             };
             let status = &snapshot.status;
-            if let (Some(last), Some(lag)) = (snapshot.last, status.lag_duration())
+            if let Some(last) = snapshot.last
                 && status.is_proven()
             {
                 let progress = Progress {
                     at: last.at,
-                    lag,
+                    lag: last.oldest_entry,
                     applied: if last.has_positions { last.applied } else { 0 },
                     behind: if last.has_positions { last.behind } else { 0 },
                     epoch: last.epoch,

@@ -11,6 +11,8 @@ use crate::policy::LagPolicy;
 /// After this many sampling intervals without progress a follower is stalled, and without a sample
 /// it has no data.
 const MISSED_INTERVALS: u32 = 3;
+/// A follower that reports its position from time to time is stalled after this many missed reports.
+const MISSED_REPORTS: u32 = 2;
 /// The interval that is assumed before the second sample.
 const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 /// A level ends once the lag is this share below its limit.
@@ -173,6 +175,8 @@ pub(crate) struct Observation {
     pub(crate) applied: u64,
     /// Only a move of `applied` by more than this is progress.
     pub(crate) tolerance: u64,
+    /// How often the follower reports `applied`.
+    pub(crate) report_interval: Duration,
     pub(crate) is_behind: bool,
     pub(crate) is_ahead: bool,
     pub(crate) is_stopped: bool,
@@ -241,9 +245,12 @@ impl StateTracker {
         };
 
         let is_known = observation.evidence != Evidence::Incomplete && !observation.is_ahead;
+        let was_lost = self.state.conditions.has(Condition::NoData);
         let reached = Level::of(observation, policy, 1.0);
         let level = match self.state.level {
             _ if observation.reset => reached,
+            // The first estimate after an outage may be far off, so the next sample decides.
+            level if was_lost && matches!(observation.lag, Lag::Estimated(_)) => level,
             // A level ends below its limit, and only if the lag is known.
             level if is_known => {
                 reached.max(level.min(Level::of(observation, policy, 1.0 - HYSTERESIS)))
@@ -255,6 +262,7 @@ impl StateTracker {
                 .unwrap_or_default()
                 .saturating_mul(MISSED_INTERVALS),
         );
+        let stalled = stalled.max(observation.report_interval.saturating_mul(MISSED_REPORTS));
         let is_stalled = observation.lag.duration() >= policy.delay
             && self
                 .no_progress
@@ -377,12 +385,13 @@ mod tests {
             lag,
             applied,
             evidence: match lag {
-                Lag::Exact(_) => Evidence::Leader,
+                Lag::Exact(_) | Lag::Estimated(_) => Evidence::Leader,
                 Lag::AtLeast(_) => Evidence::Incomplete,
             },
             backlog: 0,
             is_stopped: false,
             tolerance: 0,
+            report_interval: Duration::ZERO,
             is_behind: leader > applied,
             is_ahead: applied > leader,
             reset: false,

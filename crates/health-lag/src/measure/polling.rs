@@ -210,11 +210,12 @@ impl Poller {
         loop {
             self.requested.send_replace(self.interval);
             let begin = clock::instant();
+            let started = Some(shared.now());
             let result = poll(&mut running, &self.source, self.timeout).await;
             let end = clock::instant();
             state.polls += 1;
             let (interval, latency) = (self.interval, end - begin);
-            self.followers.timing = PollTiming { interval, latency };
+            self.followers.timing = PollTiming { interval, started };
             match result {
                 Ok(readings) => {
                     failures = 0;

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use crate::measure::gaps::Gaps;
+use crate::measure::proof::Checkpoints;
 use crate::measure::sample::{Evidence, Lag, Sample};
 use crate::measure::timeline::PositionTimeline;
 
 /// A history that no sample has confirmed for this long is replaced by that of the next sample.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The positions of a faster poll count as read at its end, as far as the estimate goes.
+const SLOW_POLL: Duration = Duration::from_millis(250);
 
 /// The previous sample of a follower, and the history of the leader that it belongs to.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +25,10 @@ pub(crate) struct PreviousSample {
 /// The lag at a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MeasuredLag {
+    /// The estimate.
     pub(crate) lag: Lag,
+    /// The proof: the lag is at most this. [`Duration::MAX`] if the positions give no bound.
+    pub(crate) at_most: Duration,
     pub(crate) evidence: Evidence,
     /// The sample begins a new history: the follower's earlier samples no longer count.
     pub(crate) reset: bool,
@@ -32,10 +37,8 @@ pub(crate) struct MeasuredLag {
 /// The history of one leader, from the samples of its followers.
 #[derive(Debug, Default)]
 pub(crate) struct Leader {
-    /// The usual time between samples; zero if it is not known.
-    pub(crate) interval: Duration,
     timeline: PositionTimeline,
-    gaps: Gaps,
+    checkpoints: Checkpoints,
     epoch: Option<u64>,
     /// When the current history began, and when a sample last agreed with it.
     started: Duration,
@@ -45,11 +48,13 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    /// Adds a sample of a follower. `previous` is its previous one.
+    /// Adds a sample of a follower. `previous` is its previous one. The positions were read between `started`
+    /// and `at`.
     pub(crate) fn measure(
         &mut self,
         previous: &mut Option<PreviousSample>,
         sample: &Sample,
+        started: Duration,
         at: Duration,
     ) -> MeasuredLag {
         if self.epoch.is_none() {
@@ -70,8 +75,10 @@ impl Leader {
             self.restart(sample.epoch, at);
         }
         let is_current = self.epoch == Some(sample.epoch);
+        let read_at = self.estimate_read_time(sample.leader, started, at);
         if is_current {
-            self.observe(sample, at);
+            self.observe(sample, read_at);
+            self.checkpoints.observe(sample.leader, started);
         }
         let reset = before.is_some_and(|it| {
             changed_epoch || it.generation != self.generation || sample.applied < it.applied
@@ -90,20 +97,31 @@ impl Leader {
             reached,
         });
         let by_positions = if is_current {
-            match self.gaps.end_of(reached) {
-                Some(end) => Lag::AtLeast(at.saturating_sub(end)),
-                None => self.timeline.lag(reached, at),
-            }
+            self.timeline.lag(reached, read_at)
         } else {
             // The follower has not applied anything of the current history.
             Lag::AtLeast(at.saturating_sub(self.started))
         };
         let (lag, evidence) = weigh_evidence(by_positions, sample);
+        let complete_until = self
+            .checkpoints
+            .complete_until(reached)
+            .filter(|_| is_current);
         MeasuredLag {
             lag,
+            at_most: complete_until.map_or(Duration::MAX, |it| at.saturating_sub(it)),
             evidence,
             reset,
         }
+    }
+
+    /// A slow poll may have waited before or after it read `position`. The leader's rate suggests which.
+    fn estimate_read_time(&self, position: u64, started: Duration, end: Duration) -> Duration {
+        if end.saturating_sub(started) < SLOW_POLL {
+            return end;
+        }
+        let expected = self.timeline.extrapolate(position);
+        expected.map_or(started, |it| it.clamp(started, end))
     }
 
     fn observe(&mut self, sample: &Sample, at: Duration) {
@@ -113,7 +131,6 @@ impl Leader {
             self.restart(sample.epoch, at);
             self.timeline.observe(sample.leader, at);
         }
-        self.gaps.observe(sample.leader, at, self.interval);
     }
 
     fn is_unconfirmed(&self, at: Duration) -> bool {
@@ -121,8 +138,8 @@ impl Leader {
     }
 
     fn restart(&mut self, epoch: u64, at: Duration) {
-        self.timeline.clear();
-        self.gaps = Gaps::default();
+        self.timeline = PositionTimeline::default();
+        self.checkpoints = Checkpoints::default();
         self.epoch = Some(epoch);
         self.started = at;
         self.confirmed = at;
@@ -138,7 +155,7 @@ fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
             (Lag::AtLeast(bound), Evidence::Unprovable)
         }
         (lag, _) if sample.copying => (Lag::AtLeast(lag.duration()), Evidence::Copying),
-        (Lag::Exact(_), _) => (by_positions, Evidence::Leader),
+        (Lag::Exact(_) | Lag::Estimated(_), _) => (by_positions, Evidence::Leader),
         (Lag::AtLeast(bound), Some(reported)) if reported > bound => {
             (Lag::AtLeast(reported), Evidence::Reported)
         }
@@ -164,9 +181,12 @@ mod tests {
     impl Cluster {
         /// The lag in seconds, whether it is exact, and whether the follower was reset.
         fn measure(&mut self, follower: usize, second: u64, sample: Sample) -> (f64, bool, bool) {
-            let measured = self
-                .leader
-                .measure(&mut self.followers[follower], &sample, at(second));
+            let measured = self.leader.measure(
+                &mut self.followers[follower],
+                &sample,
+                at(second),
+                at(second),
+            );
             let exact = matches!(measured.lag, Lag::Exact(_));
             (measured.lag.duration().as_secs_f64(), exact, measured.reset)
         }
@@ -296,22 +316,5 @@ mod tests {
         }
         assert!(cluster.measure(0, 5, Sample::new(105, 50)).2);
         assert!(!cluster.measure(1, 5, Sample::new(105, 95)).2);
-    }
-
-    #[test]
-    fn the_age_of_an_entry_from_a_gap_is_a_lower_bound() {
-        let mut cluster = Cluster::default();
-        cluster.leader.interval = at(1);
-        for (case, second, leader, applied, lag, is_exact) in [
-            ("start", 0, 0, 0, 0.0, true),
-            ("after the gap", 60, 100, 99, 0.0, false),
-            ("still inside", 61, 110, 99, 1.0, false),
-            ("beyond it", 62, 120, 110, 1.0, true),
-            ("an idle gap", 120, 120, 120, 0.0, true),
-            ("the next write", 121, 130, 120, 1.0, true),
-        ] {
-            let measured = cluster.measure(0, second, Sample::new(leader, applied));
-            assert_eq!(measured, (lag, is_exact, false), "{case}");
-        }
     }
 }

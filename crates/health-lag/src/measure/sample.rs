@@ -45,6 +45,8 @@ pub struct Sample {
     pub contiguous: Option<u64>,
     /// How large the lag may be although the positions do not show it.
     pub possible_lag: Duration,
+    /// How often the follower reports its position; zero if the position is always current.
+    pub report_interval: Duration,
     /// The follower still copies data from before its position.
     pub copying: bool,
     /// The history that the positions belong to: a timeline, a term, a replication id. Positions of
@@ -69,6 +71,7 @@ impl Sample {
             waitable: true,
             contiguous: None,
             possible_lag: Duration::ZERO,
+            report_interval: Duration::ZERO,
             copying: false,
             epoch: 0,
         }
@@ -142,6 +145,15 @@ impl Sample {
         self
     }
 
+    /// How often the follower reports its position, such as a consumer that confirms every 10 s; zero by default.
+    ///
+    /// The lag at the last report then holds for up to 1.5 intervals, and a stall takes at least 2 intervals.
+    /// Routing and the throttle still count all that is not reported as not applied.
+    pub fn report_interval(mut self, interval: Duration) -> Self {
+        self.report_interval = interval;
+        self
+    }
+
     /// Whether the follower still copies data from before its position. That raises no alarm, but its lag is
     /// not proven, and [`Follower::wait_for`](crate::Follower::wait_for) waits.
     pub fn copying(mut self, is_copying: bool) -> Self {
@@ -177,7 +189,7 @@ pub enum Evidence {
     /// The positions of the leader, or a lag that the service measured.
     Leader,
     /// The server's [report](Sample::reported_lag()), until the follower reaches the first position that the
-    /// monitor saw on the leader, at its start or after missed samples.
+    /// monitor saw on the leader.
     Reported,
     /// The follower has not reached that position, and the server reports no plausible lag.
     Incomplete,
@@ -191,8 +203,11 @@ pub enum Evidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "seconds", rename_all = "snake_case")]
 pub enum Lag {
-    /// Interpolated between two known positions of the leader.
+    /// Interpolated between two known positions of the leader. It is accurate to about one interval between
+    /// samples, or to a quarter of the lag if that is more.
     Exact(#[serde(serialize_with = "seconds")] Duration),
+    /// The best estimate after slow or missed polls, or between two [reports](Sample::report_interval()).
+    Estimated(#[serde(serialize_with = "seconds")] Duration),
     /// A lower bound; the [`Evidence`] says why.
     AtLeast(#[serde(serialize_with = "seconds")] Duration),
 }
@@ -201,7 +216,7 @@ impl Lag {
     /// The lag, or its lower bound.
     pub fn duration(self) -> Duration {
         match self {
-            Self::Exact(lag) | Self::AtLeast(lag) => lag,
+            Self::Exact(lag) | Self::Estimated(lag) | Self::AtLeast(lag) => lag,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! When a leader was at which position: a bounded table, interpolated between its points.
+//! Estimates when a leader was at which position: a bounded table, interpolated between its points.
 //!
 //! When the table is full, the least important points are removed. A removed point may shift a lag
 //! by a small share of its age: a lag of an hour may be off by a second, one of 100 ms may not.
@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::convert::{float, nanoseconds, round};
 use crate::measure::sample::Lag;
 
-/// The maximum number of points. Each takes 24 bytes, so that all of them stay below 16 KiB.
-const CAPACITY: usize = 640;
+/// The maximum number of points. Each takes 24 bytes, so that a leader stays below 16 KiB.
+const CAPACITY: usize = 560;
 /// After a simplification at most this many points are left.
 const SIMPLIFIED: usize = CAPACITY * 3 / 4;
 /// The finest tolerance of a simplification, as a share of the age.
@@ -106,9 +106,13 @@ impl PositionTimeline {
         }
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.points.clear();
-        self.tolerance = 0.0;
+    /// When the leader reaches `position` at its latest rate; `None` before the second point.
+    pub(crate) fn extrapolate(&self, position: u64) -> Option<Duration> {
+        let [from, newest] = self.points.last_chunk()?;
+        let ahead = float(position.saturating_sub(newest.position));
+        let share = ahead / float(newest.position.saturating_sub(from.position).max(1));
+        let passed = round(share * float(newest.at.saturating_sub(from.at)));
+        Some(Duration::from_nanos(newest.at.saturating_add(passed)))
     }
 
     /// Appends a later point. It replaces the newest one if no precision is lost.
@@ -214,8 +218,6 @@ mod tests {
         assert_eq!(newest(&timeline), 200);
         assert!(timeline.observe(210, at(1.5)));
         assert_eq!(newest(&timeline), 210);
-        timeline.clear();
-        assert!(timeline.observe(1, at(1.0)));
     }
 
     #[test]

@@ -64,7 +64,7 @@ fn ahead(crossing: Crossing) -> Option<String> {
 }
 
 impl FollowerStatus {
-    /// The status in words: `lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)`.
+    /// The status in words: `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
     pub fn explain(&self) -> String {
         let has = |condition| self.conditions.has(condition);
         let because = self
@@ -98,6 +98,7 @@ impl FollowerStatus {
         words.extend(self.lag.map(|lag| match lag {
             _ if caught_up => "caught up".to_owned(),
             Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
+            Lag::Estimated(lag) => format!("lag about {}", DisplayDuration(lag)),
             Lag::AtLeast(bound) if self.evidence == Some(Evidence::Unprovable) => {
                 format!("lag at least {}, unproven", DisplayDuration(bound))
             }
@@ -144,6 +145,13 @@ impl FollowerStatus {
                 words.push(format!("shrinking {:.2} s/s", -growth));
             }
             _ => {}
+        }
+        if let Some(predicted) = self
+            .predicted
+            .filter(|_| self.growth >= Some(STEADY_GROWTH))
+        {
+            let [lag, horizon] = [predicted.lag, predicted.horizon].map(DisplayDuration);
+            words.push(format!("predicted {lag} in {horizon}"));
         }
         if let Some(ahead) = ahead(self.breach) {
             words.push(format!(
@@ -194,6 +202,7 @@ mod tests {
 
     use super::*;
     use crate::alert::level::Conditions;
+    use crate::predict::history::History;
 
     fn secs(seconds: f64) -> Duration {
         Duration::from_secs_f64(seconds)
@@ -227,6 +236,10 @@ mod tests {
             catch_up: Crossing::Unknown,
             samples: u64::from(lag.is_some()),
             refused: 0,
+            predicted: None,
+            history: History::default(),
+            at: Duration::ZERO,
+            retention: Duration::ZERO,
         }
     }
 

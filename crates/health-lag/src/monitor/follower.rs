@@ -42,7 +42,7 @@ pub(crate) fn valid_name(name: &str) -> String {
 pub(crate) struct Snapshot {
     pub(crate) status: FollowerStatus,
     pub(crate) last: Option<LastSample>,
-    /// How long ago the positions may have been read.
+    /// By how much the true lag may exceed that of the status by now. Their sum is the proven upper bound.
     pub(crate) age: Duration,
 }
 
@@ -172,8 +172,10 @@ impl Follower {
         self.inspect_at(now, |tracker| {
             let status = self.entry.status(tracker, now);
             let last = tracker.last;
-            let uncertainty = last.map_or(Duration::ZERO, |it| it.uncertainty);
-            let age = uncertainty.saturating_add(status.silence + tracker.poll.latency);
+            let at_most = last.map_or(Duration::ZERO, |it| {
+                it.at_most.saturating_add(status.silence)
+            });
+            let age = at_most.saturating_sub(status.lag_duration().unwrap_or_default());
             Snapshot { status, last, age }
         })
     }

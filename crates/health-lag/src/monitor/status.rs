@@ -11,7 +11,8 @@ use crate::measure::rates::Rates;
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::tracker::FollowerTracker;
 use crate::policy::LagPolicy;
-use crate::predict::forecast::{Crossing, Trend};
+use crate::predict::forecast::{Crossing, Forecast, Trend};
+use crate::predict::history::History;
 
 /// The status of a follower. As JSON, all times are in seconds, as their keys say.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -31,6 +32,8 @@ pub struct FollowerStatus {
     /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
     /// its leader.
     pub lag: Option<Lag>,
+    /// The lag that the regression predicts, 60 s ahead by default; `None` if the lag is not known.
+    pub predicted: Option<Forecast>,
     /// What the lag is based on; `None` before the first sample.
     pub evidence: Option<Evidence>,
     /// Whether the server reports that the follower does not receive, or does not apply.
@@ -84,6 +87,13 @@ pub struct FollowerStatus {
     pub samples: u64,
     /// The number of refused samples.
     pub refused: u64,
+    #[serde(skip)]
+    pub(crate) history: History,
+    /// When the status was taken, and how far back its history reaches.
+    #[serde(skip)]
+    pub(crate) at: Duration,
+    #[serde(skip)]
+    pub(crate) retention: Duration,
 }
 
 impl FollowerStatus {
@@ -106,6 +116,7 @@ impl FollowerStatus {
             conditions: state.conditions,
             lasted: since(tracker.state.since()),
             lag: tracker.lag(),
+            predicted: tracker.trend().map(|it| it.forecast(policy.horizon)),
             evidence: last.map(|last| last.evidence),
             stopped: last.is_some_and(|last| last.is_stopped),
             backlog,
@@ -126,13 +137,27 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             refused: tracker.refused,
+            history: tracker.history.clone(),
+            at: now,
+            retention: policy.retention,
         }
     }
 
-    /// Whether the lag is proven: a recent sample gives the exact lag, the source has reported no error since,
-    /// and the follower is not stopped.
+    /// The recent lags as `(age, lag)`, the oldest first. They reach back as far as the monitor's retention, and
+    /// are thinned evenly to at most 80 points. The JSON of a status leaves them out.
+    pub fn history(&self) -> impl Iterator<Item = (Duration, Duration)> {
+        let points = self.history.iter();
+        points
+            .map(|(at, lag)| (self.at.saturating_sub(at), lag))
+            .filter(|(age, _)| *age <= self.retention)
+    }
+
+    /// Whether the lag is proven: a recent sample gives an upper bound of it, the source has reported no error
+    /// since, and the follower is not stopped.
     pub fn is_proven(&self) -> bool {
-        matches!(self.lag, Some(Lag::Exact(_))) && !self.is_lost() && !self.stopped
+        matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))
+            && !self.is_lost()
+            && !self.stopped
     }
 
     /// Whether the last sample is out of date.

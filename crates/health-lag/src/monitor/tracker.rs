@@ -6,12 +6,14 @@ use std::time::Duration;
 use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::alert::state::AlertState;
 use crate::alert::{AlertEvent, AlertKind};
-use crate::measure::position::{Leader, PreviousSample};
+use crate::measure::position::{Leader, MeasuredLag, PreviousSample};
 use crate::measure::rates::{RateMeter, Rates};
+use crate::measure::reports::Report;
 use crate::measure::sample::{Evidence, Lag, Sample};
 use crate::policy::LagPolicy;
 use crate::predict::breach::BreachPredictor;
 use crate::predict::forecast::{Crossing, Trend};
+use crate::predict::history::History;
 
 /// A measured lag jitters with the clocks. Only more progress than this counts, in microseconds.
 const MEASURED_TOLERANCE: u64 = 100_000;
@@ -49,19 +51,21 @@ pub(crate) struct LastSample {
     pub(crate) has_positions: bool,
     /// A read sees all writes up to this position; `None` if the sample is not waitable.
     pub(crate) visible: Option<u64>,
-    /// By how much the true lag may exceed the measured one.
-    pub(crate) uncertainty: Duration,
+    /// The proven upper bound of the lag, if the evidence is that of the leader.
+    pub(crate) at_most: Duration,
+    /// The estimated age of the oldest entry after `applied`. Between two reports it exceeds the lag.
+    pub(crate) oldest_entry: Duration,
     pub(crate) epoch: u64,
     lag: Lag,
 }
 
-/// How the last sample was polled; zero if samples are pushed.
+/// How the last sample was polled; the default if samples are pushed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PollTiming {
     /// The configured interval. Polls may be more frequent for a while.
     pub(crate) interval: Duration,
-    /// How long the poll took. Its positions may be that much older than the sample.
-    pub(crate) latency: Duration,
+    /// When the poll started. Its positions may be that old.
+    pub(crate) started: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -69,6 +73,7 @@ pub(crate) struct FollowerTracker {
     pub(crate) poll: PollTiming,
     pub(crate) last: Option<LastSample>,
     pub(crate) state: StateTracker,
+    pub(crate) history: History,
     pub(crate) samples: u64,
     pub(crate) refused: u64,
     /// Why there has been no sample since the last one.
@@ -76,7 +81,8 @@ pub(crate) struct FollowerTracker {
     /// What the source said about the follower in its last reading.
     pub(crate) remark: Option<Arc<str>>,
     /// The history of unproven samples. In the shared history they would hide the lag of other followers.
-    unproven_history: Option<Leader>,
+    unproven_history: Option<Box<Leader>>,
+    report: Option<Report>,
     previous: Option<PreviousSample>,
     rates: RateMeter,
     /// `None` while the lag is not known.
@@ -91,6 +97,8 @@ impl FollowerTracker {
             poll: PollTiming::default(),
             last: None,
             state: StateTracker::new(now),
+            history: History::default(),
+            report: None,
             samples: 0,
             refused: 0,
             source_error: None,
@@ -122,6 +130,9 @@ impl FollowerTracker {
         self.breach
             .observe(at, observation.lag.duration(), self.breach(policy), policy);
         self.last = Some(last);
+        if let Some(lag) = self.lag() {
+            self.history.push(at, lag.duration(), policy.retention);
+        }
         self.samples += 1;
         self.source_error = None;
         self.update_alerts(from, at, policy)
@@ -134,26 +145,28 @@ impl FollowerTracker {
         leader: &mut Leader,
     ) -> (Observation, LastSample) {
         if sample.unproven != self.unproven_history.is_some() {
-            self.unproven_history = sample.unproven.then(Leader::default);
+            self.unproven_history = sample.unproven.then(Box::default);
             self.previous = None;
         }
-        let interval = self.interval().unwrap_or(self.poll.interval);
-        let leader = self.unproven_history.as_mut().unwrap_or(leader);
-        leader.interval = interval;
-        let measured = leader.measure(&mut self.previous, sample, at);
+        let leader = self.unproven_history.as_deref_mut().unwrap_or(leader);
+        let started = self.poll.started.take().unwrap_or(at);
+        let measured = leader.measure(&mut self.previous, sample, started, at);
         let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
             self.rates = RateMeter::default();
+            self.report = None;
         }
+        let (lag, evidence) = self.estimate(at, sample, &measured);
         self.rates.observe(at, sample.leader, sample.applied);
         let observation = Observation {
             at,
-            lag: measured.lag,
+            lag,
             applied: sample.applied,
-            evidence: measured.evidence,
+            evidence,
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
             tolerance: 0,
+            report_interval: sample.report_interval,
             // A follower of an earlier history is behind at any position.
             is_behind: sample.behind() > 0
                 || matches!(measured.evidence, Evidence::Incomplete | Evidence::Reported),
@@ -164,19 +177,58 @@ impl FollowerTracker {
             at,
             behind: sample.behind(),
             not_received: sample.received.map(|it| sample.leader.saturating_sub(it)),
-            lag: measured.lag,
+            lag,
             applied: sample.applied,
-            evidence: measured.evidence,
+            evidence,
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
             has_positions: true,
             visible: sample
                 .waitable
                 .then_some(sample.contiguous.unwrap_or(sample.applied)),
-            uncertainty: sample.possible_lag.saturating_sub(measured.lag.duration()),
+            at_most: measured.at_most.max(sample.possible_lag),
+            oldest_entry: measured.lag.duration(),
             epoch: sample.epoch,
         };
         (observation, last)
+    }
+
+    /// The lag for the status, the level and the regression, and what it is based on.
+    fn estimate(
+        &mut self,
+        at: Duration,
+        sample: &Sample,
+        measured: &MeasuredLag,
+    ) -> (Lag, Evidence) {
+        let age = measured.lag.duration();
+        let elapsed = self
+            .last
+            .map_or(Duration::MAX, |it| at.saturating_sub(it.at));
+        let report = Report::after(self.report, sample, at, age, elapsed);
+        self.report = Some(report);
+        let held = report.lag(at, sample.report_interval);
+
+        let interval = self.interval().unwrap_or(elapsed);
+        let accuracy = interval.saturating_add(interval / 2).max(age / 4);
+        let is_from_gap = elapsed / 3 > interval
+            && self
+                .last
+                .is_some_and(|it| sample.applied >= it.applied.saturating_add(it.behind));
+        let is_vague = is_from_gap || measured.at_most.saturating_sub(age) > accuracy;
+        let lag = match (measured.lag, held) {
+            (Lag::Exact(Duration::ZERO), _) if sample.behind() == 0 => measured.lag,
+            // The first report is still to come.
+            (Lag::AtLeast(_), Some(Duration::ZERO))
+                if measured.evidence == Evidence::Incomplete =>
+            {
+                return (Lag::AtLeast(Duration::ZERO), Evidence::Reported);
+            }
+            (Lag::AtLeast(_), Some(held)) => Lag::AtLeast(held),
+            (Lag::Exact(_), Some(held)) => Lag::Estimated(held),
+            (Lag::Exact(_), None) if is_vague => Lag::Estimated(age),
+            (lag, _) => lag,
+        };
+        (lag, measured.evidence)
     }
 
     /// Turns the lag into positions, as if the leader wrote one entry per microsecond.
@@ -191,6 +243,7 @@ impl FollowerTracker {
         let leader = micros(at).saturating_add(1 << 50);
         let applied = leader.saturating_sub(micros(lag));
         self.rates.observe(at, leader, applied);
+        self.report = None;
         let observation = Observation {
             at,
             lag: Lag::Exact(lag),
@@ -199,6 +252,7 @@ impl FollowerTracker {
             backlog: entries,
             is_stopped: false,
             tolerance: MEASURED_TOLERANCE,
+            report_interval: Duration::ZERO,
             is_behind: entries > 0,
             is_ahead: false,
             reset: self.last.is_some_and(|last| last.has_positions),
@@ -214,7 +268,8 @@ impl FollowerTracker {
             is_stopped: false,
             has_positions: false,
             visible: None,
-            uncertainty: Duration::ZERO,
+            at_most: lag,
+            oldest_entry: lag,
             epoch: 0,
         };
         (observation, last)
@@ -235,8 +290,16 @@ impl FollowerTracker {
             && self
                 .last
                 .is_some_and(|last| last.applied == observation.applied);
+        let is_repeated = self.report.is_some_and(|it| {
+            it.at < observation.at
+                && it
+                    .lag(observation.at, observation.report_interval)
+                    .is_some()
+        });
         match &mut self.trend {
             _ if observation.is_ahead => self.trend = None,
+            // Between two reports a sample says nothing new.
+            Some(_) if is_repeated => {}
             Some(trend) if !observation.reset => trend.observe(time, lag, is_still),
             trend => *trend = Some(Trend::new(time, lag, policy.tolerance())),
         }

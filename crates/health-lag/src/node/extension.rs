@@ -1,44 +1,37 @@
 //! The monitor as an extension of its node, and its background task.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::extension::{Extension, ExtensionState, Metric, Section};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::monitor::LagMonitor;
-use crate::monitor::shared::lock;
-use crate::node::check::worst_first;
 use crate::node::logging::AlertLogger;
 use crate::node::metrics::metrics;
-use crate::node::section::{RecentLags, section};
+use crate::node::section::section;
 
 const TICK: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(crate) struct LagExtension {
     monitor: LagMonitor,
-    recent: Arc<Mutex<RecentLags>>,
 }
 
 impl LagExtension {
     pub(crate) fn new(monitor: LagMonitor) -> Self {
-        Self {
-            monitor,
-            recent: Arc::default(),
-        }
+        Self { monitor }
     }
 
-    /// Records the points of the charts, and logs the alerts, so that pushing a sample does neither.
+    /// Detects missing samples, and logs the alerts, so that pushing a sample does not log.
     pub(crate) async fn run(self, mut logger: AlertLogger) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let now = self.monitor.now();
-            // Reading the statuses also detects missing samples and due alerts.
-            let statuses = worst_first(self.monitor.statuses_at(now));
-            lock(&self.recent).observe(now, &statuses);
+            for follower in self.monitor.followers() {
+                follower.inspect_at(now, |_| ());
+            }
             logger.write(now);
         }
     }
@@ -54,7 +47,7 @@ impl Extension for LagExtension {
     }
 
     fn section(&self) -> Option<Section> {
-        let section = section(&self.monitor, self.monitor.now(), &mut lock(&self.recent));
+        let section = section(&self.monitor, self.monitor.now());
         (!section.rows.is_empty()).then_some(section)
     }
 }

@@ -1,37 +1,34 @@
 //! The followers as a section of the node's page: their status, recent lags and forecasts.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::CheckStatus;
-use health_core::extension::{Field, MAX_POINTS, MAX_ROWS, Row, Section, Series};
+use health_core::extension::{Field, MAX_ROWS, Row, Section, Series};
 
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
 use crate::node::check::{failing_sources, health_status, worst_first};
 use crate::predict::forecast::{Crossing, Forecast};
 
-/// How far ahead the chart shows the forecast, and in how many steps.
-const HORIZON: Duration = Duration::from_secs(60);
+/// The number of points of the forecast in the chart.
 const STEPS: u32 = 20;
 
 /// A row for each failing source, and then for each follower, the worst first.
-pub(crate) fn section(monitor: &LagMonitor, now: Duration, recent: &mut RecentLags) -> Section {
+pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
     let sources = failing_sources(monitor, now).into_iter().map(|source| {
         Row::new(format!("source {}", source.leader))
             .status(CheckStatus::from(Some(source.status)))
             .message(source.message)
     });
     let statuses = worst_first(monitor.statuses_at(now));
-    recent.observe(now, &statuses);
     let followers = statuses.iter().map(|status| {
         let follower = monitor.get(&status.follower);
-        let steps = (1..=STEPS).map(|step| HORIZON * step / STEPS);
+        let horizon = status.predicted.map_or(Duration::ZERO, |it| it.horizon);
+        let steps = (1..=STEPS).map(|step| horizon * step / STEPS);
         let forecasts: Vec<_> = steps
             .filter_map(|horizon| follower.as_ref()?.forecast(horizon))
             .collect();
-        row(status, recent.points(&status.follower, now), &forecasts)
+        row(status, &forecasts)
     });
     let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
     let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
@@ -39,39 +36,7 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration, recent: &mut RecentLa
     section
 }
 
-/// The lags of the last samples, by follower.
-#[derive(Debug, Default)]
-pub(crate) struct RecentLags(BTreeMap<Arc<str>, VecDeque<(Duration, f64)>>);
-
-impl RecentLags {
-    /// Adds the lags of new samples, and forgets the followers that have no row.
-    pub(crate) fn observe(&mut self, now: Duration, statuses: &[FollowerStatus]) {
-        let mut before = std::mem::take(&mut self.0);
-        for status in statuses.iter().take(MAX_ROWS) {
-            let mut points = before.remove(&status.follower).unwrap_or_default();
-            if let (Some(lag), Some(age)) = (status.lag_duration(), status.last_sample_age) {
-                let at = now.saturating_sub(age);
-                if points.back().is_none_or(|(last, _)| *last < at) {
-                    points.push_back((at, lag.as_secs_f64()));
-                }
-            }
-            while points.len() > MAX_POINTS {
-                points.pop_front();
-            }
-            self.0.insert(Arc::clone(&status.follower), points);
-        }
-    }
-
-    /// The points of a chart: seconds from now, and the lag.
-    fn points(&self, follower: &str, now: Duration) -> Vec<[f64; 2]> {
-        let points = self.0.get(follower).into_iter().flatten();
-        points
-            .map(|(at, lag)| [-now.saturating_sub(*at).as_secs_f64(), *lag])
-            .collect()
-    }
-}
-
-fn row(status: &FollowerStatus, points: Vec<[f64; 2]>, forecasts: &[Forecast]) -> Row {
+fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     let mut row = Row::new(&*status.follower)
         .status(CheckStatus::from(Some(health_status(status))))
         .message(status.explain());
@@ -81,11 +46,18 @@ fn row(status: &FollowerStatus, points: Vec<[f64; 2]>, forecasts: &[Forecast]) -
     if let Some(lag) = status.lag_duration() {
         row = row.field("lag", Field::Seconds(lag.as_secs_f64()));
     }
+    if let Some(predicted) = status.predicted {
+        row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
+    }
     if let Some(rates) = status.rates {
         row = row
             .field("written/s", Field::Number(rates.leader_per_second))
             .field("applied/s", Field::Number(rates.applied_per_second));
     }
+    let points = status
+        .history()
+        .map(|(age, lag)| [-age.as_secs_f64(), lag.as_secs_f64()]);
+    let points: Vec<_> = points.collect();
     if !points.is_empty() {
         let age = status.last_sample_age.unwrap_or_default();
         let mut series = Series::new("s", points);
@@ -117,6 +89,8 @@ fn point(forecast: &Forecast, age: Duration) -> [f64; 4] {
 
 #[cfg(test)]
 mod tests {
+    use health_core::extension::MAX_POINTS;
+
     use super::*;
     use crate::measure::sample::Sample;
 
@@ -129,7 +103,6 @@ mod tests {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let stops = monitor.register("b", None, Duration::ZERO).unwrap();
         let keeps_up = monitor.register("a", None, Duration::ZERO).unwrap();
-        let mut recent = RecentLags::default();
         let mut shown = Vec::new();
         for second in 0..=until {
             let now = secs(second);
@@ -141,7 +114,7 @@ mod tests {
                     .push_at(now, Sample::new(100 * second, 100 * second))
                     .unwrap();
             }
-            shown = section(&monitor, now, &mut recent).rows;
+            shown = section(&monitor, now).rows;
         }
         shown
     }
@@ -181,16 +154,16 @@ mod tests {
 
     #[test]
     fn only_samples_are_drawn_and_their_number_is_bounded() {
-        let rows = rows_after(400, 30);
+        let rows = rows_after(200, 30);
         assert!(
             rows.iter()
                 .all(|row| row.status == Some(CheckStatus::Unhealthy))
         );
         let shown = series(&rows[0]);
         assert_eq!(shown.points.len(), 30);
-        assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-371.0));
+        assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-171.0));
         let rows = rows_after(300, u64::MAX);
-        assert_eq!(series(&rows[0]).points.len(), MAX_POINTS);
+        assert!((50..=MAX_POINTS).contains(&series(&rows[0]).points.len()));
     }
 
     #[test]

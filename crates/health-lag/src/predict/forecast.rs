@@ -1,4 +1,4 @@
-//! Forecasts a lag: a straight line through the samples since the last change of pace, extended.
+//! Forecasts a lag: a linear regression over the samples since the last change of pace, extended.
 //!
 //! 1. The line is fitted by least squares. Old samples fade.
 //! 2. The residuals of new samples are summed up (CUSUM, Page 1954). In parallel, a second line is
@@ -12,12 +12,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::convert::{duration, optional_seconds, seconds};
+use crate::predict::regression::LinearRegression;
 
-/// The weight of a sample is the seconds since the previous one, at most 1, because many samples
-/// within a second show little more than one. A line is a mean over about this much weight.
-const MAX_WEIGHT: f64 = 60.0;
-/// Added to the sum of squared times, so that the first samples of a line do not give a steep slope.
-const RIDGE: f64 = 0.25;
 /// A line with less weight than this is not replaced.
 const MIN_WEIGHT: f64 = 2.0;
 /// This many standard errors of each residual are expected. Only the rest adds to the CUSUM.
@@ -77,71 +73,6 @@ pub enum Crossing {
     Unknown,
 }
 
-/// A least-squares line through weighted samples, kept as running sums. Times are in seconds.
-#[derive(Clone, Copy, Debug)]
-struct Line {
-    weight: f64,
-    /// The means.
-    time: f64,
-    lag: f64,
-    /// Sums of squares and products about the means.
-    time_time: f64,
-    time_lag: f64,
-    lag_lag: f64,
-}
-
-impl Line {
-    fn new(time: f64, lag: f64, weight: f64) -> Self {
-        Self {
-            weight,
-            time,
-            lag,
-            time_time: 0.0,
-            time_lag: 0.0,
-            lag_lag: 0.0,
-        }
-    }
-
-    fn add(&mut self, time: f64, lag: f64, weight: f64) {
-        let decay = (MAX_WEIGHT / (self.weight + weight)).min(1.0);
-        self.weight = self.weight * decay + weight;
-        let share = weight / self.weight;
-        let (from_time, from_lag) = (time - self.time, lag - self.lag);
-        self.time += share * from_time;
-        self.lag += share * from_lag;
-        let rest = weight * (1.0 - share);
-        self.time_time = self.time_time * decay + rest * from_time * from_time;
-        self.time_lag = self.time_lag * decay + rest * from_time * from_lag;
-        self.lag_lag = self.lag_lag * decay + rest * from_lag * from_lag;
-    }
-
-    /// By how much the lag grows per second. More than one second is not possible.
-    fn slope(&self) -> f64 {
-        (self.time_lag / (self.time_time + RIDGE)).min(1.0)
-    }
-
-    fn at(&self, time: f64) -> f64 {
-        self.lag + self.slope() * (time - self.time)
-    }
-
-    /// The standard deviation of the samples about the line, and at least `tolerance`.
-    fn deviation(&self, tolerance: f64) -> f64 {
-        let slope = self.slope();
-        let squares = self.lag_lag - 2.0 * slope * self.time_lag + slope * slope * self.time_time;
-        (tolerance * tolerance + squares.max(0.0) / self.weight).sqrt()
-    }
-
-    fn slope_error(&self, tolerance: f64) -> f64 {
-        self.deviation(tolerance) / (self.time_time + RIDGE).sqrt()
-    }
-
-    /// The standard error of a sample at `time`.
-    fn error_at(&self, time: f64, tolerance: f64) -> f64 {
-        let slope_error = self.slope_error(tolerance) * (time - self.time);
-        self.deviation(tolerance).hypot(slope_error)
-    }
-}
-
 /// Distinguishes a follower that has stopped from one that applies in steps.
 #[derive(Clone, Debug, Default)]
 struct StopDetector {
@@ -175,9 +106,9 @@ pub(crate) struct Trend {
     /// The last sample.
     time: f64,
     lag: f64,
-    line: Line,
+    line: LinearRegression,
     /// Fitted since the samples began to deviate.
-    next_line: Option<Line>,
+    next_line: Option<LinearRegression>,
     cusum: f64,
     stop: StopDetector,
 }
@@ -188,7 +119,7 @@ impl Trend {
             tolerance,
             time,
             lag,
-            line: Line::new(time, lag, 1.0),
+            line: LinearRegression::new(time, lag, 1.0),
             next_line: None,
             cusum: 0.0,
             stop: StopDetector::default(),
@@ -203,6 +134,7 @@ impl Trend {
         self.stop
             .observe(is_still.then_some(previous.0), time, lag, shortest);
         (self.time, self.lag) = (time, lag);
+        // Many samples within a second show little more than one.
         let weight = (time - previous.0).min(1.0);
 
         let residual = (lag - self.line.at(time)) / self.line.error_at(time, self.tolerance);
@@ -218,10 +150,10 @@ impl Trend {
             // A lag that drops to zero did so in one step. Otherwise the pace changed at the
             // previous sample.
             next if residual <= 0.0 && lag <= 2.0 * self.tolerance => {
-                *next = Some(Line::new(time, lag, weight));
+                *next = Some(LinearRegression::new(time, lag, weight));
             }
             next => {
-                let mut line = Line::new(previous.0, previous.1, weight);
+                let mut line = LinearRegression::new(previous.0, previous.1, weight);
                 line.add(time, lag, weight);
                 *next = Some(line);
             }
@@ -235,11 +167,11 @@ impl Trend {
         }
         if self.line.at(time) < -self.tolerance {
             // The follower has caught up, which ends the line.
-            self.restart(Line::new(time, lag, weight));
+            self.restart(LinearRegression::new(time, lag, weight));
         }
     }
 
-    fn restart(&mut self, line: Line) {
+    fn restart(&mut self, line: LinearRegression) {
         self.line = line;
         self.next_line = None;
         self.cusum = 0.0;

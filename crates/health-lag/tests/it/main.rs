@@ -26,7 +26,10 @@ mod monitored;
 #[cfg(feature = "openraft")]
 mod openraft;
 mod polling;
+mod prediction;
 mod recording;
+mod reports;
+mod routing_simulation;
 mod section;
 mod status;
 mod threads;

@@ -12,6 +12,9 @@ use super::partial_record::FlushPosition;
 use super::{boolean, duration, leader, number, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
+/// How often a logical consumer confirms by default: `pg_recvlogical`, the JDBC driver, and an idle subscriber.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
 /// table. The last column is true during such a copy.
 /// Columns that not every version has are read as JSON.
@@ -30,7 +33,8 @@ const SQL: &str = concat!(
 
 /// The replication slots of a primary, each as a follower. The position of a logical slot is what its
 /// subscriber has confirmed (`confirmed_flush_lsn`). That of a physical slot is what its standby has
-/// flushed (`restart_lsn`), but not necessarily applied, so its lag is a lower bound.
+/// flushed (`restart_lsn`), but not necessarily applied, so its lag is a lower bound. A logical consumer is expected
+/// to [confirm](Sample::report_interval()) at least every 10 s.
 ///
 /// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
 /// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
@@ -207,6 +211,11 @@ impl<'a> Slot<'a> {
             .stopped(is_streamed && !self.is_active)
             .unproven(!self.is_logical)
             .waitable(self.is_logical)
+            .report_interval(if self.is_logical {
+                CONFIRM_INTERVAL
+            } else {
+                Duration::ZERO
+            })
             .partial_entry(self.is_logical && flush.is_partial(confirmed))
             .epoch(timeline))
     }

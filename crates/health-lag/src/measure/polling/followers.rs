@@ -207,9 +207,9 @@ impl PolledFollowers {
     fn push_leader(&mut self, position: u64, epoch: u64) {
         if let Some(leader) = self.history.upgrade() {
             let sample = Sample::new(position, position).epoch(epoch);
-            let mut leader = lock(&leader);
-            leader.interval = self.timing.interval.max(self.timing.latency);
-            leader.measure(&mut self.previous, &sample, self.monitor.now());
+            let now = self.monitor.now();
+            let started = self.timing.started.unwrap_or(now);
+            lock(&leader).measure(&mut self.previous, &sample, started, now);
         }
     }
 
