@@ -1,7 +1,6 @@
-//! Replication lag: levels, forecasts, alerts, a write throttle and read routing.
+//! Replication lag: prediction by linear regression, levels, alerts, a write throttle and read routing.
 //!
 //! ```
-//! use std::time::Duration;
 //! use health_core::Health;
 //! use health_lag::{LagMonitor, Sample};
 //!
@@ -15,8 +14,9 @@
 //! follower.push(Sample::new(132_651_720, 132_651_720))?;
 //!
 //! let status = follower.status().ok_or("unregistered")?;
-//! assert_eq!(status.explain(), "caught up"); // or "lag 12.3 s, growing 0.61 s/s, reaches 30 s in 29 s (22–41 s)"
-//! let forecast = follower.forecast(Duration::from_secs(30)); // the lag then, and an interval
+//! assert_eq!(status.explain(), "caught up"); // or "lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, …"
+//! let predicted = status.predicted; // the lag in 60 s, and an interval
+//! let history = status.history(); // the lags of the last 5 minutes
 //! let alerts = monitor.alerts(); // or as they happen: monitor.subscribe()
 //! let statistics = monitor.statistics(); // all followers in numbers
 //! # Ok(()) }
@@ -27,6 +27,22 @@
 //!
 //! The example `lag_replay` replays a recorded trace.
 //!
+//! # The prediction
+//!
+//! A weighted linear regression fits a line to the samples `(t, lag)`, and extends it to the
+//! [horizon](LagOptions::horizon):
+//!
+//! ```text
+//! w         = seconds since the previous sample, at most 1; fades beyond a total of 60
+//! t̄, mean   = Σ w t / Σ w,  Σ w lag / Σ w
+//! slope     = Σ w (t − t̄)(lag − mean) / (Σ w (t − t̄)² + 0.25), at most 1 s/s
+//! predicted = mean + slope · (now + horizon − t̄), at least 0
+//! breach in = (critical − mean) / slope − (now − t̄)
+//! ```
+//!
+//! The line starts anew when the rate changes, which a CUSUM test of the residuals detects. So the prediction
+//! answers "if it goes on like this, when?", and is steady while the rate is.
+//!
 //! # How it works
 //!
 //! - **Lag** is the age of the oldest entry that is not applied yet. It follows from positions, and
@@ -34,8 +50,8 @@
 //! - "Caught up" needs [`Evidence`] from the leader. Without it the lag is a lower bound.
 //! - **Level** and [`Condition`] are separate: a follower may be stalled at a normal lag.
 //! - A follower without samples has no data, which is unhealthy.
-//! - **Forecasts** answer "if it goes on like this, when?". They extend the current pace. While the pace
-//!   does not change, neither do they.
+//! - Status, level and prediction use an **estimate**, interpolated between samples. Routing and the throttle
+//!   use a **proof**: an upper bound, for which the leader's position dates from the start of its poll.
 //! - Memory is bounded: less than 2 KiB for a follower and 16 KiB for a leader, at any rate of samples.
 //!   A follower with unproven samples counts as both.
 //!

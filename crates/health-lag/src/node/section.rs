@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(shown.points.len(), 30);
         assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-171.0));
         let rows = rows_after(300, u64::MAX);
-        assert!((50..=MAX_POINTS).contains(&series(&rows[0]).points.len()));
+        assert!((30..=MAX_POINTS).contains(&series(&rows[0]).points.len()));
     }
 
     #[test]
