@@ -157,7 +157,6 @@ pub use alert::{Alert, AlertEvent, AlertKind};
 pub use config::PollConfig;
 pub use error::LagError;
 pub use measure::polling::{PollError, Poller, Polling};
-pub use measure::rates::Rates;
 pub use measure::sample::{Evidence, Lag, Sample};
 pub use measure::source::{FollowerReading, LagSource, PollState, Readings, SourceError};
 pub use monitor::LagMonitor;

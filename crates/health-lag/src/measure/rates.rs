@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use crate::convert::{duration, float};
 
 /// Rates are means over about this many seconds, or over three intervals if that is longer.
@@ -15,13 +13,10 @@ const INTERVAL_SAMPLES: f64 = 8.0;
 const MAX_GAP: f64 = 4.0;
 
 /// How fast leader and follower move, in positions per second.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
-pub struct Rates {
-    /// How fast the leader writes.
-    pub leader_per_second: f64,
-    /// How fast the follower applies.
-    pub applied_per_second: f64,
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Rates {
+    pub(crate) leader_per_second: f64,
+    pub(crate) applied_per_second: f64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use crate::alert::level::{Condition, Conditions, Level};
 use crate::convert::{optional_seconds, seconds};
-use crate::measure::rates::Rates;
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::tracker::FollowerTracker;
 use crate::policy::LagPolicy;
@@ -47,8 +46,11 @@ pub struct FollowerStatus {
     pub backlog_limit: Option<u64>,
     /// The number of positions that the follower has not received yet, if the source reports it.
     pub not_received: Option<u64>,
-    /// How fast leader and follower move; `None` before the second sample, and if no positions are known.
-    pub rates: Option<Rates>,
+    /// How many positions the leader writes per second; `None` before the second sample, and if no positions
+    /// are known.
+    pub leader_per_second: Option<f64>,
+    /// How many positions the follower applies per second; `None` in the same cases.
+    pub applied_per_second: Option<f64>,
     /// By how many seconds the lag grows per second: negative if it shrinks, 0 unless the samples clearly
     /// show a change, `None` if the lag is not known.
     pub growth: Option<f64>,
@@ -105,7 +107,7 @@ impl FollowerStatus {
         policy: &LagPolicy,
     ) -> Self {
         let state = tracker.state.state();
-        let last = tracker.last;
+        let (last, rates) = (tracker.last, tracker.rates());
         let since = |at: Duration| now.saturating_sub(at);
         let backlog = last.map(|last| last.backlog);
         let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
@@ -123,7 +125,8 @@ impl FollowerStatus {
             backlog_limit: reached(policy.critical_backlog).or(reached(policy.warning_backlog)),
             behind: last.map(|last| last.behind),
             not_received: last.and_then(|last| last.not_received),
-            rates: tracker.rates(),
+            leader_per_second: rates.map(|it| it.leader_per_second),
+            applied_per_second: rates.map(|it| it.applied_per_second),
             growth: tracker.trend().map(Trend::growth),
             no_progress: tracker.state.no_progress().map(since),
             last_sample_age: last.map(|last| since(last.at)),

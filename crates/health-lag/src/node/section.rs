@@ -49,10 +49,10 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     if let Some(predicted) = status.predicted {
         row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
     }
-    if let Some(rates) = status.rates {
+    if let Some((written, applied)) = status.leader_per_second.zip(status.applied_per_second) {
         row = row
-            .field("written/s", Field::Number(rates.leader_per_second))
-            .field("applied/s", Field::Number(rates.applied_per_second));
+            .field("written/s", Field::Number(written))
+            .field("applied/s", Field::Number(applied));
     }
     let points = status
         .history()

@@ -13,8 +13,8 @@ async fn a_follower_stalls_when_it_stops_and_not_with_a_steady_backlog() {
         push(&follower, second, 10_000 * second + 500, 10_000 * second);
         assert!(status(&follower, second).conditions.is_empty(), "{second}");
     }
-    let rates = status(&follower, 119).rates.unwrap();
-    assert!((rates.applied_per_second - 10_000.0).abs() < 1.0);
+    let rate = status(&follower, 119).applied_per_second.unwrap();
+    assert!((rate - 10_000.0).abs() < 1.0);
     for second in 120..130 {
         push(&follower, second, 10_000 * second, 1_190_000);
     }
@@ -28,7 +28,10 @@ async fn one_sample_gives_no_rate_and_no_alert() {
     follower.push_at(secs(0), sample).unwrap();
     let status = status(&follower, 0);
     assert!(status.conditions.is_empty());
-    assert_eq!((status.level, status.rates), (Level::Normal, None));
+    assert_eq!(
+        (status.level, status.applied_per_second),
+        (Level::Normal, None)
+    );
     assert_eq!(alert_log(&monitor), [""; 0]);
 }
 
@@ -44,7 +47,10 @@ async fn a_measured_lag_has_a_level_and_a_forecast() {
         (status.lag, status.behind),
         (Some(Lag::Exact(secs(20))), Some(4_200))
     );
-    assert_eq!((status.level, status.rates), (Level::Warning, None));
+    assert_eq!(
+        (status.level, status.applied_per_second),
+        (Level::Warning, None)
+    );
     assert_eq!(conditions(&status), ["stalled"]);
     let ahead = follower.forecast(secs(60)).unwrap().lag.as_secs_f64();
     assert!((ahead - 80.0).abs() < 0.5, "{ahead}");
