@@ -343,7 +343,11 @@ impl Gate {
 fn beyond_limit(Snapshot { status, age, .. }: &Snapshot, limit: Duration) -> String {
     let explanation = format!("{}: {}", status.follower, status.explain());
     if status.is_proven() {
-        format!("{explanation}, as of {age:.1?} ago; the limit is {limit:?}")
+        let at_most = age.saturating_add(status.lag_duration().unwrap_or_default());
+        let silence = status.silence;
+        format!(
+            "{explanation}, as of {silence:.1?} ago; the limit is {limit:?}, and the lag may be {at_most:.1?}"
+        )
     } else {
         explanation
     }
