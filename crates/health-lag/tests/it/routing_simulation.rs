@@ -160,7 +160,7 @@ async fn one_slow_poll_does_not_hide_a_lag() {
 async fn the_lag_of_a_burst_during_a_slow_poll_is_not_exact() {
     let (_health, monitor) = started();
     let written: Vec<_> = (0..20_000)
-        .chain([20_100; 4_000])
+        .chain(std::iter::repeat_n(20_100, 4_000))
         .chain(24_000..END)
         .collect();
     let database = Arc::new(Database {
