@@ -104,7 +104,7 @@
 //! | `health_lag_condition{follower,condition}` | gauge | 1 while it holds, else 0 |
 //! | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
 //! | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
-//! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current pace; 0 if it is, absent if it will not be |
+//! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current rate; 0 if it is, absent if it will not be |
 //! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag at the [horizon](LagOptions::horizon), by default 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases at a constant rate; absent while the lag is not known |
 //! | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
 //! | `health_lag_max_seconds` | gauge | the maximum of the known lags |

@@ -56,7 +56,7 @@ async fn the_limits_of_a_lag_are_those_of_the_program() {
         steps("Age of the last sample"),
         [seconds(status.last_sample_age.unwrap())]
     );
-    let prediction = seconds(Duration::from_secs(60));
+    let prediction = seconds(Duration::from_mins(1));
     assert_eq!(steps("Time to the critical limit"), [json!(1), prediction]);
 
     // The alerts use the levels of the program, and have no limits of their own.
