@@ -1,6 +1,6 @@
 //! The error of a monitor and its followers.
 
-/// Why a monitor is not created, a follower is not registered, or a sample is refused.
+/// Why a monitor is not created, a follower is not registered, polling does not start, or a sample is refused.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LagError {
@@ -28,4 +28,7 @@ pub enum LagError {
     /// The follower is no longer registered.
     #[error("the follower is not registered any more")]
     Unregistered,
+    /// The node has stopped, or was dropped.
+    #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
+    Stopped,
 }

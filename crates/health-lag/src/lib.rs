@@ -156,7 +156,7 @@ pub use alert::{Alert, AlertEvent, AlertKind};
 #[cfg(feature = "deserialize")]
 pub use config::PollConfig;
 pub use error::LagError;
-pub use measure::polling::{PollError, Poller, Polling};
+pub use measure::polling::{Poller, Polling};
 pub use measure::sample::{Evidence, Lag, Sample};
 pub use measure::source::{FollowerReading, LagSource, PollState, Readings, SourceError};
 pub use monitor::LagMonitor;

@@ -150,7 +150,7 @@ impl Poller {
     /// # Errors
     ///
     /// A time is out of range, an expected follower cannot be registered, or the node has stopped.
-    pub fn start(mut self) -> Result<Polling, PollError> {
+    pub fn start(mut self) -> Result<Polling, LagError> {
         #[cfg(feature = "deserialize")]
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);
@@ -161,14 +161,16 @@ impl Poller {
         }
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
-                return Err(PollError::Time(what, time));
+                return Err(LagError::Options(format!(
+                    "the {what} is {time:?}; it must be more than zero and at most a day"
+                )));
             }
         }
         let monitor = self.followers.monitor.clone();
         let health = monitor.shared.health.upgrade();
         let health = health
             .filter(|health| health.lifecycle() != Lifecycle::Stopped)
-            .ok_or(PollError::Stopped)?;
+            .ok_or(LagError::Stopped)?;
         for name in &self.expected {
             let registered = self.followers.expect(name);
             registered.inspect_err(|_| self.followers.unregister_all())?;
@@ -292,21 +294,6 @@ async fn poll(
             Err(SourceError::new(format!("gave no answer within {limit:?}")))
         }
     }
-}
-
-/// Why polling cannot start.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[non_exhaustive]
-pub enum PollError {
-    /// The interval or the timeout is out of range.
-    #[error("the {0} is {1:?}; it must be more than zero and at most a day")]
-    Time(&'static str, Duration),
-    /// An expected follower cannot be registered.
-    #[error(transparent)]
-    Register(#[from] LagError),
-    /// The node has stopped, or was dropped.
-    #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
-    Stopped,
 }
 
 /// A handle on a polled source. Polling continues when the handle is dropped.

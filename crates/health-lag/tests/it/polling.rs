@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_lag::{
-    Condition, FollowerReading, LagMonitor, LagSource, PollError, PollState, Polling, Readings,
+    Condition, FollowerReading, LagError, LagMonitor, LagSource, PollState, Polling, Readings,
     Sample, SourceError,
 };
 use tokio::runtime::Handle;
@@ -242,7 +242,7 @@ async fn polling_outlives_its_handles_and_ends_with_the_node() {
         }
         sleep(secs(1)).await;
         assert_eq!(Handle::current().metrics().num_alive_tasks(), 0);
-        assert_eq!(late.start().unwrap_err(), PollError::Stopped);
+        assert_eq!(late.start().unwrap_err(), LagError::Stopped);
     }
 }
 

@@ -27,7 +27,7 @@ use crate::replication::Channel;
 /// use health_mysql::lag::MysqlReplica;
 /// # use health_mysql::ConnectionSource as Pool;
 ///
-/// # fn example(monitor: health_lag::LagMonitor, db1: Pool, db2: Pool) -> Result<(), health_lag::PollError> {
+/// # fn example(monitor: health_lag::LagMonitor, db1: Pool, db2: Pool) -> Result<(), health_lag::LagError> {
 /// monitor.poll("db1", MysqlReplica::new("db2", db2).primary(db1)).start()?;
 /// # Ok(()) }
 /// ```
