@@ -153,7 +153,7 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     let follower = connected(&monitor, STANDBY).await;
     let mut throttle = monitor.throttle(LIMIT).timeout(WAIT_LIMIT);
     set(&reader, "recovery_min_apply_delay", "1200ms").await;
-    for _ in 0..4 {
+    for _ in 0..6 {
         throttle.ready().await.unwrap();
         write(&writer, 1).await;
     }
@@ -182,7 +182,9 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     fails_at_once("has applied").await;
     end(standby);
     eventually("the loss", || {
-        follower.status().filter(|it| it.silence < LIMIT)
+        follower
+            .status()
+            .filter(|it| it.source_error.is_none() || it.silence < LIMIT)
     })
     .await;
     fails_at_once("does not name it").await;

@@ -50,7 +50,7 @@ pub(super) struct Window {
     /// The size of the window in both units.
     batches: f64,
     positions: f64,
-    /// The last two lags just before the follower made progress with few batches in flight.
+    /// The last two lags just before the follower applied one of a few batches in flight.
     delays: [Duration; 2],
 }
 
@@ -90,8 +90,9 @@ impl Window {
         }
         let batches = self.written_batches.value_at(progress.applied_until());
         let positions = float(progress.applied - self.origin);
-        let was_busy = progress.applied > last.applied || !last.lag.is_zero();
-        if was_busy && float(written) - batches <= FEW_BATCHES {
+        // Progress within a batch does not count: PostgreSQL, for one, delays only the commit.
+        let has_applied_batch = batches.floor() > self.applied_batches.value_at(at).floor();
+        if has_applied_batch && float(written) - batches <= FEW_BATCHES {
             self.delays = [self.delays[1], last.lag];
         }
         self.applied_batches.push(at, batches);
