@@ -78,12 +78,12 @@ pub struct FollowerStatus {
     /// The critical limit of this follower.
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
-    /// When the lag reaches the critical limit, at the current pace.
+    /// When the lag reaches the critical limit, at the current rate.
     pub breach: Crossing,
     /// Whether a breach of the critical limit is predicted; see
     /// the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
-    /// When the follower will have caught up, at the current pace.
+    /// When the follower will have caught up, at the current rate.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,

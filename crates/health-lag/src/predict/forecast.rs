@@ -1,9 +1,9 @@
-//! Forecasts a lag: a linear regression over the samples since the last change of pace, extended.
+//! Forecasts a lag: a linear regression over the samples since the last change of rate, extended.
 //!
 //! 1. The line is fitted by least squares. Old samples fade.
 //! 2. The residuals of new samples are summed up (CUSUM, Page 1954). In parallel, a second line is
 //!    fitted from the sample where the deviation began.
-//! 3. Once the sum exceeds its limit, the pace has changed: the second line replaces the first.
+//! 3. Once the sum exceeds its limit, the rate has changed: the second line replaces the first.
 //!
 //! A follower that applies nothing needs no fit: its lag grows by exactly one second per second.
 
@@ -18,10 +18,10 @@ use crate::predict::regression::LinearRegression;
 const MIN_WEIGHT: f64 = 2.0;
 /// This many standard errors of each residual are expected. Only the rest adds to the CUSUM.
 const EXPECTED_RESIDUAL: f64 = 1.5;
-/// At this sum the pace has changed.
+/// At this sum the rate has changed.
 const CUSUM_LIMIT: f64 = 5.0;
 /// Half the width of an interval, in standard errors. It is wider than that of independent samples:
-/// neighbouring samples are correlated, and the pace varies.
+/// neighbouring samples are correlated, and the rate varies.
 const INTERVAL_HALF_WIDTH: f64 = 7.0;
 /// A slope of fewer standard errors than this is not distinguished from zero.
 const SIGNIFICANT: f64 = 2.0;
@@ -30,7 +30,7 @@ const UNUSUAL_PAUSE: f64 = 3.0;
 /// A pause shorter than this many tolerances is not unusual.
 const SHORT_PAUSE: f64 = 4.0;
 
-/// The lag at a future time, if the current pace continues.
+/// The lag at a future time, if the current rate continues.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Forecast {
@@ -48,7 +48,7 @@ pub struct Forecast {
     pub upper: Duration,
 }
 
-/// When the lag reaches a limit, if the current pace continues.
+/// When the lag reaches a limit, if the current rate continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Crossing {
@@ -56,18 +56,18 @@ pub enum Crossing {
     Already,
     /// The limit will be reached. The times count from the last sample.
     In {
-        /// The earliest time, at the fastest pace that the samples allow.
+        /// The earliest time, at the fastest rate that the samples allow.
         #[serde(serialize_with = "seconds", rename = "earliest_seconds")]
         earliest: Duration,
         /// The expected time.
         #[serde(serialize_with = "seconds", rename = "likely_seconds")]
         likely: Duration,
-        /// The latest time, at the slowest pace that the samples allow; `None` if that pace never
+        /// The latest time, at the slowest rate that the samples allow; `None` if that rate never
         /// reaches the limit.
         #[serde(serialize_with = "optional_seconds", rename = "latest_seconds")]
         latest: Option<Duration>,
     },
-    /// The limit is not reached at the current pace.
+    /// The limit is not reached at the current rate.
     Never,
     /// The lag is not known.
     Unknown,
@@ -98,7 +98,7 @@ impl StopDetector {
     }
 }
 
-/// The current pace of a lag. Times are in seconds.
+/// The current rate of a lag. Times are in seconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Trend {
     /// Lags that differ by less than this count as equal.
@@ -147,7 +147,7 @@ impl Trend {
         }
         match &mut self.next_line {
             Some(next) if cusum * self.cusum > 0.0 => next.add(time, lag, weight),
-            // A lag that drops to zero did so in one step. Otherwise the pace changed at the
+            // A lag that drops to zero did so in one step. Otherwise the rate changed at the
             // previous sample.
             next if residual <= 0.0 && lag <= 2.0 * self.tolerance => {
                 *next = Some(LinearRegression::new(time, lag, weight));
@@ -247,17 +247,17 @@ impl Trend {
         self.crossing(self.smoothed_lag(), -self.slope(), f64::INFINITY)
     }
 
-    /// When the lag has changed by `distance`, at a `pace` towards it that cannot exceed `fastest`.
-    fn crossing(&self, distance: f64, pace: f64, fastest: f64) -> Crossing {
+    /// When the lag has changed by `distance`, at a `rate` towards it that cannot exceed `fastest`.
+    fn crossing(&self, distance: f64, rate: f64, fastest: f64) -> Crossing {
         let error = self.slope_error();
-        if pace <= SIGNIFICANT * error {
+        if rate <= SIGNIFICANT * error {
             return Crossing::Never;
         }
-        let after = |pace: f64| duration(distance / pace);
-        let slowest = pace - INTERVAL_HALF_WIDTH * error;
+        let after = |rate: f64| duration(distance / rate);
+        let slowest = rate - INTERVAL_HALF_WIDTH * error;
         Crossing::In {
-            earliest: after((pace + INTERVAL_HALF_WIDTH * error).min(fastest)),
-            likely: after(pace),
+            earliest: after((rate + INTERVAL_HALF_WIDTH * error).min(fastest)),
+            likely: after(rate),
             latest: (slowest > 0.0).then(|| after(slowest)),
         }
     }
@@ -271,7 +271,7 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// A lag that changes its pace, sampled every `interval` seconds.
+    /// A lag that changes its rate, sampled every `interval` seconds.
     struct Replay {
         trend: Trend,
         interval: f64,
@@ -289,11 +289,11 @@ mod tests {
             }
         }
 
-        fn step(&mut self, pace: f64) -> &Trend {
+        fn step(&mut self, rate: f64) -> &Trend {
             self.time += self.interval;
-            self.lag = (self.lag + pace * self.interval).max(0.0);
+            self.lag = (self.lag + rate * self.interval).max(0.0);
             // Samples are off by up to 0.1 s, unless the follower stands still.
-            let is_still = pace >= 1.0;
+            let is_still = rate >= 1.0;
             let noise = if is_still || self.lag <= 0.0 {
                 0.0
             } else {
@@ -304,10 +304,10 @@ mod tests {
             &self.trend
         }
 
-        fn run(&mut self, seconds: f64, pace: f64) {
+        fn run(&mut self, seconds: f64, rate: f64) {
             let end = self.time + seconds;
             while self.time < end {
-                self.step(pace);
+                self.step(rate);
             }
         }
 
@@ -339,32 +339,32 @@ mod tests {
 
     #[test]
     fn the_forecast_is_steady_while_the_pace_is() {
-        for (interval, pace) in [(0.25, 0.3), (1.0, 0.3), (5.0, 0.1), (1.0, 0.0), (1.0, -0.2)] {
+        for (interval, rate) in [(0.25, 0.3), (1.0, 0.3), (5.0, 0.1), (1.0, 0.0), (1.0, -0.2)] {
             let mut replay = Replay::new(interval, 30.0);
-            replay.run(30.0, pace);
+            replay.run(30.0, rate);
             for _ in 0..60 {
-                replay.step(pace);
-                let off = replay.in_a_minute() - (replay.lag + 60.0 * pace).max(0.0);
-                assert!(off.abs() < 1.5, "{pace} every {interval} s: off by {off}");
+                replay.step(rate);
+                let off = replay.in_a_minute() - (replay.lag + 60.0 * rate).max(0.0);
+                assert!(off.abs() < 1.5, "{rate} every {interval} s: off by {off}");
             }
         }
     }
 
     #[test]
     fn the_time_to_catch_up_is_predicted() {
-        for (interval, pace) in [(0.25, -2.0), (1.0, -2.0), (5.0, -1.0), (10.0, -1.0)] {
+        for (interval, rate) in [(0.25, -2.0), (1.0, -2.0), (5.0, -1.0), (10.0, -1.0)] {
             let mut replay = Replay::new(interval, 0.0);
             replay.run(100.0, 1.0);
-            replay.run(f64::max(5.0, 2.0 * interval), pace);
-            let left = replay.lag / -pace;
+            replay.run(f64::max(5.0, 2.0 * interval), rate);
+            let left = replay.lag / -rate;
             let predicted = likely(replay.trend.catch_up()).unwrap();
             assert!(
                 (predicted - left).abs() < 0.1 * left,
                 "{left} every {interval} s: {predicted}"
             );
-            let expected = (replay.lag + 60.0 * pace).max(0.0);
+            let expected = (replay.lag + 60.0 * rate).max(0.0);
             assert!((replay.in_a_minute() - expected).abs() < 2.0);
-            replay.run(left + 5.0 * interval, pace);
+            replay.run(left + 5.0 * interval, rate);
             assert_eq!(replay.trend.catch_up(), Crossing::Already);
             assert!(replay.in_a_minute() < 0.5, "{}", replay.in_a_minute());
         }
