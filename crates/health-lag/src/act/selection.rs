@@ -130,6 +130,5 @@ pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, Un
         let follower = status.follower.clone();
         return Err(UnprovableLag { follower });
     }
-    let lag = status.lag_duration().filter(|_| status.is_proven());
-    Ok(lag.is_some_and(|lag| lag.saturating_add(snapshot.age) <= limit))
+    Ok(status.is_proven() && snapshot.at_most <= limit)
 }

@@ -340,10 +340,14 @@ impl Gate {
     }
 }
 
-fn beyond_limit(Snapshot { status, age, .. }: &Snapshot, limit: Duration) -> String {
+fn beyond_limit(
+    Snapshot {
+        status, at_most, ..
+    }: &Snapshot,
+    limit: Duration,
+) -> String {
     let explanation = format!("{}: {}", status.follower, status.explain());
     if status.is_proven() {
-        let at_most = age.saturating_add(status.lag_duration().unwrap_or_default());
         let silence = status.silence;
         format!(
             "{explanation}, as of {silence:.1?} ago; the limit is {limit:?}, and the lag may be {at_most:.1?}"

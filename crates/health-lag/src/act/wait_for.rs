@@ -1,5 +1,6 @@
 //! Waits until a follower has applied a position.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::model::Lifecycle;
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::act::wait::{FASTEST_POLL, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::measure::sample::Evidence;
+use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, Snapshot};
 use crate::monitor::status::FollowerStatus;
 
@@ -100,18 +102,28 @@ impl Follower {
         result.unwrap_or_else(|_| Err(WaitError::Timeout(reason.unwrap_or_default())))
     }
 
+    /// The follower that has returned under this name, for example after a failover. The caller may keep its handle.
+    fn successor(&self) -> Option<Self> {
+        let shared = Arc::clone(&self.shared);
+        let follower = LagMonitor { shared }.get(self.name());
+        follower.filter(|it| it.leader() == self.leader())
+    }
+
     /// `None` if the position is applied. A position without an epoch gets that of the last sample.
     fn reason_to_wait(
         &self,
         position: &mut Position,
         timeout: Duration,
     ) -> Result<Option<String>, WaitError> {
-        let Some(Snapshot { status, last, .. }) = self.snapshot() else {
+        let snapshot = self.snapshot().or_else(|| self.successor()?.snapshot());
+        let Some(Snapshot { status, last, .. }) = snapshot else {
             return Err(WaitError::Unregistered(self.name().into()));
         };
         let name = self.name();
+        let report_interval = last.map(|it| it.report_interval).unwrap_or_default();
+        let patience = timeout.max(report_interval.saturating_add(GRACE));
         let wait = |reason| {
-            if is_unavailable(&status, timeout) {
+            if is_unavailable(&status, patience) {
                 Err(WaitError::Unavailable(reason))
             } else {
                 Ok(Some(reason))
@@ -149,8 +161,8 @@ impl Follower {
     }
 }
 
-/// Whether the follower is unlikely to apply anything within `timeout`.
-fn is_unavailable(status: &FollowerStatus, timeout: Duration) -> bool {
+/// Whether the follower is unlikely to apply anything soon. It may stand still for `patience`.
+fn is_unavailable(status: &FollowerStatus, patience: Duration) -> bool {
     let has = |condition| status.conditions.has(condition);
     // Only samples show a standstill; the time since the last one does not.
     let standstill = status
@@ -161,5 +173,5 @@ fn is_unavailable(status: &FollowerStatus, timeout: Duration) -> bool {
         || has(Condition::NoData)
         || (has(Condition::FollowerAhead) && status.lasted >= GRACE)
         || (status.source_error.is_some() && status.silence >= GRACE)
-        || standstill >= timeout.max(GRACE)
+        || standstill >= patience
 }

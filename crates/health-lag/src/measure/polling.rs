@@ -291,7 +291,9 @@ async fn poll(
         Ok(_) => Err(SourceError::new("the runtime ended the poll")),
         Err(_) => {
             running.abort_all();
-            Err(SourceError::new(format!("gave no answer within {limit:?}")))
+            Err(SourceError::new(format!(
+                "did not respond within {limit:?}"
+            )))
         }
     }
 }

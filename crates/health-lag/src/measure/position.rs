@@ -27,6 +27,8 @@ pub(crate) struct PreviousSample {
 pub(crate) struct MeasuredLag {
     /// The estimate.
     pub(crate) lag: Lag,
+    /// How long before the end of its poll the positions were probably read.
+    pub(crate) staleness: Duration,
     /// The proof: the lag is at most this. [`Duration::MAX`] if the positions give no bound.
     pub(crate) at_most: Duration,
     pub(crate) evidence: Evidence,
@@ -109,6 +111,7 @@ impl Leader {
             .filter(|_| is_current);
         MeasuredLag {
             lag,
+            staleness: at.saturating_sub(read_at),
             at_most: complete_until.map_or(Duration::MAX, |it| at.saturating_sub(it)),
             evidence,
             reset,

@@ -42,8 +42,8 @@ pub(crate) fn valid_name(name: &str) -> String {
 pub(crate) struct Snapshot {
     pub(crate) status: FollowerStatus,
     pub(crate) last: Option<LastSample>,
-    /// By how much the true lag may exceed that of the status by now. Their sum is the proven upper bound.
-    pub(crate) age: Duration,
+    /// The upper bound of the lag by now, if the status is proven.
+    pub(crate) at_most: Duration,
 }
 
 /// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
@@ -172,11 +172,13 @@ impl Follower {
         self.inspect_at(now, |tracker| {
             let status = self.entry.status(tracker, now);
             let last = tracker.last;
-            let at_most = last.map_or(Duration::ZERO, |it| {
-                it.at_most.saturating_add(status.silence)
-            });
-            let age = at_most.saturating_sub(status.lag_duration().unwrap_or_default());
-            Snapshot { status, last, age }
+            let bound = last.map(|it| it.at_most).max(status.lag_duration());
+            let at_most = bound.unwrap_or_default().saturating_add(status.silence);
+            Snapshot {
+                status,
+                last,
+                at_most,
+            }
         })
     }
 
@@ -193,7 +195,7 @@ impl Follower {
         Some(inspect(tracker))
     }
 
-    /// The lag after `horizon` from the last sample on, if the current pace continues; `None` if
+    /// The lag after `horizon` from the last sample on, if the current rate continues; `None` if
     /// the lag is not known.
     pub fn forecast(&self, horizon: Duration) -> Option<Forecast> {
         let state = lock(&self.entry.state);

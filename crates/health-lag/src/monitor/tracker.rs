@@ -53,8 +53,9 @@ pub(crate) struct LastSample {
     pub(crate) visible: Option<u64>,
     /// The proven upper bound of the lag, if the evidence is that of the leader.
     pub(crate) at_most: Duration,
-    /// The estimated age of the oldest entry after `applied`. Between two reports it exceeds the lag.
+    /// The estimated age, at `at`, of the oldest entry after `applied`. Between two reports it exceeds the lag.
     pub(crate) oldest_entry: Duration,
+    pub(crate) report_interval: Duration,
     pub(crate) epoch: u64,
     lag: Lag,
 }
@@ -187,7 +188,8 @@ impl FollowerTracker {
                 .waitable
                 .then_some(sample.contiguous.unwrap_or(sample.applied)),
             at_most: measured.at_most.max(sample.possible_lag),
-            oldest_entry: measured.lag.duration(),
+            oldest_entry: (measured.lag.duration() + measured.staleness).max(sample.possible_lag),
+            report_interval: sample.report_interval,
             epoch: sample.epoch,
         };
         (observation, last)
@@ -270,6 +272,7 @@ impl FollowerTracker {
             visible: None,
             at_most: lag,
             oldest_entry: lag,
+            report_interval: Duration::ZERO,
             epoch: 0,
         };
         (observation, last)

@@ -329,7 +329,7 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
         (|it| it.set(&[("a", Sample::new(100, 150))]), 4, "ahead", false),
         (|it| it.set(&[("b", idle())]), 3, "does not name it", false),
         (|it| it.fail(SourceError::new("refused")), 3, "refused", false),
-        (|it| *it.0.lock().unwrap() = None, 7, "no answer", false),
+        (|it| *it.0.lock().unwrap() = None, 7, "did not respond", false),
     ];
     for (fault, seconds, reason, has_earlier_writes) in faults {
         let (_health, monitor, source, _) = polled().await;
@@ -429,6 +429,46 @@ async fn after_a_failover_the_throttle_waits_for_followers_and_no_alert_fires() 
     source.lead(1, &["b"]);
     write(&mut throttle, 10).await;
     assert_eq!(alert_log(&monitor), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handle_still_works_when_its_follower_has_returned_after_a_failover() {
+    let (_health, monitor, source, _) = polled().await;
+    let follower = monitor.get("b").unwrap();
+    source.lead(1, &[]);
+    sleep(LIMIT).await;
+    source.lead(1, &["b"]);
+    sleep(LIMIT).await;
+    follower
+        .wait_for(Position::new(100, 1), MOMENT)
+        .await
+        .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn unregistering_a_connected_follower_does_not_hide_a_lost_one() {
+    let (_health, monitor, source, _) = polled().await;
+    source.set(&[("a", idle())]);
+    sleep(LIMIT).await;
+    monitor.get("a").unwrap().unregister();
+    sleep(LIMIT).await;
+    assert!(monitor.get("b").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_awaits_the_next_report_of_a_consumer() {
+    let (_health, monitor, source, _) = polled().await;
+    let confirmed = |position| Sample::new(200, position).report_interval(secs(10));
+    source.set(&[("a", confirmed(100))]);
+    sleep(secs(7)).await;
+    let report = async {
+        sleep(secs(3)).await;
+        source.set(&[("a", confirmed(200))]);
+    };
+    let follower = monitor.get("a").unwrap();
+    tokio::join!(follower.wait_for(150, secs(5)), report)
+        .0
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -119,7 +119,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
     for (expected, samples) in [
         (None, 1),
         (Some("no host in redis://***@db/1; see"), 1),
-        (Some("gave no answer within 5s"), 1),
+        (Some("did not respond within 5s"), 1),
         (Some("panicked: no such table"), 1),
         (Some("panicked: before the future"), 1),
         (None, 2),

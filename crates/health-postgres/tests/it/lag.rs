@@ -359,7 +359,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     from_primary
         .no_data(STANDBY, "the standby has not replied for more than 2s")
         .await;
-    from_standby.fails("gave no answer within 1s").await;
+    from_standby.fails("did not respond within 1s").await;
     standby.resume();
     from_primary.caught_up(STANDBY).await;
     from_standby.caught_up(STANDBY).await;

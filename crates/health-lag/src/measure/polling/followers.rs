@@ -157,12 +157,11 @@ impl PolledFollowers {
     /// Updates the roster, and unregisters the followers that it no longer counts.
     fn count(&mut self, named: &ByName, epoch: Option<u64>, is_complete: bool, now: Instant) {
         let roster = &mut self.roster;
-        for (name, _) in self
-            .known
-            .iter()
-            .filter(|it| !it.1.follower.is_registered())
-        {
-            roster.remove(name);
+        // A connected follower that was unregistered returns. It must not count as the replacement of another.
+        for (name, known) in &self.known {
+            if !known.follower.is_registered() && !named.contains_key(name) {
+                roster.remove(name);
+            }
         }
         let connected = named.iter().map(|(name, readings)| {
             let known = self.known.get_mut(name);
@@ -179,6 +178,10 @@ impl PolledFollowers {
         }
         self.known.retain(|name, known| {
             if roster.count(name) == 0 && !roster.expected.contains(name) {
+                tracing::info!(
+                    follower = known.follower.name(),
+                    "a follower is no longer counted"
+                );
                 known.follower.unregister();
             }
             known.follower.is_registered()
