@@ -419,6 +419,8 @@ async fn the_throttle_continues_when_a_lost_follower_is_replaced_or_expires() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_failover_the_throttle_waits_for_followers_and_no_alert_fires() {
+    let log = Log::default();
+    let _capture = log.capture();
     let (_health, monitor, source, _) = polled().await;
     let mut throttle = monitor.throttle(LIMIT).timeout(secs(30));
     source.lead(1, &[]);
@@ -426,6 +428,7 @@ async fn after_a_failover_the_throttle_waits_for_followers_and_no_alert_fires() 
     assert_timeout(throttle.ready().await, "the new leader");
     sleep(secs(60)).await;
     assert_timeout(throttle.ready().await, "no follower");
+    assert_eq!(log.lines_with("and are no longer monitored").len(), 1);
     source.lead(1, &["b"]);
     write(&mut throttle, 10).await;
     assert_eq!(alert_log(&monitor), [""; 0]);

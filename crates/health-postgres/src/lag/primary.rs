@@ -53,7 +53,7 @@ pub enum NamedBy {
 /// If the address follows a failover, the standbys are counted anew. The primary cannot see that replay is
 /// paused: such a standby is stalled once it has been behind for 10 s by default.
 ///
-/// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails.
+/// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails while a standby is connected.
 ///
 /// # Examples
 ///

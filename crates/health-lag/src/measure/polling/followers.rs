@@ -134,7 +134,12 @@ impl PolledFollowers {
         });
         state.followers = pushed.collect();
         state.unmonitored = count - state.followers.len();
+        let was_reconnecting = state.is_reconnecting;
         state.is_reconnecting = self.roster.is_reconnecting(now);
+        let (leader, missing) = (&self.leader, self.roster.missing_since_failover());
+        if was_reconnecting && !state.is_reconnecting && missing > 0 {
+            tracing::warn!(%leader, missing, "followers have not connected to the new leader, and are no longer monitored");
+        }
         state.is_standalone = leads && count + min_followers == 0 && self.roster.is_standalone(now);
         state.epoch = epoch.or(state.epoch);
         if let Some((position, epoch)) = readings.leader {

@@ -90,11 +90,16 @@ impl Roster {
         self.counts.values().map(|it| it.connected + it.lost).sum()
     }
 
-    /// Whether followers of the previous leader are probably about to connect. One of them may be the new leader.
+    /// How many followers of the previous leader have not connected to this one. One of them may be the new leader.
+    pub(super) fn missing_since_failover(&self) -> usize {
+        let before = self.restart.map_or(0, |(_, before)| before);
+        before.saturating_sub(self.total() + 1)
+    }
+
+    /// Whether followers of the previous leader are probably about to connect.
     pub(super) fn is_reconnecting(&self, now: Instant) -> bool {
-        self.restart.is_some_and(|(at, before)| {
-            self.total() + 1 < before && now - at < RECONNECT_TIME.min(self.expire_after)
-        })
+        let is_recent = |(at, _)| now - at < RECONNECT_TIME.min(self.expire_after);
+        self.missing_since_failover() > 0 && self.restart.is_some_and(is_recent)
     }
 
     /// Whether the leader has no followers, and those of the previous leader would have expired.
