@@ -16,15 +16,15 @@ use tokio::sync::{Notify, broadcast, watch};
 
 #[cfg(feature = "admin")]
 use crate::admin::{audit, commands, executor, state::Admin};
-use crate::client::StoreClient;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
-use crate::leadership::TermPublisher;
-use crate::member::MemberId;
-use crate::peers::{self, PeerTls};
+use crate::leader::leadership::TermPublisher;
+use crate::membership::member::MemberId;
+use crate::membership::peers::{self, PeerTls};
 use crate::shared::{ElectionCommand, NAME, Shared, State};
+use crate::store::client::StoreClient;
 use crate::store::{Store, Timings};
 
 /// A call to the store times out after a quarter of the lease, so the lease needs a minimum.

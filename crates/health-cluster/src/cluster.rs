@@ -8,9 +8,9 @@ use health_core::Health;
 use health_core::model::Budget;
 use tokio::sync::{broadcast, watch};
 
-use crate::event::ClusterEvent;
-use crate::leadership::Leadership;
-use crate::member::Member;
+use crate::leader::leadership::Leadership;
+use crate::membership::event::ClusterEvent;
+use crate::membership::member::Member;
 use crate::shared::{ClusterState, ElectionCommand, Shared};
 
 /// The maximum number of figures that a member publishes.

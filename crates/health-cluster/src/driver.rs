@@ -15,9 +15,9 @@ use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::leadership::{Leadership, TermPublisher};
-use crate::member_list::Source;
-use crate::peers::Transport;
+use crate::leader::leadership::{Leadership, TermPublisher};
+use crate::membership::member_list::Source;
+use crate::membership::peers::Transport;
 use crate::shared::{ElectionCommand, NAME, Shared};
 use budgets::Budgets;
 use check::ClusterCheck;

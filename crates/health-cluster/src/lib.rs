@@ -85,53 +85,37 @@
 
 #[cfg(feature = "admin")]
 mod admin;
-mod budget;
+mod availability;
 mod builder;
-mod client;
 mod clock;
 mod cluster;
 #[cfg(feature = "config")]
 mod config;
-mod digest;
-mod discovery;
 mod driver;
-mod election;
-mod event;
 mod extension;
-mod findings;
-mod incident;
-mod leadership;
-#[cfg(feature = "mdns")]
-mod mdns;
-mod member;
-mod member_list;
-mod memory;
-mod partition;
-mod peers;
+mod incidents;
+mod leader;
+mod membership;
 #[cfg(feature = "recovery")]
 mod recovery;
-mod restart;
 mod shared;
 #[cfg(test)]
 mod simulation;
-#[cfg(feature = "dns")]
-mod srv;
-mod stability;
 mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
-pub use discovery::Discovery;
-pub use event::ClusterEvent;
 pub use health_core::integration::TaskOutput;
-pub use incident::Incident;
+pub use incidents::incident::Incident;
+pub use membership::discovery::Discovery;
+pub use membership::event::ClusterEvent;
 #[cfg(feature = "mdns")]
-pub use mdns::Mdns;
-pub use member::Member;
-pub use memory::MemoryStore;
+pub use membership::mdns::Mdns;
+pub use membership::member::Member;
+#[cfg(feature = "dns")]
+pub use membership::srv::DnsSrv;
 #[cfg(feature = "recovery")]
 pub use recovery::{Recovery, RecoveryError};
 pub use shared::ClusterState;
-#[cfg(feature = "dns")]
-pub use srv::DnsSrv;
+pub use store::memory::MemoryStore;
 pub use store::{Record, Records, Store, StoreError, Timings, Version, keys};

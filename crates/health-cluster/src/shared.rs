@@ -12,21 +12,21 @@ use serde::Serialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
-use crate::client::StoreClient;
 use crate::clock::{self, Clock};
 #[cfg(feature = "config")]
 use crate::config::document::Document;
-use crate::digest::DigestHistory;
-use crate::election::Claim;
-use crate::event::{ClusterEvent, EventTracker};
-use crate::findings::Findings;
-use crate::incident::{Incident, Incidents};
-use crate::leadership::{JobEvent, Leadership};
-use crate::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
-use crate::member_list::{MemberList, Source};
-use crate::partition::SplitBrain;
-use crate::peers::Responder;
-use crate::stability::Stability;
+use crate::incidents::digest::DigestHistory;
+use crate::incidents::incident::{Incident, Incidents};
+use crate::incidents::partition::SplitBrain;
+use crate::leader::election::LeaseRecord;
+use crate::leader::leadership::{JobEvent, Leadership};
+use crate::leader::stability::Stability;
+use crate::membership::aggregates::Aggregates;
+use crate::membership::event::{ClusterEvent, EventTracker};
+use crate::membership::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
+use crate::membership::member_list::{MemberList, Source};
+use crate::membership::peers::Responder;
+use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
 
 /// The name of the check and of the extension.
@@ -101,10 +101,10 @@ pub(crate) struct State {
     pub(crate) events: EventTracker,
     pub(crate) split_brain: SplitBrain,
     pub(crate) digests: DigestHistory,
-    pub(crate) findings: Findings,
+    pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
     /// The leader's claim, and when it expires.
-    pub(crate) leader: Option<(Claim, Duration)>,
+    pub(crate) leader: Option<(LeaseRecord, Duration)>,
     /// The summary that this member keeps up to date as the leader: its epoch and revision.
     pub(crate) summary: Option<(u64, u64)>,
     /// Where the latest heartbeats came from; `None` while this member is cut off.
@@ -144,7 +144,7 @@ impl State {
             events: EventTracker::default(),
             split_brain: SplitBrain::default(),
             digests: DigestHistory::default(),
-            findings: Findings::default(),
+            aggregates: Aggregates::default(),
             stability: Stability::new(lease),
             notices: Notices::default(),
             leader: None,
@@ -165,10 +165,10 @@ impl State {
         self.member_list.notices().chain([&self.notices])
     }
 
-    pub(crate) fn update_findings(&mut self, me: &Heartbeat) {
+    pub(crate) fn update_aggregates(&mut self, me: &Heartbeat) {
         let all: Vec<_> = self.member_list.heartbeats().chain([Some(me)]).collect();
         let live: Vec<_> = all.iter().copied().flatten().collect();
-        self.findings.update(&live, all.len());
+        self.aggregates.update(&live, all.len());
     }
 
     /// The leader, unless its lease has expired since the last step of the election.
@@ -208,12 +208,12 @@ impl Shared {
         extension_state(&self.health.upgrade()?).requests
     }
 
-    /// See [`Findings::usual_latency`]; also `None` while the store fails.
+    /// See [`Aggregates::usual_latency`]; also `None` while the store fails.
     #[cfg(feature = "recovery")]
     pub(crate) fn usual_latency(&self) -> Option<Duration> {
         let state = self.lock();
         state
-            .findings
+            .aggregates
             .usual_latency
             .filter(|_| state.store_failure.is_none())
     }

@@ -1,5 +1,8 @@
 //! The store that the members share: small records with compare-and-set.
 
+pub(crate) mod client;
+pub(crate) mod memory;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

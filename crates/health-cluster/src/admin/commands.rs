@@ -12,8 +12,8 @@ use tokio::time::{sleep, timeout};
 
 use super::orders::{Operation, Order, Orders, Receipt};
 use super::{audit, executor};
-use crate::election::Claim;
-use crate::member::{Heartbeat, Member, MemberId};
+use crate::leader::election::LeaseRecord;
+use crate::membership::member::{Heartbeat, Member, MemberId};
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
@@ -109,12 +109,12 @@ async fn maintenance(
 async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError> {
     let lease = shared
         .store
-        .get::<Claim>(keys::LEADER, shared.timings.lease)
+        .get::<LeaseRecord>(keys::LEADER, shared.timings.lease)
         .await
         .map_err(store_failed)?;
     let Some((
         _,
-        Claim {
+        LeaseRecord {
             leader: Some(leader),
             epoch,
             ..

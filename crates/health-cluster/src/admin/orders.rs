@@ -7,7 +7,7 @@ use health_core::integration::MaintenanceRequest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::member::{Member, MemberId};
+use crate::membership::member::{Member, MemberId};
 
 const MAX_ORDERS: usize = 32;
 /// How long an order outlasts its expiry if its sender does not remove it. The target may have run it just in time.

@@ -7,7 +7,7 @@ use health_core::integration::truncate;
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
-use crate::member::MemberId;
+use crate::membership::member::MemberId;
 
 /// How many actions may wait for the store.
 const MAX_QUEUED: usize = 1024;

@@ -13,7 +13,7 @@ use super::document::{Document, Edition, Proposal};
 use super::records::{DocumentRecords, HISTORY};
 use super::watch::absent;
 use crate::clock::rfc3339;
-use crate::member_list::Liveness;
+use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
 use crate::store::StoreError;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::document::{Decision, Document, Evidence};
 use super::records::DocumentRecords;
-use crate::member_list::Source;
+use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::StoreError;
 

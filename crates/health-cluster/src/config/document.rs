@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::watch::Watch;
-use crate::member_list::{Liveness, Process};
+use crate::membership::member_list::{Liveness, Process};
 
 /// How many outcomes are kept for their proposers.
 const MAX_OUTCOMES: usize = 8;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::document::{Document, Edition};
-use crate::member::ConfigState;
-use crate::member_list::Process;
+use crate::membership::member::ConfigState;
+use crate::membership::member_list::Process;
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use super::document::{Document, Edition};
 use super::records::DocumentRecords;
 use super::validator::Validator;
-use crate::member::{CONFIG_CHECK, Vote};
-use crate::member_list::Liveness;
+use crate::membership::member::{CONFIG_CHECK, Vote};
+use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
 
 /// How often a member validates an active version again that it has refused.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::member::{CONFIG_CHECK, Member, count};
-use crate::member_list::{Liveness, Process};
+use crate::membership::member::{CONFIG_CHECK, Member, count};
+use crate::membership::member_list::{Liveness, Process};
 
 /// The observation of the active version.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -113,7 +113,7 @@ impl Watch {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::member::{ConfigState, Vote};
+    use crate::membership::member::{ConfigState, Vote};
 
     /// Parses processes such as `a:- a2:db,yes`. A digit is a later incarnation, and `-` is silent.
     pub(in crate::config) fn users(text: &str) -> Vec<Process> {

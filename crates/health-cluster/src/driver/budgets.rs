@@ -10,9 +10,9 @@ use health_core::integration::keep_ready;
 use health_core::model::KeptReady;
 use health_core::{CheckState, CheckStatus, Health};
 
-use crate::budget::Failure;
-use crate::member::{Member, fails};
-use crate::member_list::Source;
+use crate::availability::budget::Failure;
+use crate::membership::member::{Member, fails};
+use crate::membership::member_list::Source;
 use crate::shared::Shared;
 
 /// Dropping it lets each critical failure make the node unready again.

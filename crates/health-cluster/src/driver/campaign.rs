@@ -8,9 +8,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::check::ClusterCheck;
-use crate::election::{Candidacy, Claim, Election, ElectionAction, ElectionEvent};
-use crate::leadership::TermPublisher;
-use crate::member::Fitness;
+use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
+use crate::leader::leadership::TermPublisher;
+use crate::membership::member::Fitness;
 use crate::shared::{ElectionCommand, Shared};
 use crate::store::{StoreError, keys};
 
@@ -146,7 +146,7 @@ fn candidacy(shared: &Shared, defers: bool) -> Candidacy {
     }
 }
 
-fn publish_leader(shared: &Shared, leader: Option<(&Claim, Duration)>, now: Duration) {
+fn publish_leader(shared: &Shared, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
     let mut state = shared.lock();
     if let Some((claim, _)) = leader {
         state.stability.observe_epoch(claim.epoch, now);

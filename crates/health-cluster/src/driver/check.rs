@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_core::{Outcome, Reporter};
 
-use crate::leadership::Leadership;
+use crate::leader::leadership::Leadership;
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
 

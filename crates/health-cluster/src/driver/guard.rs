@@ -3,9 +3,9 @@
 use async_trait::async_trait;
 use health_core::extension::{CriticalFailure, Guard, Veto};
 
-use crate::member::{Fitness, Member, is_critical};
-use crate::member_list::Source;
-use crate::restart::{RestartRequest, Restarts};
+use crate::availability::restart::{RestartRequest, Restarts};
+use crate::membership::member::{Fitness, Member, is_critical};
+use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::keys;
 
@@ -15,7 +15,7 @@ impl Guard for Shared {
         #[cfg(feature = "config")]
         if failure
             .check
-            .strip_prefix(crate::member::CONFIG_CHECK)
+            .strip_prefix(crate::membership::member::CONFIG_CHECK)
             .is_some_and(|name| self.lock().config.contains_key(name))
         {
             return Err(Veto::new("the member only waits for its configuration"));

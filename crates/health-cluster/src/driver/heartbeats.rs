@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::findings::Findings;
-use crate::member::{Heartbeat, Member};
-use crate::member_list::{Source, SummaryEntry};
+use crate::membership::aggregates::Aggregates;
+use crate::membership::member::{Heartbeat, Member};
+use crate::membership::member_list::{Source, SummaryEntry};
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
@@ -23,7 +23,7 @@ struct Summary {
     revision: u64,
     members: Vec<SummaryEntry>,
     #[serde(default)]
-    findings: Findings,
+    aggregates: Aggregates,
 }
 
 #[derive(Debug, Default)]
@@ -60,8 +60,8 @@ impl Heartbeats {
             let source = result.ok().flatten();
             state.source = source.or(state.source);
             match source {
-                Some(Source::Summary) => state.findings.clone_from(&self.summary.findings),
-                Some(_) => state.update_findings(&me),
+                Some(Source::Summary) => state.aggregates.clone_from(&self.summary.aggregates),
+                Some(_) => state.update_aggregates(&me),
                 None => {}
             }
             source
@@ -181,9 +181,9 @@ impl Heartbeats {
         let mut pairs = self.summary.members.iter().zip(&members);
         let is_due = self.summary_age > 2 * members.len()
             && pairs.any(|(old, new)| old.heartbeat.member != new.heartbeat.member);
-        let findings = shared.lock().findings.clone();
+        let aggregates = shared.lock().aggregates.clone();
         if is_due
-            || self.summary.findings != findings
+            || self.summary.aggregates != aggregates
             || shared.lock().summary.is_none()
             || self.summary.epoch != epoch
             || self.summary.members != members
@@ -193,7 +193,7 @@ impl Heartbeats {
                     epoch,
                     revision,
                     members,
-                    findings,
+                    aggregates,
                 },
                 shared.timings.interval,
             );

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::clock;
-use crate::incident::{ClusterFault, Incident, IncidentChange};
+use crate::incidents::incident::{ClusterFault, Incident, IncidentChange};
 use crate::shared::Shared;
 
 /// The leader logs incidents, so each is logged once. Without a leader the first member does.
@@ -79,7 +79,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
             message,
         });
     }
-    if let Some(divergence) = &state.findings.divergence {
+    if let Some(divergence) = &state.aggregates.divergence {
         let (members, height) = (divergence.members.clone(), divergence.height);
         let message = format!(
             "finds a different state on {} at height {height}",

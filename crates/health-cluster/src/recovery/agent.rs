@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::options::RecoveryError;
 use crate::cluster::Cluster;
-use crate::findings::LATENCY_NOISE;
-use crate::peers;
+use crate::membership::aggregates::LATENCY_NOISE;
+use crate::membership::peers;
 use crate::shared::Shared;
 
 /// In percent. A slow member needs requests to show that it has recovered.

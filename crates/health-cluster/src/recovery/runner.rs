@@ -13,7 +13,7 @@ use super::extension::{ActionState, RecoveryExtension};
 use super::options::{Recovery, RecoveryError, Trigger};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::member::Member;
+use crate::membership::member::Member;
 use crate::shared::Shared;
 use crate::store::keys;
 

@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use crate::clock::Clock;
 use crate::driver::Driver;
 use crate::extension::ClusterExtension;
-use crate::member::Heartbeat;
-use crate::peers::{Responder, Transport};
+use crate::membership::member::Heartbeat;
+use crate::membership::peers::{Responder, Transport};
 use crate::shared::{NAME, Shared};
 use crate::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::member::{Fitness, Heartbeat, Member, MemberId};
+use crate::membership::member::{Fitness, Heartbeat, Member, MemberId};
 
 /// A heartbeat is fresh for this many intervals.
 const FRESH_INTERVALS: u32 = 2;
@@ -402,7 +402,7 @@ impl MemberList {
 
     /// The notices of the members that are not silent.
     #[cfg(feature = "admin")]
-    pub(crate) fn notices(&self) -> impl Iterator<Item = &crate::member::Notices> {
+    pub(crate) fn notices(&self) -> impl Iterator<Item = &crate::membership::member::Notices> {
         let live = self.others.values().filter(|it| !self.is_silent(it));
         live.map(|entry| &entry.heartbeat.notices)
     }

@@ -7,7 +7,7 @@ use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
 use tokio::sync::watch;
 
-use crate::discovery::{Discovery, MAX_EXPECTED};
+use crate::membership::discovery::{Discovery, MAX_EXPECTED};
 
 /// The TXT key of the node id, which may be too long for the name of an instance.
 const ID: &str = "id";

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Serialize, Serializer};
 
-use crate::member::{Member, count};
+use crate::membership::member::{Member, count};
 
 /// A check that fails on this many members is an incident.
 const MIN_MEMBERS: usize = 2;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use health_core::BoxError;
 use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
-use crate::discovery::Discovery;
+use crate::membership::discovery::Discovery;
 
 /// Discovers members in the SRV records of a domain, with the system's resolver configuration.
 ///

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::member::MemberId;
+use crate::membership::member::MemberId;
 use crate::store::Version;
 
 /// The content of the leader record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Claim {
+pub(crate) struct LeaseRecord {
     /// Grows with each new leader.
     pub(crate) epoch: u64,
     /// `None`: the leader has stepped down.
@@ -38,7 +38,7 @@ pub(crate) struct Candidacy {
     pub(crate) epoch: u64,
     /// Unix time in milliseconds: the epoch of a new record.
     pub(crate) unix_ms: u64,
-    /// See [`Claim::summary`].
+    /// See [`LeaseRecord::summary`].
     pub(crate) summary: Option<u64>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) enum ElectionEvent {
     /// The time of [`ElectionAction::Wait`] has come.
     Due,
     /// The record was read.
-    Read(Option<(Version, Claim)>),
+    Read(Option<(Version, LeaseRecord)>),
     /// The write was applied.
     Written(Version),
     /// Another write came first.
@@ -69,7 +69,7 @@ pub(crate) enum ElectionAction {
     /// Read the record.
     Read,
     /// Replace the record, if it has this version.
-    Write(Option<Version>, Claim),
+    Write(Option<Version>, LeaseRecord),
 }
 
 /// The time in which this member may act as the leader.
@@ -85,9 +85,9 @@ pub(crate) struct Election {
     me: MemberId,
     lease: Duration,
     /// The record, and since when it is unchanged.
-    record: Option<(Version, Claim, Duration)>,
+    record: Option<(Version, LeaseRecord, Duration)>,
     /// The last write, and when it was sent, until it is known whether it was applied.
-    sent: Option<(Claim, Duration)>,
+    sent: Option<(LeaseRecord, Duration)>,
     /// When the last call began.
     called: Duration,
     term: Option<Term>,
@@ -131,7 +131,7 @@ impl Election {
     }
 
     /// The claim of the member that leads, as far as is known, and when the claim expires.
-    pub(crate) fn leader(&self, now: Duration) -> Option<(&Claim, Duration)> {
+    pub(crate) fn leader(&self, now: Duration) -> Option<(&LeaseRecord, Duration)> {
         let (_, claim, since) = self.record.as_ref()?;
         let leader = claim.leader.as_ref()?;
         let leads = if *leader == self.me {
@@ -204,8 +204,8 @@ impl Election {
         )
     }
 
-    fn next_claim(&self, now: Duration) -> Option<Claim> {
-        let claim = |epoch, leads: bool| Claim {
+    fn next_claim(&self, now: Duration) -> Option<LeaseRecord> {
+        let claim = |epoch, leads: bool| LeaseRecord {
             epoch,
             leader: leads.then(|| self.me.clone()),
             beat: self.beat + 1,
@@ -213,7 +213,7 @@ impl Election {
             summary: None,
         };
         if let Some(term) = self.term(now) {
-            return Some(Claim {
+            return Some(LeaseRecord {
                 summary: self.candidacy.summary,
                 ..claim(term.epoch, true)
             });
@@ -246,7 +246,7 @@ impl Election {
         self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or(now));
     }
 
-    fn observe(&mut self, record: Option<(Version, Claim)>, now: Duration) {
+    fn observe(&mut self, record: Option<(Version, LeaseRecord)>, now: Duration) {
         let claim = record.as_ref().map(|(_, claim)| claim);
         if let Some((version, _)) = &record
             && claim == self.sent.as_ref().map(|(sent, _)| sent)
@@ -302,7 +302,7 @@ impl Election {
     }
 }
 
-impl Claim {
+impl LeaseRecord {
     fn lease(&self) -> Duration {
         Duration::from_millis(self.lease_ms)
     }
@@ -327,7 +327,7 @@ mod tests {
 
     /// The record with the version `version`, as `leader` wrote it.
     fn record(version: u64, leader: Option<&str>, epoch: u64) -> ElectionEvent {
-        let claim = Claim {
+        let claim = LeaseRecord {
             epoch,
             leader: leader.map(id),
             beat: version,
@@ -465,7 +465,7 @@ mod tests {
         use ElectionEvent::{Due, Failed, Read, Written};
         let sent = |beat| {
             let leader = Some(id("a"));
-            Claim {
+            LeaseRecord {
                 epoch: 1,
                 leader,
                 beat,

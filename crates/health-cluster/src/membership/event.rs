@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::member::{Member, MemberId};
+use crate::membership::member::{Member, MemberId};
 
 /// A change that a member has observed; see [`Cluster::subscribe`](crate::Cluster::subscribe).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use health_core::model::Budget;
 use serde::{Deserialize, Serialize};
 
-use crate::member::{Fitness, Member};
-use crate::member_list::Observed;
+use crate::membership::member::{Fitness, Member};
+use crate::membership::member_list::Observed;
 
 /// A reservation expires after 5 minutes, so that a restart that does not help cannot block the other members.
 const EXPIRY_MS: u64 = 300_000;
@@ -116,7 +116,7 @@ fn is_away(other: &Observed<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member_list::parse;
+    use crate::membership::member_list::parse;
 
     fn request(name: &str, share: Option<f64>) -> RestartRequest<'_> {
         RestartRequest {

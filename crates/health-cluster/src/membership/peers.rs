@@ -15,7 +15,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsStream;
 
-use crate::member::{Heartbeat, MemberId};
+use crate::membership::member::{Heartbeat, MemberId};
 pub(crate) use tls::PeerTls;
 
 /// The longest heartbeat, in bytes.
@@ -161,7 +161,7 @@ fn choose_ip(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::Member;
+    use crate::membership::member::Member;
 
     /// A member that trusts one other.
     struct Trusting {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::member::{Heartbeat, MemberId};
+use crate::membership::member::{Heartbeat, MemberId};
 use crate::store::Timings;
 
 /// The name of a leader, and its epoch.

@@ -9,7 +9,7 @@ use health_core::model::{Cause, Lifecycle, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::digest::Digests;
+use crate::incidents::digest::Digests;
 use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.

@@ -5,8 +5,8 @@
 
 use health_core::model::{Budget, KeptReady};
 
-use crate::member::Fitness;
-use crate::member_list::{Observed, Source};
+use crate::membership::member::Fitness;
+use crate::membership::member_list::{Observed, Source};
 
 /// A check with a budget that fails on this member.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +81,7 @@ impl Failure<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member_list::parse;
+    use crate::membership::member_list::parse;
     use KeptReady::{Isolated, NoHealthyMember, Undecided};
 
     const FAILURE: fn() -> Failure<'static> = || Failure {

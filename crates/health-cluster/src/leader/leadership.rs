@@ -12,7 +12,7 @@ use tokio::sync::{RwLock, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::clock::Clock;
-use crate::election::Term;
+use crate::leader::election::Term;
 
 /// What happened to a job.
 pub(crate) enum JobEvent {

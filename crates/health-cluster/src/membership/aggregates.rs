@@ -1,27 +1,27 @@
 //! Condenses the measurements of all members into values that rarely change. Pure.
 //!
-//! The leader's summary has the findings instead of the measurements, so traffic does not change the summary.
+//! The leader's summary has the aggregates instead of the measurements, so traffic does not change the summary.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::digest::{Divergence, compare};
-use crate::member::Heartbeat;
+use crate::incidents::digest::{Divergence, compare};
+use crate::membership::member::Heartbeat;
 
 /// Smaller differences of latency are noise.
 pub(crate) const LATENCY_NOISE: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Findings {
+pub(crate) struct Aggregates {
     /// The latency that a majority of the members achieves. `None` unless a majority is well: ready, with enough
     /// requests, and with few errors.
     pub(crate) usual_latency: Option<Duration>,
     pub(crate) divergence: Option<Divergence>,
 }
 
-impl Findings {
-    /// Updates the findings from the heartbeats of the `live` members, in a cluster of `size`.
+impl Aggregates {
+    /// Updates the aggregates from the heartbeats of the `live` members, in a cluster of `size`.
     pub(crate) fn update(&mut self, live: &[&Heartbeat], size: usize) {
         let ready = live.iter().filter(|it| it.member.ready);
         let mut latencies: Vec<_> = ready.filter_map(|it| it.latency).collect();

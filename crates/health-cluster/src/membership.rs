@@ -1,0 +1,12 @@
+//! Which members there are, and what each one publishes.
+
+pub(crate) mod aggregates;
+pub(crate) mod discovery;
+pub(crate) mod event;
+#[cfg(feature = "mdns")]
+pub(crate) mod mdns;
+pub(crate) mod member;
+pub(crate) mod member_list;
+pub(crate) mod peers;
+#[cfg(feature = "dns")]
+pub(crate) mod srv;
