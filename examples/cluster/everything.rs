@@ -28,7 +28,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let peers = variable("PEER_LISTEN").unwrap_or("[::]:7800".into());
 
     let health = Health::new();
-    let store = PostgresStore::connect(&url)?;
+    let store = PostgresStore::connect(&url, "everything")?;
     let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
     cluster.while_leader(|epoch| async move {
         tracing::info!("leading in epoch {epoch}");

@@ -18,7 +18,11 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let shutdown = Shutdown::new(&health)?;
 
     // Replicas on several machines use `PostgresStore` or `EtcdStore`.
-    let store = SqliteStore::open(std::env::temp_dir().join("health-leader.sqlite")).await?;
+    let store = SqliteStore::open(
+        std::env::temp_dir().join("health-leader.sqlite"),
+        "reminders",
+    )
+    .await?;
     let cluster = Cluster::join(&health, store).await?;
     // The job is cancelled when this replica stops leading. The epoch is a fencing token.
     cluster.while_leader(|epoch| async move {

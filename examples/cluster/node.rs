@@ -16,6 +16,9 @@ use health_sqlite::SqliteStore;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
+/// The name of the cluster. With Kubernetes, `--store` names it.
+const CLUSTER: &str = "cluster-node";
+
 #[derive(Args)]
 pub(crate) struct Flags {
     /// The name of this replica [default: the host name]
@@ -184,13 +187,15 @@ fn read(file: &Path) -> Result<Vec<u8>, String> {
 
 async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn Error>> {
     let joined: Result<Cluster, JoinError> = match store.split_once(':') {
-        Some(("sqlite", path)) => cluster.join(SqliteStore::open(path).await?).await,
-        Some(("postgres" | "postgresql", _)) => cluster.join(PostgresStore::connect(store)?).await,
+        Some(("sqlite", path)) => cluster.join(SqliteStore::open(path, CLUSTER).await?).await,
+        Some(("postgres" | "postgresql", _)) => {
+            cluster.join(PostgresStore::connect(store, CLUSTER)?).await
+        }
         #[cfg(feature = "etcd")]
         Some(("etcd" | "etcds", _)) => {
             let endpoint = store.replacen("etcd", "http", 1);
             cluster
-                .join(health_etcd::EtcdStore::connect(&endpoint)?)
+                .join(health_etcd::EtcdStore::connect(&endpoint, CLUSTER)?)
                 .await
         }
         #[cfg(not(feature = "etcd"))]

@@ -49,7 +49,7 @@ const LEASE: Duration = Duration::from_secs(8);
 /// ```
 /// use health_etcd::EtcdStore;
 ///
-/// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379")?.cluster("shop");
+/// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379", "shop")?;
 /// # Ok::<(), health_etcd::InvalidCheck>(())
 /// ```
 #[derive(Debug)]
@@ -60,29 +60,24 @@ pub struct EtcdStore {
 }
 
 impl EtcdStore {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`]. The name of the cluster
-    /// is `default`.
-    pub fn new(source: impl Into<ConnectionSource>) -> Self {
+    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    ///
+    /// `cluster` is the name of the cluster. Services that share an etcd need different names. In the keys, `/` is
+    /// written as `%2F`, and `%` as `%25`.
+    pub fn new(source: impl Into<ConnectionSource>, cluster: impl Into<String>) -> Self {
         Self {
             source: source.into(),
-            prefix: prefix("default"),
+            prefix: prefix(&cluster.into()),
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    /// Connects with a client of its own: see [`ConnectionSource::connect`]. For `cluster` see [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if an endpoint is malformed. An unreachable server is not an error here.
-    pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
-        ConnectionSource::connect(endpoints).map(Self::new)
-    }
-
-    /// The name of the cluster. Services that share an etcd need different names. In the keys, `/` is
-    /// written as `%2F`, and `%` as `%25`.
-    pub fn cluster(mut self, name: &str) -> Self {
-        self.prefix = prefix(name);
-        self
+    pub fn connect(endpoints: &str, cluster: impl Into<String>) -> Result<Self, InvalidCheck> {
+        Ok(Self::new(ConnectionSource::connect(endpoints)?, cluster))
     }
 
     /// The record of `key`. With `GetOptions::with_prefix`: all records whose keys begin with it.

@@ -131,7 +131,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # use health_cluster::Cluster;
 /// # use health_postgres::{PostgresCheck, PostgresStore};
 /// # async fn run_scheduler(_epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
-/// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
+/// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
 /// cluster.while_leader(|epoch| run_scheduler(epoch));
 /// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
 /// # Ok(()) }
@@ -143,28 +143,29 @@ pub struct PostgresStore {
 }
 
 impl PostgresStore {
-    /// Connects with the settings of the service's pool: see [`PostgresConnector`]. The name of the
-    /// cluster is `default`.
-    pub fn new(pool: impl Into<PostgresConnector>) -> Self {
+    /// Connects with the settings of the service's pool: see [`PostgresConnector`].
+    ///
+    /// `cluster` is the name of the cluster. Services that share a database need different names.
+    pub fn new(pool: impl Into<PostgresConnector>, cluster: impl Into<String>) -> Self {
         let PostgresConnector(connector) = pool.into();
         Self {
             lease: DedicatedConnection::new(Arc::clone(&connector)),
             others: DedicatedConnection::new(connector),
-            cluster: "default".to_owned(),
+            cluster: cluster.into(),
         }
     }
 
     /// Connects in the first call, to the primary among the hosts of
     /// `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`. For TLS see
-    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect).
+    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect). For `cluster` see [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str, cluster: impl Into<String>) -> Result<Self, InvalidCheck> {
         let connector = Arc::new(HostConnector::parse(address)?);
-        Ok(Self::new(PostgresConnector(connector)))
+        Ok(Self::new(PostgresConnector(connector), cluster))
     }
 
     /// Like [`connect`](Self::connect), with a TLS connector as for
@@ -174,7 +175,11 @@ impl PostgresStore {
     ///
     /// Fails if `config` has no host, or its hosts, addresses and ports differ in number.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidCheck>
+    pub fn connect_with<T>(
+        config: Config,
+        tls: T,
+        cluster: impl Into<String>,
+    ) -> Result<Self, InvalidCheck>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
         T::Stream: Send,
@@ -182,13 +187,7 @@ impl PostgresStore {
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
         let connector = Arc::new(HostConnector::new(config, tls)?);
-        Ok(Self::new(PostgresConnector(connector)))
-    }
-
-    /// The name of the cluster. Services that share a database need different names.
-    pub fn cluster(mut self, name: impl Into<String>) -> Self {
-        self.cluster = name.into();
-        self
+        Ok(Self::new(PostgresConnector(connector), cluster))
     }
 
     /// The condition that selects the record of `key`.

@@ -61,7 +61,7 @@ const DELETE: &str = "DELETE FROM health_cluster \
 /// # async fn open() -> Result<(), health_cluster::StoreError> {
 /// use health_sqlite::SqliteStore;
 ///
-/// let store = SqliteStore::open("/var/lib/shop/cluster.db").await?;
+/// let store = SqliteStore::open("/var/lib/shop/cluster.db", "shop").await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -76,13 +76,18 @@ pub struct SqliteStore {
 }
 
 impl SqliteStore {
-    /// Opens the file at `path`, and creates it if it is missing. The name of the cluster is `default`.
+    /// Opens the file at `path`, and creates it if it is missing.
+    ///
+    /// `cluster` is the name of the cluster. Services that share a file need different names.
     ///
     /// # Errors
     ///
     /// [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a network file system.
     /// [`StoreError::Unavailable`] if the disk fails, or a lock prevents the setup for 10 s.
-    pub async fn open(path: impl Into<PathBuf>) -> Result<Self, StoreError> {
+    pub async fn open(
+        path: impl Into<PathBuf>,
+        cluster: impl Into<String>,
+    ) -> Result<Self, StoreError> {
         let path = path.into();
         require_local_disk(path.clone()).await.map_err(refused)?;
         let reader = connect(&path).await?;
@@ -96,7 +101,7 @@ impl SqliteStore {
         Ok(Self {
             reader: Mutex::new(reader),
             writer: Mutex::new(writer),
-            cluster: "default".to_owned(),
+            cluster: cluster.into(),
             file_id: file_id(&path).map_err(file_lost)?,
             path,
         })
@@ -109,12 +114,6 @@ impl SqliteStore {
             Ok(_) => Err(file_lost("the file was replaced; restart this member")),
             Err(error) => Err(file_lost(error)),
         }
-    }
-
-    /// The name of the cluster. Services that share a file need different names.
-    pub fn cluster(mut self, name: impl Into<String>) -> Self {
-        self.cluster = name.into();
-        self
     }
 
     /// Runs a statement, and returns the records that it has read or changed.

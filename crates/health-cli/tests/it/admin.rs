@@ -173,7 +173,14 @@ async fn each_command_requires_its_role() {
 async fn commands_work_on_sqlite() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("cluster.db");
-    operate(&pair(async || health_sqlite::SqliteStore::open(&file).await.unwrap()).await);
+    operate(
+        &pair(async || {
+            health_sqlite::SqliteStore::open(&file, "shop")
+                .await
+                .unwrap()
+        })
+        .await,
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -191,14 +198,16 @@ async fn commands_work_on_etcd() {
             .args(["--listen-peer-urls", &url(free_port())]);
         etcd
     });
-    operate(&pair(async || health_etcd::EtcdStore::connect(&url(server.port)).unwrap()).await);
+    operate(
+        &pair(async || health_etcd::EtcdStore::connect(&url(server.port), "shop").unwrap()).await,
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() {
     let server = postgres::start().await;
     let address = postgres::address("app", server.port);
-    let nodes = pair(async || PostgresStore::connect(&address).unwrap()).await;
+    let nodes = pair(async || PostgresStore::connect(&address, "shop").unwrap()).await;
     operate(&nodes);
     let ([a, _], sql) = (&nodes, postgres::client(server.port).await);
 

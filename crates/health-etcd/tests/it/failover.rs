@@ -88,7 +88,7 @@ async fn checks_pass_while_a_member_has_no_quorum() {
 async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     let servers = start_three().await;
     servers[0].suspend();
-    let lease = EtcdStore::new(dedicated(&servers)).timings().lease;
+    let lease = EtcdStore::new(dedicated(&servers), "shop").timings().lease;
     let mut leaders = Vec::new();
     for (source, name) in sources(&servers)
         .await
@@ -97,7 +97,7 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     {
         let health = Health::builder().node_id(name).build();
         health.start().unwrap();
-        let cluster = Cluster::join(&health, EtcdStore::new(source).cluster(name))
+        let cluster = Cluster::join(&health, EtcdStore::new(source, name))
             .await
             .unwrap();
         let mut leadership = cluster.watch_leadership();
@@ -124,10 +124,10 @@ async fn calls_that_are_dropped_together_skip_one_member() {
     join_all(servers.iter().map(wait_for_leader)).await;
     let mut second = client(&servers[1]).await;
     second
-        .put("health-cluster/default/key", "", None)
+        .put("health-cluster/shop/key", "", None)
         .await
         .unwrap();
-    let store = EtcdStore::new(dedicated(&servers));
+    let store = EtcdStore::new(dedicated(&servers), "shop");
     servers[0].suspend();
     // Each call is dropped before its second attempt.
     let get = || timeout(Duration::from_millis(50), store.get("key"));

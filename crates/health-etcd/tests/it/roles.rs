@@ -25,8 +25,8 @@ async fn start_with_roles(arguments: &'static [&'static str]) -> Server {
     server
 }
 
-fn connect(server: &Server, login: &str) -> EtcdStore {
-    EtcdStore::connect(&format!("{login}{}", endpoint(server))).unwrap()
+fn connect(server: &Server, login: &str, cluster: &str) -> EtcdStore {
+    EtcdStore::connect(&format!("{login}{}", endpoint(server)), cluster).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,10 +39,9 @@ async fn the_store_needs_only_its_role_and_renews_its_token() {
             .unwrap()
     };
     let stores = [
-        EtcdStore::new(login().await),
-        connect(&server, "shop:secret@"),
-    ]
-    .map(|store| store.cluster("shop"));
+        EtcdStore::new(login().await, "shop"),
+        connect(&server, "shop:secret@", "shop"),
+    ];
     for store in &stores {
         cluster::add_to_count(store, 10).await;
     }
@@ -71,7 +70,7 @@ async fn a_refusal_names_its_remedy() {
         ("shop:wrong@", "authentication failed"),
         ("", "user name is empty"),
     ] {
-        let error = connect(&server, login)
+        let error = connect(&server, login, "other")
             .put("leader", None, b"a")
             .await
             .unwrap_err();

@@ -15,12 +15,12 @@ async fn the_store_conforms_with_each_client() {
     let (endpoint, client) = (endpoint(&server), client(&server).await);
     for own in [true, false] {
         let open = |name: &str| -> Arc<dyn Store> {
-            let store = if own {
-                EtcdStore::connect(&endpoint).unwrap()
+            let name = format!("{own}/{name}");
+            Arc::new(if own {
+                EtcdStore::connect(&endpoint, name).unwrap()
             } else {
-                EtcdStore::new(client.clone())
-            };
-            Arc::new(store.cluster(&format!("{own}/{name}")))
+                EtcdStore::new(client.clone(), name)
+            })
         };
         cluster::conforms(async |name| open(name)).await;
         cluster::survives_outages(&mut server, open("outages")).await;
@@ -31,5 +31,6 @@ async fn the_store_conforms_with_each_client() {
 async fn members_share_their_configuration() {
     let server = start(&[]);
     wait_for_leader(&server).await;
-    cluster::shares_configuration(async || EtcdStore::connect(&endpoint(&server)).unwrap()).await;
+    cluster::shares_configuration(async || EtcdStore::connect(&endpoint(&server), "shop").unwrap())
+        .await;
 }

@@ -71,8 +71,8 @@ async fn the_server_and_the_members_verify_each_other() {
         ));
     let shared = Client::connect([&endpoint], Some(ConnectOptions::new().with_tls(tls))).await;
     for store in [
-        EtcdStore::connect(&url).unwrap(),
-        EtcdStore::new(shared.unwrap()),
+        EtcdStore::connect(&url, "shop").unwrap(),
+        EtcdStore::new(shared.unwrap(), "shop"),
     ] {
         cluster::add_to_count(&store, 10).await;
     }

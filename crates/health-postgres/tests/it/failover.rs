@@ -61,7 +61,7 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     let silent = raw::serve(|stream| raw::hang(&stream));
     let hosts = [silent, standby.port, primary.port].map(|port| format!("127.0.0.1:{port}"));
     let url = format!("postgres://app:{PASSWORD}@{}/service", hosts.join(","));
-    let store = PostgresStore::connect(&url).unwrap();
+    let store = PostgresStore::connect(&url, "shop").unwrap();
     let slots = PostgresSlots::connect(&url).unwrap();
     let check = Monitored::start(
         PostgresCheck::connect(&url)
@@ -96,7 +96,7 @@ async fn a_silent_address_of_a_name_is_skipped() {
     // The first address of `localhost`. Without IPv6 it fails instead of being silent.
     let _silent = TcpListener::bind((Ipv6Addr::LOCALHOST, server.port));
     let url = address("app", server.port).replace("127.0.0.1", "localhost");
-    let store = PostgresStore::connect(&url).unwrap();
+    let store = PostgresStore::connect(&url, "shop").unwrap();
     retry(async || store.get(LEADER).await.ok()).await;
     postgres::end(server);
 }

@@ -55,7 +55,7 @@ async fn abandoned_calls_open_no_further_connections() {
 #[tokio::test]
 async fn a_locked_heartbeat_does_not_delay_the_lease() {
     let server = postgres::start().await;
-    let store = PostgresStore::connect(&address("app", server.port)).unwrap();
+    let store = PostgresStore::connect(&address("app", server.port), "shop").unwrap();
     let version = store.put("member/a/1", None, b"1").await.unwrap();
     let operator = postgres::client(server.port).await;
     run(&operator, "BEGIN; SELECT FROM health_cluster FOR UPDATE").await;

@@ -68,10 +68,14 @@ fn pools(address: &str, size: u8) -> [ConnectionSource; 3] {
 
 /// A store of each kind, each with a separate cluster.
 fn stores(address: &str) -> [PostgresStore; 3] {
+    named_stores(address, ["address", "deadpool", "sqlx"])
+}
+
+fn named_stores(address: &str, [first, second, third]: [&str; 3]) -> [PostgresStore; 3] {
     [
-        PostgresStore::connect(address).unwrap().cluster("address"),
-        PostgresStore::new(deadpool(address, 1)).cluster("deadpool"),
-        PostgresStore::new(sqlx(address, 1)).cluster("sqlx"),
+        PostgresStore::connect(address, first).unwrap(),
+        PostgresStore::new(deadpool(address, 1), second),
+        PostgresStore::new(sqlx(address, 1), third),
     ]
 }
 

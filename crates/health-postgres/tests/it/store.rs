@@ -13,7 +13,7 @@ use health_testkit::server::{PASSWORD, Server};
 use tokio::task::JoinSet;
 
 use crate::proxy::Proxy;
-use crate::{SHORT, deadpool, retry, run, sqlx, stores};
+use crate::{SHORT, deadpool, named_stores, retry, run, sqlx, stores};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_conforms_through_each_source() {
@@ -23,8 +23,9 @@ async fn the_store_conforms_through_each_source() {
     let strict = format!("{address}?options=-c%20default_transaction_isolation%3Dserializable");
     for kind in 0..3 {
         let store = |name| {
-            let store = stores(&strict).into_iter().nth(kind).unwrap();
-            Arc::new(store.cluster(format!("{kind}-{name}"))) as Arc<dyn Store>
+            let name = format!("{kind}-{name}");
+            let stores = named_stores(&strict, [name.as_str(); 3]);
+            Arc::new(stores.into_iter().nth(kind).unwrap()) as Arc<dyn Store>
         };
         cluster::conforms(async |name| store(name)).await;
         cluster::survives_outages(&mut server, store("outages")).await;
@@ -38,11 +39,14 @@ async fn the_pool_may_be_exhausted_or_closed() {
     let address = address("app", server.port);
     let (deadpool, sqlx) = (deadpool(&address, 1), sqlx(&address, 1));
     let new_stores_work = async || {
-        PostgresStore::new(deadpool.clone())
+        PostgresStore::new(deadpool.clone(), "shop")
             .get(LEADER)
             .await
             .unwrap();
-        PostgresStore::new(sqlx.clone()).get(LEADER).await.unwrap();
+        PostgresStore::new(sqlx.clone(), "shop")
+            .get(LEADER)
+            .await
+            .unwrap();
     };
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     new_stores_work().await;
@@ -64,7 +68,7 @@ async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
         })
         .connect_lazy(&address("expired", server.port))
         .unwrap();
-    let store = PostgresStore::new(pool.clone());
+    let store = PostgresStore::new(pool.clone(), "shop");
     pool.set_connect_options(address("app", server.port).parse().unwrap());
     store.get(LEADER).await.unwrap();
     run(&client, "SELECT FROM shop.health_cluster").await;
@@ -176,7 +180,7 @@ async fn members_create_the_table_at_the_same_time() {
     for _ in 0..10 {
         let mut members = JoinSet::new();
         for member in 0..5 {
-            let store = PostgresStore::connect(&address).unwrap();
+            let store = PostgresStore::connect(&address, "shop").unwrap();
             members.spawn(async move {
                 let key = format!("member/{member}");
                 // A heartbeat waits only briefly for the member that creates the table.
@@ -186,7 +190,7 @@ async fn members_create_the_table_at_the_same_time() {
             });
         }
         members.join_all().await;
-        let store = PostgresStore::connect(&address).unwrap();
+        let store = PostgresStore::connect(&address, "shop").unwrap();
         assert_eq!(store.list("member/").await.unwrap().len(), 5);
         let service = postgres::client(server.port).await;
         run(&service, "DROP TABLE health_cluster").await;
@@ -197,7 +201,7 @@ async fn members_create_the_table_at_the_same_time() {
 #[tokio::test]
 async fn versions_do_not_repeat_after_the_table_was_dropped() {
     let server = postgres::start().await;
-    let store = PostgresStore::connect(&address("app", server.port)).unwrap();
+    let store = PostgresStore::connect(&address("app", server.port), "shop").unwrap();
     let before = store.put(LEADER, None, b"a").await.unwrap();
     run(
         &*postgres::client(server.port).await,
@@ -234,6 +238,6 @@ async fn a_leader_that_was_replaced_cannot_write() {
 async fn members_share_their_configuration() {
     let server = postgres::start().await;
     let address = address("app", server.port);
-    cluster::shares_configuration(async || PostgresStore::connect(&address).unwrap()).await;
+    cluster::shares_configuration(async || PostgresStore::connect(&address, "shop").unwrap()).await;
     postgres::end(server);
 }

@@ -49,7 +49,10 @@ async fn start(identity: Identity, root: &str) -> Server {
 async fn assert_each(address: &str, expected: Result<(), &str>) {
     let state = result(PostgresCheck::connect(address).unwrap()).await;
     let lag = PostgresPrimary::connect(address).unwrap().poll().await;
-    let record = PostgresStore::connect(address).unwrap().get("key").await;
+    let record = PostgresStore::connect(address, "shop")
+        .unwrap()
+        .get("key")
+        .await;
     for error in [
         (!state.healthy()).then(|| state.message.to_string()),
         lag.err().map(|error| error.to_string()),

@@ -19,7 +19,7 @@ async fn the_store_conforms() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
     cluster::conforms(async |name| {
-        let store = SqliteStore::open(&path).await.unwrap().cluster(name);
+        let store = SqliteStore::open(&path, name).await.unwrap();
         Arc::new(store) as Arc<dyn Store>
     })
     .await;
@@ -31,7 +31,7 @@ const FILE: &str = "HEALTH_SQLITE_TEST_FILE";
 #[tokio::test]
 async fn processes_lose_no_update() {
     if let Some(path) = std::env::var_os(FILE) {
-        let store = SqliteStore::open(path).await.unwrap();
+        let store = SqliteStore::open(path, "shop").await.unwrap();
         return cluster::add_to_count(&store, 100).await;
     }
     let directory = TempDir::new().unwrap();
@@ -48,19 +48,19 @@ async fn processes_lose_no_update() {
     for mut member in [member(), member(), member(), member()] {
         assert!(member.wait().unwrap().success());
     }
-    let store = SqliteStore::open(&path).await.unwrap();
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
     assert_eq!(cluster::read_count(&store).await, 400);
 }
 
 #[tokio::test]
 async fn a_store_that_others_do_not_see_is_refused() {
-    let memory = SqliteStore::open(":memory:").await;
+    let memory = SqliteStore::open(":memory:", "shop").await;
     assert!(matches!(memory, Err(StoreError::Refused(_))), "{memory:?}");
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
-    let store = SqliteStore::open(&path).await.unwrap();
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
     std::fs::remove_file(&path).unwrap();
-    let _other = SqliteStore::open(&path).await.unwrap();
+    let _other = SqliteStore::open(&path, "shop").await.unwrap();
     let write = store.put("leader", None, b"a").await.map(|_| ());
     for result in [store.list("").await.map(|_| ()), write] {
         assert!(matches!(result, Err(StoreError::Refused(_))), "{result:?}");
@@ -76,12 +76,12 @@ async fn members_create_the_file_at_the_same_time() {
         for member in 0..5 {
             let path = path.clone();
             members.spawn(async move {
-                let store = SqliteStore::open(path).await.unwrap();
+                let store = SqliteStore::open(path, "shop").await.unwrap();
                 store.put(&member.to_string(), None, b"").await.unwrap();
             });
         }
         members.join_all().await;
-        let store = SqliteStore::open(path).await.unwrap();
+        let store = SqliteStore::open(path, "shop").await.unwrap();
         assert_eq!(store.list("").await.unwrap().len(), 5);
     }
 }
@@ -90,7 +90,7 @@ async fn members_create_the_file_at_the_same_time() {
 async fn a_lock_that_is_kept_stops_only_writes() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
-    let store = SqliteStore::open(&path).await.unwrap();
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
     let options = SqliteConnectOptions::new().filename(&path);
     let mut other = options.connect().await.unwrap();
     let lock = other.begin_with("BEGIN IMMEDIATE").await.unwrap();
@@ -109,7 +109,7 @@ async fn a_lock_that_is_kept_stops_only_writes() {
 
 #[tokio::test]
 async fn a_file_that_cannot_be_opened() {
-    let error = SqliteStore::open("/no/such/directory/cluster.db")
+    let error = SqliteStore::open("/no/such/directory/cluster.db", "shop")
         .await
         .unwrap_err();
     assert!(
@@ -126,7 +126,7 @@ fn dropped_writes_do_not_pile_up_behind_a_lock() {
         block_on(async {
             let directory = TempDir::new().unwrap();
             let path = directory.path().join("cluster.db");
-            let store = SqliteStore::open(&path).await.unwrap();
+            let store = SqliteStore::open(&path, "shop").await.unwrap();
             let options = SqliteConnectOptions::new().filename(&path);
             let mut other = options.connect().await.unwrap();
             let lock = other.begin_with("BEGIN IMMEDIATE").await.unwrap();
@@ -149,7 +149,7 @@ fn dropped_writes_do_not_pile_up_behind_a_lock() {
 async fn a_dropped_table_returns_with_new_versions() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
-    let store = SqliteStore::open(&path).await.unwrap();
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
     let options = SqliteConnectOptions::new().filename(&path);
     let mut other = options.connect().await.unwrap();
     let drop_table = || raw_sql("DROP TABLE health_cluster");
@@ -167,13 +167,13 @@ fn a_read_only_file_is_refused() {
         block_on(async {
             let directory = TempDir::new().unwrap();
             let path = directory.path().join("cluster.db");
-            let _other = SqliteStore::open(&path).await.unwrap();
+            let _other = SqliteStore::open(&path, "shop").await.unwrap();
             run_command(
                 Command::new("mount")
                     .args(["--bind", "-r"])
                     .args([&path, &path]),
             );
-            let opened = SqliteStore::open(&path).await;
+            let opened = SqliteStore::open(&path, "shop").await;
             run_command(Command::new("umount").arg("--lazy").arg(&path));
             let error = opened.unwrap_err();
             assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
@@ -186,5 +186,5 @@ fn a_read_only_file_is_refused() {
 async fn members_share_their_configuration() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
-    cluster::shares_configuration(async || SqliteStore::open(&path).await.unwrap()).await;
+    cluster::shares_configuration(async || SqliteStore::open(&path, "shop").await.unwrap()).await;
 }

@@ -18,7 +18,7 @@ async fn main() -> Result<()> {
     let health = Health::builder().node_id(argument(1)?).build();
     health.start()?;
     let pool = PgPool::connect_lazy(&argument(2)?)?;
-    let cluster = Cluster::join(&health, PostgresStore::new(pool.clone())).await?;
+    let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
     cluster.while_leader(move |_| saturate(pool.clone()));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
