@@ -143,7 +143,11 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     if flags.admin.is_some() || flags.queue.is_some() || !flags.store.starts_with("kubernetes:") {
         let limits = cluster.config("limits", Limits::validate).await?;
         if let Some(length) = flags.queue {
-            let fits = move |_| std::future::ready(length <= limits.borrow().max_queue);
+            let fits = move |_| {
+                // Without limits, the check `config:limits` keeps the node unready.
+                let limits = limits.borrow();
+                std::future::ready(limits.as_ref().is_none_or(|it| length <= it.max_queue))
+            };
             health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
         }
     }

@@ -5,14 +5,16 @@ mod table;
 use std::time::Duration;
 
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
-use reqwest::{Method, Request, StatusCode};
-use serde_json::{Map, Value};
+use reqwest::{Method, Request, StatusCode, Url};
+use serde_json::{Map, Value, json};
+use tokio::time::{Instant, sleep};
 
 use crate::http_client::{BoxError, Client, ClientOptions, read};
 use crate::target::{ProbeTarget, Transport};
 
 /// Longer than the service lets a command run.
 const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The options of the operators' commands.
 #[derive(Default, PartialEq)]
@@ -45,7 +47,10 @@ impl AdminOptions {
 #[derive(Debug)]
 pub(crate) struct AdminRequest {
     client: Client,
-    request: Request,
+    url: Url,
+    /// The name of the command.
+    name: String,
+    arguments: Map<String, Value>,
     transport: Transport,
     json: bool,
 }
@@ -98,15 +103,12 @@ impl AdminRequest {
                 "http:// would send the token unencrypted; use https://, or --insecure".into(),
             );
         }
-        url.set_path(&format!("/commands/{name}"));
         url.set_query(None);
-        let mut request = Request::new(Method::POST, url);
-        let json = HeaderValue::from_static("application/json");
-        request.headers_mut().insert(CONTENT_TYPE, json);
-        *request.body_mut() = Some(Value::from(options.arguments).to_string().into());
         Ok(Self {
             client: client.build(TIMEOUT)?,
-            request,
+            url,
+            name,
+            arguments: options.arguments,
             transport,
             json: options.json,
         })
@@ -114,12 +116,62 @@ impl AdminRequest {
 
     /// Returns the output, or the reason for the failure. Never retries, because the command may have run.
     pub(crate) async fn send(self) -> Result<String, String> {
-        let response = self.client.send(self.request, &self.transport).await;
+        let mut result = self.call(&self.name, self.arguments.clone().into()).await?;
+        if let Some(watch_ms) = self.arguments.get("watch_ms").and_then(Value::as_u64)
+            && let Some(result) = result.as_object_mut()
+            && let Some(version) = result.get("version")
+        {
+            self.wait_for_verdict(version, Duration::from_millis(watch_ms))
+                .await?;
+            result.insert("verdict".to_owned(), "passed".into());
+        }
+        Ok(if self.json {
+            format!("{result:#}\n")
+        } else {
+            table::render(&result)
+        })
+    }
+
+    /// Polls until `version` has passed its watch. Retries after an error, because the version may crash the member.
+    async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
+        let arguments = json!({"name": self.arguments.get("name"), "version": version});
+        let deadline = Instant::now() + watch + TIMEOUT;
+        crate::print_error(&format!(
+            "version {version} is active; waiting for the verdict"
+        ));
+        loop {
+            let response = self.call("config-verdict", arguments.clone()).await;
+            let field = |name| response.as_ref().ok()?.get(name)?.as_str();
+            match field("verdict") {
+                Some("passed") => return Ok(()),
+                Some("failed") => {
+                    let reason = field("reason").unwrap_or_default();
+                    return Err(format!(
+                        "version {version} did not pass its watch: {reason}"
+                    ));
+                }
+                _ if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                _ => {
+                    let reason = response
+                        .err()
+                        .unwrap_or("the leader has not decided".into());
+                    return Err(format!("no verdict on version {version}: {reason}"));
+                }
+            }
+        }
+    }
+
+    async fn call(&self, name: &str, arguments: Value) -> Result<Value, String> {
+        let mut request = Request::new(Method::POST, self.url.clone());
+        request.url_mut().set_path(&format!("/commands/{name}"));
+        let json = HeaderValue::from_static("application/json");
+        request.headers_mut().insert(CONTENT_TYPE, json);
+        *request.body_mut() = Some(arguments.to_string().into());
+        let response = self.client.send(request, &self.transport).await;
         let response = response.map_err(|error| error.to_string())?;
         let body = serde_json::from_slice::<Value>(&response.body);
         match (response.status, body) {
-            (StatusCode::OK, Ok(result)) if self.json => Ok(format!("{result:#}\n")),
-            (StatusCode::OK, Ok(result)) => Ok(table::render(&result)),
+            (StatusCode::OK, Ok(result)) => Ok(result),
             (StatusCode::UNAUTHORIZED, _) => Err("the token is missing or wrong".to_owned()),
             (status, body) => Err(match body.unwrap_or_default().get("error") {
                 Some(Value::String(reason)) if status != StatusCode::METHOD_NOT_ALLOWED => {

@@ -36,8 +36,9 @@ code 0 if done, 1 if refused or failed.
   --member ID             the target [default: the member at URL]
   --force                 even if no member stays ready, or the store is down
   --expected VERSION      refuse unless this version is active
-  --watch TIME            roll back if, within this time, a check starts to fail
-                          on more than the share --threshold of the members
+  --watch TIME            roll back if, within this time, a check fails on more
+                          than the share --threshold of the members; waits for
+                          the verdict, and exits with 1 after a rollback
   --head NUMBER:MAC       a head from the members' logs; detects a cut-off end
 
 TARGET is one of

@@ -3,27 +3,28 @@
 //! Each document is one record of the store. Heartbeats carry its revision and the votes, so a quiet cluster never
 //! reads the record.
 
+mod bake;
 pub(crate) mod commands;
 pub(crate) mod coordinator;
 pub(crate) mod document;
 mod records;
 mod subscriber;
 mod validator;
-mod watch;
 
 use std::sync::Arc;
 
 use health_core::ReporterSpec;
+use health_core::integration::forbid_restart;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch::Receiver;
 
 use crate::cluster::Cluster;
 use subscriber::Subscriber;
-use validator::Validator;
+use validator::{Spawn, Validator, spawn_thread};
 
 impl Cluster {
-    /// Uses the shared JSON document `name`. The receiver holds its active version, or `T::default()` until an operator
-    /// sets one with `health config set`.
+    /// Uses the shared JSON document `name`. The receiver holds its active version, which is `T::default()` until an
+    /// operator sets one with `health config set`.
     ///
     /// A change becomes active only if `validate` accepts it on every live member that uses the document. It runs on a
     /// dedicated thread. A panic is a refusal, and so is a call that takes more than 2 s.
@@ -35,14 +36,17 @@ impl Cluster {
     ///
     /// # At startup
     ///
-    /// This function reads the active version before it returns. The receiver still holds the default in three cases,
-    /// which the check `config:NAME` reports:
+    /// This function reads the active version before it returns. The receiver holds `None`, and **the node is not
+    /// ready**, while
     ///
-    /// | case | the node is |
-    /// |---|---|
-    /// | The store fails. | degraded |
-    /// | This member refuses the active version. | degraded |
-    /// | The version is watched and may have crashed the other members, or the store has just lost it. | unready for a few seconds |
+    /// - the store fails,
+    /// - this member cannot parse the active version, or `validate` refuses it, or
+    /// - the version is watched and may have crashed the other members, or the store has just lost it.
+    ///
+    /// The check `config:NAME` reports which. It fails neither the startup probe nor liveness, and starts no shutdown.
+    /// The member still votes and can lead, so an operator can set a version that it accepts.
+    ///
+    /// The receiver never returns to `None`. A member that cannot accept a later version keeps its value, and is degraded.
     ///
     /// Cancel safe: the member does not use the document then.
     ///
@@ -64,18 +68,18 @@ impl Cluster {
     ///     Some(0) => Err("max_queue must be at least 1".into()),
     ///     _ => Ok(()),
     /// }).await?;
-    /// assert_eq!(limits.borrow().max_queue, None);
+    /// assert!(matches!(*limits.borrow(), Some(Limits { max_queue: None })));
     /// # Ok(()) }
     /// ```
     pub async fn config<T>(
         &self,
         name: &str,
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
-    ) -> Result<Receiver<T>, health_core::Error>
+    ) -> Result<Receiver<Option<T>>, health_core::Error>
     where
         T: Default + DeserializeOwned + Send + Sync + 'static,
     {
-        let (receiver, task) = self.subscribe_config(name, validate).await?;
+        let (receiver, task) = self.subscribe_config(name, validate, spawn_thread).await?;
         self.health.spawn(task);
         Ok(receiver)
     }
@@ -85,17 +89,24 @@ impl Cluster {
         &self,
         name: &str,
         validate: V,
-    ) -> Result<(Receiver<T>, impl Future<Output = ()> + Send + use<T, V>), health_core::Error>
+        spawn: Spawn,
+    ) -> Result<
+        (
+            Receiver<Option<T>>,
+            impl Future<Output = ()> + Send + use<T, V>,
+        ),
+        health_core::Error,
+    >
     where
         T: Default + DeserializeOwned + Send + Sync + 'static,
         V: Fn(&T) -> Result<(), String> + Send + Sync + 'static,
     {
         let spec = ReporterSpec::new(subscriber::check_name(name)).critical();
-        let reporter = self.health.reporter(spec)?;
+        let reporter = self.health.reporter(forbid_restart(spec))?;
         let (mut subscriber, receiver) = Subscriber::new(
             Arc::clone(&self.shared),
             name,
-            Validator::new(validate),
+            Validator::new(validate, spawn),
             reporter,
         );
         subscriber.update().await;

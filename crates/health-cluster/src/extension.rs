@@ -23,7 +23,10 @@ impl Extension for ClusterExtension {
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some())
+        let metrics = metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some()).into_iter();
+        #[cfg(feature = "config")]
+        let metrics = metrics.chain([crate::config::commands::metric(&self.0)]);
+        metrics.collect()
     }
 
     fn section(&self) -> Option<Section> {

@@ -70,6 +70,7 @@
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
 //! | `health_cluster_epoch` | the epoch of the leader; 0 without one |
 //! | `health_cluster_incident_members{check}` | how many members an [`Incident`] names |
+//! | `health_cluster_config_rollbacks_total{document}` | versions of a shared document that have failed their watch |
 //! | `health_cluster_failing_ratio{check}` | the share of the running members that fail a check with a recovery action |
 //! | `health_cluster_recoveries_total{check}` | recovery actions that this member has run |
 //!

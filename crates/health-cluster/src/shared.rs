@@ -253,7 +253,11 @@ impl Shared {
         let (me, now) = (self.member(), self.clock.now());
         let state = self.lock();
         let (leader, epoch) = state.leader().unzip();
-        let members = state.member_list.members(me, now);
+        let mut members = state.member_list.members(me, now);
+        // A refusal may quote the document, and this state is part of the report.
+        for config in members.iter_mut().flat_map(|it| it.config.values_mut()) {
+            config.vote = None;
+        }
         let store = match &state.store_failure {
             Some(failure) if failure.reported_from <= now => Status::Unhealthy,
             _ => Status::Healthy,
@@ -308,10 +312,7 @@ impl Shared {
 
     #[cfg(feature = "config")]
     pub(crate) fn is_watching_config(&self) -> bool {
-        self.documents
-            .borrow()
-            .values()
-            .any(|it| it.watch.is_some())
+        self.documents.borrow().values().any(|it| it.bake.is_some())
     }
 
     pub(crate) fn observe_job(&self, event: JobEvent) {

@@ -16,6 +16,7 @@ use crate::health::Health;
 use crate::model::readiness::KeptReady;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Status};
+use crate::reporter::ReporterSpec;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::health::WeakHealth;
@@ -53,6 +54,12 @@ pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
     health
         .shared()
         .update(|engine, now| engine.keep_ready(name, reason, now));
+}
+
+/// Exempts a reporter from critical policies and recovery actions, because a restart cannot repair its failure.
+pub fn forbid_restart(mut reporter: ReporterSpec) -> ReporterSpec {
+    reporter.spec.allows_restart = false;
+    reporter
 }
 
 /// The status of a check's latest result before the thresholds, for the native JSON; `None` before the first result.

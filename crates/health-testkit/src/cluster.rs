@@ -82,7 +82,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
     set(&good, None).await.unwrap();
     set(&bad, Some(600_000)).await.unwrap();
     for (health, text) in &mut members {
-        timeout(WAIT_LIMIT, text.wait_for(|it| *it == bad))
+        timeout(WAIT_LIMIT, text.wait_for(|it| it.as_ref() == Some(&bad)))
             .await
             .unwrap()
             .unwrap();
@@ -90,7 +90,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
         drop(health.reporter(ReporterSpec::new("worker")));
     }
     for (health, text) in &mut members {
-        timeout(WAIT_LIMIT, text.wait_for(|it| *it == good))
+        timeout(WAIT_LIMIT, text.wait_for(|it| it.as_ref() == Some(&good)))
             .await
             .unwrap()
             .unwrap();

@@ -170,6 +170,30 @@ async fn each_command_requires_its_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_watched_change_exits_with_its_verdict() {
+    let store = MemoryStore::new();
+    let [a, b] = pair(async || store.clone()).await;
+    a.expect(
+        "admin",
+        "config set URL limit document --watch 1s",
+        0,
+        "passed",
+    );
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let line = "config set URL limit document --watch 10m --threshold 0";
+            a.expect("admin", line, 1, "automatic rollback to version 1");
+        });
+        until("version 2", || {
+            let details = b.health.check("config:limit").unwrap().details.clone();
+            details.is_some_and(|it| it.get("version") == Some(&2.into()))
+        });
+        // A dropped reporter fails.
+        drop(b.health.reporter(health_core::ReporterSpec::new("worker")));
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn commands_work_on_sqlite() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("cluster.db");

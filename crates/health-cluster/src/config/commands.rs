@@ -1,17 +1,17 @@
-//! What operators see and do: the commands, and the rows of the page.
+//! What operators see and do: the commands, the rows of the page, and the metric.
 
 use std::sync::Arc;
 
-use health_core::extension::{Command, CommandError, Field, Role, Row};
+use health_core::extension::{Command, CommandError, Field, Metric, Role, Row};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::document::{Document, Edition, Proposal};
+use super::bake::{BakePeriod, absent};
+use super::document::{Document, DocumentVersion, Proposal};
 use super::records::{DocumentRecords, HISTORY};
-use super::watch::absent;
 use crate::clock::rfc3339;
 use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
@@ -38,7 +38,7 @@ struct Set {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Rollback {
+struct NameAndVersion {
     name: String,
     version: u64,
 }
@@ -47,6 +47,7 @@ pub(crate) fn all(shared: &Arc<Shared>) -> Vec<Command> {
     vec![
         command(shared, "config-get", Role::Viewer, get),
         command(shared, "config-history", Role::Viewer, history),
+        command(shared, "config-verdict", Role::Viewer, verdict),
         command(shared, "config-set", Role::Admin, set),
         command(shared, "config-rollback", Role::Admin, rollback),
     ]
@@ -80,7 +81,7 @@ pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
     let documents = shared.documents.borrow().clone();
     let rows = documents.iter().map(|(name, document)| {
         let (applied, users) = progress(DocumentRecords { shared, name }, document.active.version);
-        let state = match (&document.proposal, &document.watch) {
+        let state = match (&document.proposal, &document.bake) {
             (Some(_), _) => "changing",
             (None, Some(_)) => "watched",
             (None, None) => "active",
@@ -96,6 +97,19 @@ pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
     rows.collect()
 }
 
+#[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+pub(crate) fn metric(shared: &Shared) -> Metric {
+    let documents = shared.documents.borrow();
+    let rollbacks = documents
+        .iter()
+        .map(|(name, document)| ([name], document.rollbacks as f64));
+    Metric::counter(
+        "health_cluster_config_rollbacks_total",
+        "Versions of a shared document that have failed their watch.",
+    )
+    .series(["document"], rollbacks)
+}
+
 async fn get(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
     let (_, Document { active, .. }) = open(&shared, &name).await?;
     Ok(json!({"name": name, "version": active.version, "document": active.content}))
@@ -106,7 +120,7 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
     let (latest, mut rows) = (document.active.version, Vec::new());
     for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
         if let Some(it) = records
-            .edition(&document, version)
+            .find_version(&document, version)
             .await
             .map_err(store_fails)?
         {
@@ -116,12 +130,25 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
     Ok(rows.into())
 }
 
+/// The verdict on a watched version, for which `health config set --watch` polls.
+async fn verdict(
+    shared: Arc<Shared>,
+    _: String,
+    NameAndVersion { name, version }: NameAndVersion,
+) -> Result<Value, String> {
+    Ok(match open(&shared, &name).await?.1.verdict(version) {
+        None => json!({"verdict": "pending"}),
+        Some(Ok(())) => json!({"verdict": "passed"}),
+        Some(Err(reason)) => json!({"verdict": "failed", "reason": reason}),
+    })
+}
+
 async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String> {
     let content = Some(parse(&set.document)?);
-    let watch = match (set.watch_ms, set.threshold.unwrap_or(0.5)) {
+    let bake = match (set.watch_ms, set.threshold.unwrap_or(0.5)) {
         (None, _) if set.threshold.is_some() => return Err("a threshold needs a watch".to_owned()),
         (None, _) => None,
-        (Some(ms @ 1..=MAX_WATCH_MS), threshold @ 0.0..1.0) => Some((ms, threshold)),
+        (Some(ms @ 1..=MAX_WATCH_MS), threshold @ 0.0..1.0) => Some(BakePeriod::new(ms, threshold)),
         _ => {
             return Err(
                 "a watch needs a duration from 1 ms to 1 h, and a threshold from 0 to below 1"
@@ -134,17 +161,17 @@ async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String>
         .expected
         .unwrap_or(document.active.version)
         .saturating_add(1);
-    let edition = Edition {
+    let candidate = DocumentVersion {
         version,
         content,
         by,
-        ..Edition::default()
+        ..DocumentVersion::default()
     };
     change(
         records,
         Proposal {
-            edition,
-            watch,
+            candidate,
+            bake,
             ..Proposal::default()
         },
     )
@@ -154,15 +181,15 @@ async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String>
 async fn rollback(
     shared: Arc<Shared>,
     by: String,
-    Rollback { name, version }: Rollback,
+    NameAndVersion { name, version }: NameAndVersion,
 ) -> Result<Value, String> {
     let (records, document) = open(&shared, &name).await?;
     let old = records
-        .edition(&document, version)
+        .find_version(&document, version)
         .await
         .map_err(store_fails)?;
     let old = old.ok_or_else(|| format!("the history of `{name}` has no version {version}"))?;
-    let edition = Edition {
+    let candidate = DocumentVersion {
         version: document.active.version + 1,
         by,
         note: format!("rollback to version {version}"),
@@ -171,7 +198,7 @@ async fn rollback(
     change(
         records,
         Proposal {
-            edition,
+            candidate,
             is_rollback: true,
             ..Proposal::default()
         },
@@ -224,7 +251,7 @@ async fn open<'a>(
 async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<Value, String> {
     let (shared, timings) = (records.shared, records.shared.timings);
     proposal.id = format!("{}-{}", shared.me.incarnation, shared.next_heartbeat().beat);
-    proposal.edition.at_ms = shared.clock.unix_ms();
+    proposal.candidate.at_ms = shared.clock.unix_ms();
     proposal.absent = absent(&records.users());
 
     // Leaves time to replace a leader.
@@ -263,7 +290,7 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
         "applied": applied,
         "members": members,
         "note": document.active.note,
-        "watched_until": document.watch.as_ref().map(|watch| rfc3339(watch.deadline_ms)),
+        "watched_until": document.bake.as_ref().map(|bake| rfc3339(bake.deadline_ms)),
     }))
 }
 

@@ -90,13 +90,13 @@ impl Coordinator {
                 state.store_failure.is_none(),
             )
         };
-        self.track_recovery(cached.watch.is_some(), has_store, shared.clock.now());
+        self.track_recovery(cached.bake.is_some(), has_store, shared.clock.now());
         if !has_store {
             return Ok(());
         }
         let leads = || shared.lease.epoch().is_some() && source == Some(Source::Store);
         let is_open =
-            cached.proposal.is_some() || cached.watch.is_some() || self.unconfirmed.is_some();
+            cached.proposal.is_some() || cached.bake.is_some() || self.unconfirmed.is_some();
         // A former leader may have died before it announced its last write.
         let is_stale = epoch != self.epoch
             || revisions
@@ -183,21 +183,23 @@ impl Coordinator {
                 document.abort(reason.clone());
                 format!("aborted: {reason}")
             }
-            Some(Decision::EndWatch) => {
-                document.watch = None;
+            Some(Decision::Pass) => {
+                document.end_bake(Ok(()));
                 format!("version {version} has passed its watch")
             }
             Some(Decision::RollBack(failure)) => {
-                if let Some(previous) = records.edition(document, version.saturating_sub(1)).await?
+                if let Some(previous) = records
+                    .find_version(document, version.saturating_sub(1))
+                    .await?
                 {
                     // The rollback matters more than a complete history.
                     let _ = records.archive(&document.active).await;
                     document.roll_back(previous, &failure, &shared.me.name, evidence.unix_ms);
                 } else {
-                    document.watch = None;
                     document.active.note = format!(
                         "{failure}, but the store has lost the previous version; set a new one"
                     );
+                    document.end_bake(Err(document.active.note.clone()));
                 }
                 document.active.note.clone()
             }

@@ -2,6 +2,9 @@
 //!
 //! Any member proposes, the users of the document vote, and the leader decides. Each step is one compare-and-set of
 //! the record, so a new leader continues where the old one stopped.
+//!
+//! A member writes back the fields that only a later release knows. The records contain no enums and no tuples, because
+//! a later release could not extend those.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,7 +13,7 @@ use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::watch::Watch;
+use super::bake::BakePeriod;
 use crate::membership::member_list::{Liveness, Process};
 
 /// How many outcomes are kept for their proposers.
@@ -18,39 +21,71 @@ const MAX_OUTCOMES: usize = 8;
 /// An older proposal has been abandoned. Long enough for clocks that differ.
 const MAX_PROPOSAL_AGE_MS: u64 = 300_000;
 
+pub(super) type UnknownFields = serde_json::Map<String, serde_json::Value>;
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Document {
     /// Increases with each write.
     pub(super) revision: u64,
-    pub(crate) active: Edition,
+    pub(crate) active: DocumentVersion,
     pub(crate) proposal: Option<Proposal>,
-    pub(crate) watch: Option<Watch>,
-    /// The latest proposals by id, newest first: the version of each, or why it was aborted.
-    outcomes: VecDeque<(String, Result<u64, String>)>,
+    pub(crate) bake: Option<BakePeriod>,
+    /// The outcomes of the latest proposals, newest first.
+    #[serde(default)]
+    outcomes: VecDeque<Outcome>,
+    /// How many versions have failed in their bake period.
+    #[serde(default)]
+    pub(super) rollbacks: u64,
+    #[serde(flatten)]
+    unknown: UnknownFields,
 }
 
 /// One version of a document. Version 0 is the default.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Edition {
+pub(crate) struct DocumentVersion {
     pub(crate) version: u64,
-    /// `None` stands for the default of each member.
+    /// `null` stands for the default of each member. The field is required, so that its absence cannot select that.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) content: Option<Box<RawValue>>,
+    #[serde(default)]
     pub(super) by: String,
     /// Unix time in milliseconds.
+    #[serde(default)]
     pub(super) at_ms: u64,
+    #[serde(default)]
     pub(super) note: String,
+    #[serde(flatten)]
+    pub(super) unknown: UnknownFields,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Proposal {
     pub(super) id: String,
-    pub(super) edition: Edition,
+    pub(super) candidate: DocumentVersion,
     /// A rollback replaces a pending proposal, and only a refusal aborts it.
+    #[serde(default)]
     pub(super) is_rollback: bool,
-    /// The duration of the watch in milliseconds, and its threshold.
-    pub(super) watch: Option<(u64, f64)>,
+    pub(super) bake: Option<BakePeriod>,
     /// The incarnations that were silent already. They need not vote.
+    #[serde(default)]
     pub(super) absent: BTreeSet<String>,
+    #[serde(flatten)]
+    pub(super) unknown: UnknownFields,
+}
+
+/// What became of a proposal.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Outcome {
+    id: String,
+    /// The version that it became; `None` if it was aborted.
+    version: Option<u64>,
+    /// Why it was aborted, or why it failed in its bake period.
+    reason: String,
+    /// Whether it has passed its bake period.
+    has_passed: bool,
+    #[serde(flatten)]
+    unknown: UnknownFields,
 }
 
 /// What the leader knows.
@@ -72,11 +107,11 @@ pub(super) struct Evidence<'a> {
 pub(super) enum Decision {
     Activate,
     Abort(String),
-    EndWatch,
+    Pass,
     RollBack(String),
 }
 
-impl Edition {
+impl DocumentVersion {
     pub(crate) fn text(&self) -> Option<&str> {
         self.content.as_deref().map(RawValue::get)
     }
@@ -88,9 +123,24 @@ impl Document {
     }
 
     pub(super) fn outcome(&self, id: &str) -> Option<Result<u64, String>> {
-        self.outcomes
-            .iter()
-            .find_map(|(it, outcome)| (it == id).then(|| outcome.clone()))
+        let outcome = self.outcomes.iter().find(|it| it.id == id)?;
+        Some(outcome.version.ok_or_else(|| outcome.reason.clone()))
+    }
+
+    /// Whether `version` has passed its bake period, or why not. `None` during the period.
+    pub(super) fn verdict(&self, version: u64) -> Option<Result<(), String>> {
+        if self.active.version == version && self.bake.is_some() {
+            return None;
+        }
+        let outcome = self.outcomes.iter().find(|it| it.version == Some(version));
+        Some(match outcome {
+            Some(it) if it.has_passed => Ok(()),
+            Some(it) if !it.reason.is_empty() => Err(it.reason.clone()),
+            _ => Err(format!(
+                "no verdict is known, and version {} is active",
+                self.active.version
+            )),
+        })
     }
 
     pub(super) fn pending_id(&self) -> Option<&String> {
@@ -101,7 +151,7 @@ impl Document {
     pub(super) fn propose(&mut self, mut proposal: Proposal) -> Result<(), String> {
         let (active, expected) = (
             self.active.version,
-            proposal.edition.version.saturating_sub(1),
+            proposal.candidate.version.saturating_sub(1),
         );
         if active != expected {
             return Err(format!(
@@ -111,30 +161,36 @@ impl Document {
         if let Some(pending) = self.proposal.as_ref().filter(|_| !proposal.is_rollback) {
             return Err(format!(
                 "conflict: a change by {} is in progress; try again",
-                pending.edition.by
+                pending.candidate.by
             ));
         }
-        if self.watch.is_some() && !proposal.is_rollback {
-            proposal.edition.note = format!("ends the watch of version {active}");
+        // Its rollback would restore a version that may be just as bad.
+        if self.bake.is_some() && proposal.bake.is_some() {
+            return Err(format!(
+                "version {active} is still being watched; wait for the verdict, or roll back"
+            ));
+        }
+        if self.bake.is_some() && !proposal.is_rollback {
+            proposal.candidate.note = format!("ends the watch of version {active}");
         }
         self.abort(format!(
             "conflict: a rollback by {} replaced the change",
-            proposal.edition.by
+            proposal.candidate.by
         ));
         self.proposal = Some(proposal);
         Ok(())
     }
 
     pub(super) fn decide(&self, evidence: Evidence<'_>) -> Option<Decision> {
-        if let Some(watch) = self.watch.as_ref().filter(|_| !evidence.is_recovering) {
-            if let Some(failure) = watch.failure(evidence.users, Liveness::Silent) {
+        if let Some(bake) = self.bake.as_ref().filter(|_| !evidence.is_recovering) {
+            if let Some(failure) = bake.failure(evidence.users, Liveness::Silent) {
                 return Some(Decision::RollBack(failure));
             }
-            let is_over = evidence.unix_ms >= watch.deadline_ms
-                || evidence.active_for >= Duration::from_millis(watch.duration_ms);
+            let is_over = evidence.unix_ms >= bake.deadline_ms
+                || evidence.active_for >= Duration::from_millis(bake.duration_ms);
             // Late members may turn out to have crashed before the deadline.
-            if is_over && watch.failure(evidence.users, Liveness::Late).is_none() {
-                return Some(Decision::EndWatch);
+            if is_over && bake.failure(evidence.users, Liveness::Late).is_none() {
+                return Some(Decision::Pass);
             }
         }
         self.proposal.as_ref()?.count_votes(evidence)
@@ -143,10 +199,8 @@ impl Document {
     /// Phase two, if the members agree.
     pub(super) fn activate(&mut self, Evidence { users, unix_ms, .. }: Evidence<'_>) {
         if let Some(proposal) = self.close(Ok(self.active.version + 1)) {
-            self.active = proposal.edition;
-            self.watch = proposal
-                .watch
-                .map(|(ms, threshold)| Watch::new(users, unix_ms, ms, threshold));
+            self.active = proposal.candidate;
+            self.bake = proposal.bake.map(|it| it.start(users, unix_ms));
         }
     }
 
@@ -155,10 +209,21 @@ impl Document {
         self.close(Err(reason));
     }
 
+    /// Ends the bake period of the active version with a verdict.
+    pub(super) fn end_bake(&mut self, verdict: Result<(), String>) {
+        self.bake = None;
+        self.rollbacks += u64::from(verdict.is_err());
+        let version = Some(self.active.version);
+        if let Some(outcome) = self.outcomes.iter_mut().find(|it| it.version == version) {
+            outcome.has_passed = verdict.is_ok();
+            outcome.reason = verdict.err().unwrap_or_default();
+        }
+    }
+
     /// Replaces the watched version, without a vote.
     pub(super) fn roll_back(
         &mut self,
-        previous: Edition,
+        previous: DocumentVersion,
         failure: &str,
         leader: &str,
         unix_ms: u64,
@@ -168,8 +233,8 @@ impl Document {
             previous.version
         );
         self.abort(format!("conflict with an {note}"));
-        self.watch = None;
-        self.active = Edition {
+        self.end_bake(Err(note.clone()));
+        self.active = DocumentVersion {
             version: self.active.version + 1,
             by: leader.to_owned(),
             at_ms: unix_ms,
@@ -180,18 +245,35 @@ impl Document {
 
     fn close(&mut self, outcome: Result<u64, String>) -> Option<Proposal> {
         let proposal = self.proposal.take()?;
-        self.outcomes.push_front((proposal.id.clone(), outcome));
-        self.outcomes.truncate(MAX_OUTCOMES);
+        self.outcomes.push_front(Outcome {
+            id: proposal.id.clone(),
+            version: outcome.as_ref().ok().copied(),
+            reason: outcome.err().unwrap_or_default(),
+            ..Outcome::default()
+        });
+        // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
+        let active = Some(self.active.version);
+        if self.outcomes.len() > MAX_OUTCOMES
+            && let Some(oldest) = self.outcomes.iter().rposition(|it| it.version != active)
+        {
+            self.outcomes.remove(oldest);
+        }
         Some(proposal)
     }
 }
 
 impl Proposal {
     fn count_votes(&self, evidence: Evidence<'_>) -> Option<Decision> {
-        if evidence.unix_ms.saturating_sub(self.edition.at_ms) > MAX_PROPOSAL_AGE_MS {
+        if evidence.unix_ms.saturating_sub(self.candidate.at_ms) > MAX_PROPOSAL_AGE_MS {
             return Some(Decision::Abort(
                 "the change has expired, or the clocks of the members differ by minutes".to_owned(),
             ));
+        }
+        let bake = self.bake.as_ref();
+        if let Some(failure) = bake.and_then(|it| it.existing_failure(evidence.users)) {
+            return Some(Decision::Abort(format!(
+                "the change cannot be watched, because {failure} already; wait, roll back, or set it without a watch"
+            )));
         }
         let (mut is_accepted, mut missing) = (false, Vec::new());
         for Process { member, liveness } in evidence.users {
@@ -237,9 +319,9 @@ impl Proposal {
 
 #[cfg(test)]
 mod tests {
-    use super::Decision::{Abort, Activate, EndWatch, RollBack};
+    use super::Decision::{Abort, Activate, Pass, RollBack};
     use super::*;
-    use crate::config::watch::tests::users;
+    use crate::config::bake::tests::users;
 
     const EVIDENCE: Evidence<'_> = Evidence {
         name: "limits",
@@ -251,16 +333,17 @@ mod tests {
     };
 
     fn proposal(version: u64, is_rollback: bool) -> Proposal {
-        let edition = Edition {
+        let candidate = DocumentVersion {
             version,
-            ..Edition::default()
+            ..DocumentVersion::default()
         };
         Proposal {
             id: "p".into(),
-            edition,
+            candidate,
             is_rollback,
-            watch: Some((60, 0.5)),
+            bake: (!is_rollback).then(|| BakePeriod::new(60, 0.5)),
             absent: ["z".into()].into(),
+            ..Proposal::default()
         }
     }
 
@@ -281,6 +364,16 @@ mod tests {
             ),
             ("a:yes b:stops c:gone z:-", false, yes(), yes()),
             ("a:yes z", false, None, None),
+            ("a:yes,db b:yes", false, yes(), yes()),
+            (
+                "a:yes,db b:yes,db",
+                false,
+                abort(
+                    "the change cannot be watched, because `db` fails on 2 of 2 members already; \
+                     wait, roll back, or set it without a watch",
+                ),
+                yes(),
+            ),
             (
                 "z:-",
                 true,
@@ -306,6 +399,80 @@ mod tests {
                 proposal(1, true).count_votes(abandoned),
                 Some(Abort(_))
             ));
+        }
+    }
+
+    /// A record of the first release. Every later release must read it.
+    const GOLDEN: &str = r#"{
+        "revision": 9, "rollbacks": 1,
+        "active": {"version": 3, "content": {"max": 200}, "by": "ada", "at_ms": 5, "note": ""},
+        "bake": {"duration_ms": 60, "threshold": 0.5, "deadline_ms": 65, "members": 2, "absent": ["z"]},
+        "proposal": {
+            "id": "p", "is_rollback": true, "bake": null, "absent": [],
+            "candidate": {"version": 4, "content": null, "by": "bob", "at_ms": 8, "note": "rollback to version 0"}
+        },
+        "outcomes": [
+            {"id": "o", "version": 3, "reason": "", "has_passed": false},
+            {"id": "n", "version": null, "reason": "too low", "has_passed": false}
+        ]
+    }"#;
+
+    #[test]
+    fn a_record_is_written_back_with_the_fields_of_a_later_release() {
+        let mut record: serde_json::Value = serde_json::from_str(GOLDEN).unwrap();
+        for path in [
+            "",
+            "/active",
+            "/bake",
+            "/proposal",
+            "/proposal/candidate",
+            "/outcomes/0",
+        ] {
+            let document: Document = serde_json::from_str(&record.to_string()).unwrap();
+            assert_eq!(serde_json::to_value(&document).unwrap(), record);
+            assert_eq!(document.outcome("n"), Some(Err("too low".into())));
+            record.pointer_mut(path).unwrap()["later"] = serde_json::json!({"mode": "canary"});
+        }
+        let mut document: Document = serde_json::from_str(&record.to_string()).unwrap();
+        document.activate(EVIDENCE);
+        let written = serde_json::to_value(&document).unwrap();
+        for path in ["/later", "/active/later", "/outcomes/1/later"] {
+            assert_eq!(written.pointer(path), Some(&record["later"]), "{path}");
+        }
+    }
+
+    #[test]
+    fn a_record_without_content_is_not_mistaken_for_the_default() {
+        for (record, is_readable) in [
+            ("{}", false),
+            (r#"{"revision": 1, "active": {"version": 1}}"#, false),
+            (
+                r#"{"revision": 1, "active": {"version": 1, "content": 7}}"#,
+                true,
+            ),
+        ] {
+            assert_eq!(
+                serde_json::from_str::<Document>(record).is_ok(),
+                is_readable
+            );
+        }
+    }
+
+    #[test]
+    fn a_vote_with_the_fields_of_a_later_release_counts() {
+        let golden =
+            r#"{"revision": 9, "version": 3, "vote": {"proposal": "p", "refusal": "too low"}}"#;
+        for record in [golden, &golden.replace('{', r#"{"later": [1], "#)] {
+            let mut users = users("b");
+            let state = serde_json::from_str(record).unwrap();
+            users[0].member.config.insert("limits".into(), state);
+            assert_eq!(
+                proposal(1, false).count_votes(Evidence {
+                    users: &users,
+                    ..EVIDENCE
+                }),
+                Some(Abort("refused by the member `b`: too low".into()))
+            );
         }
     }
 
@@ -336,7 +503,7 @@ mod tests {
         });
         for (text, unix_ms, is_recovering, expected) in [
             ("a", 59, false, None),
-            ("a", 60, false, Some(EndWatch)),
+            ("a", 60, false, Some(Pass)),
             ("a:late", 99, false, None),
             (
                 "a:-",

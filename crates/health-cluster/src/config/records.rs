@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::document::{Document, Edition};
+use super::document::{Document, DocumentVersion};
 use crate::membership::member::ConfigState;
 use crate::membership::member_list::Process;
 use crate::shared::Shared;
@@ -95,7 +95,7 @@ impl DocumentRecords<'_> {
     }
 
     /// Copies the active version into the history, before a write that may replace it.
-    pub(super) async fn archive(self, active: &Edition) -> Result<(), StoreError> {
+    pub(super) async fn archive(self, active: &DocumentVersion) -> Result<(), StoreError> {
         let (store, key) = (&self.shared.store, self.history_key(active.version));
         let version = store.version(&key, self.limit()).await?;
         store
@@ -105,13 +105,13 @@ impl DocumentRecords<'_> {
     }
 
     /// The active version or a former one, if it is still kept.
-    pub(super) async fn edition(
+    pub(super) async fn find_version(
         self,
         document: &Document,
         version: u64,
-    ) -> Result<Option<Edition>, StoreError> {
-        let edition = match version {
-            0 => Some(Edition::default()),
+    ) -> Result<Option<DocumentVersion>, StoreError> {
+        let found = match version {
+            0 => Some(DocumentVersion::default()),
             _ if version >= document.active.version => Some(document.active.clone()),
             _ => {
                 self.shared
@@ -122,7 +122,7 @@ impl DocumentRecords<'_> {
                     .1
             }
         };
-        Ok(edition.filter(|it| it.version == version))
+        Ok(found.filter(|it| it.version == version))
     }
 
     pub(super) fn audit(self, result: &str) {
@@ -134,16 +134,25 @@ impl DocumentRecords<'_> {
     }
 
     fn cache(self, document: &Document) {
+        let mut is_rolled_back = false;
         self.shared.documents.send_if_modified(|documents| {
             let is_newer = documents
                 .get(self.name)
                 .is_none_or(|it| document.is_newer_than(it));
             if is_newer {
-                documents.insert(self.name.to_owned(), Arc::new(document.clone()));
+                let before = documents.insert(self.name.to_owned(), Arc::new(document.clone()));
+                is_rolled_back = before.is_some_and(|it| it.rollbacks < document.rollbacks);
                 self.publish(|state| state.revision = document.revision);
             }
             is_newer
         });
+        if is_rolled_back {
+            tracing::warn!(
+                document = self.name,
+                note = document.active.note,
+                "a version of the configuration has failed its watch"
+            );
+        }
     }
 
     fn key(self) -> String {

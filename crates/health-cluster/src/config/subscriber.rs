@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{Outcome, Reporter};
+use health_core::{Outcome, Reporter, Status};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::document::{Document, Edition};
+use super::document::{Document, DocumentVersion};
 use super::records::DocumentRecords;
 use super::validator::Validator;
 use crate::membership::member::{CONFIG_CHECK, Vote};
@@ -24,18 +24,19 @@ pub(super) fn check_name(document: &str) -> String {
     format!("{CONFIG_CHECK}{document}")
 }
 
-/// Identifies an edition. The version alone may repeat if the store loses its records during a partition.
-type EditionId = (u64, u64);
+/// Identifies a version. Its number alone may repeat if the store loses its records during a partition.
+type VersionId = (u64, u64);
 
 pub(super) struct Subscriber<T> {
     shared: Arc<Shared>,
     name: String,
     validator: Validator<T>,
     reporter: Reporter,
-    value: watch::Sender<T>,
+    /// `None` until a version has been applied.
+    value: watch::Sender<Option<T>>,
     started: Duration,
-    /// The active edition that was last applied or refused.
-    handled: Option<EditionId>,
+    /// The active version that was last applied or refused.
+    handled: Option<VersionId>,
     retry_at: Option<Duration>,
     voted_on: Option<String>,
     /// The text and the value that this member voted for. It must not refuse them afterwards.
@@ -57,8 +58,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         name: &str,
         validator: Validator<T>,
         reporter: Reporter,
-    ) -> (Self, watch::Receiver<T>) {
-        let (value, receiver) = watch::channel(T::default());
+    ) -> (Self, watch::Receiver<Option<T>>) {
+        let (value, receiver) = watch::channel(None);
         let (name, started) = (name.to_owned(), shared.clock.now());
         let this = Self {
             shared,
@@ -89,9 +90,9 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         if self.records().cached().is_none()
             && let Err(error) = self.records().read().await
         {
-            self.reporter.set_degraded(format!(
-                "uses the default, because the document cannot be read: {error}"
-            ));
+            // The error for an unreadable record may quote it.
+            let outcome = Outcome::unhealthy("cannot read the active version from the store");
+            self.reporter.report(outcome.with_error(error));
         }
         let Some(document) = self.records().cached() else {
             return;
@@ -125,22 +126,19 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             .store_failure
             .as_ref()
             .map(|it| it.reported_from);
-        if outage.is_some_and(|from| from <= self.shared.clock.now()) {
-            return true;
-        }
+        let is_cut_off = outage.is_some_and(|from| from <= self.shared.clock.now());
         let (users, timings) = (self.records().users(), self.shared.timings);
         let mut live = users.iter().filter(|it| it.liveness < Liveness::Silent);
         // The summary of a leader that has crashed is trusted for a lease.
         let has_evidence =
             self.shared.clock.now() > self.started + timings.lease + timings.interval * 3;
         live.all(|it| it.member.config_version(&self.name) <= Some(document.active.version))
-            && document
-                .watch
-                .as_ref()
-                .is_none_or(|watch| has_evidence && watch.failure(&users, Liveness::Late).is_none())
+            && document.bake.as_ref().is_none_or(|bake| {
+                is_cut_off || has_evidence && bake.failure(&users, Liveness::Late).is_none()
+            })
     }
 
-    async fn apply(&mut self, active: &Edition) {
+    async fn apply(&mut self, active: &DocumentVersion) {
         let value = match self
             .prepared
             .take_if(|(text, _)| Some(text.as_str()) == active.text())
@@ -156,22 +154,35 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         let version = active.version;
         match value {
             Ok(value) => {
-                self.value.send_replace(value);
+                self.value.send_replace(Some(value));
                 self.records()
                     .publish(|state| state.version = Some(version));
                 self.reporter
                     .report(Outcome::healthy().detail("version", version));
             }
-            Err(reason) => self
-                .reporter
-                .set_degraded(format!("cannot accept version {version}: {reason}")),
+            Err(reason) => {
+                let status = match *self.value.borrow() {
+                    Some(_) => Status::Degraded,
+                    None => Status::Unhealthy,
+                };
+                // The reason may quote the document, so only the log has it.
+                let message = format!("cannot accept version {version}; the log has the reason");
+                self.reporter.report(Outcome::new(status, message));
+                let reason = self.shared.redaction.line(&reason);
+                tracing::warn!(
+                    document = self.name,
+                    version,
+                    reason,
+                    "cannot accept the active version"
+                );
+            }
         }
     }
 
     async fn vote(&mut self, document: &Document) -> Option<Vote> {
         self.prepared = None;
         let proposal = document.proposal.as_ref()?;
-        let text = proposal.edition.text();
+        let text = proposal.candidate.text();
         let value = match self.validator.parse(text).await {
             // A member that the active version overloads must not block the way back.
             Err(_) if proposal.is_rollback => return None,
@@ -199,11 +210,13 @@ impl<T> Drop for Subscriber<T> {
         if self.handled.is_none() {
             self.records().publish(|state| state.version = None);
         }
+        // A node that has left the cluster without a value must stay unready.
+        let lacks_value = self.value.borrow().is_none() && !self.value.is_closed();
         if let Some(health) = self
             .shared
             .health
             .upgrade()
-            .filter(|_| !std::thread::panicking())
+            .filter(|_| !lacks_value && !std::thread::panicking())
         {
             let _ = health.unregister(&check_name(&self.name));
         }

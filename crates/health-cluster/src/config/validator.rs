@@ -1,12 +1,13 @@
 //! Parses and validates a document on a dedicated thread, so that a panic or a hang harms nothing.
 
 use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use futures_util::FutureExt;
 use health_core::integration::catch_panic;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -15,16 +16,36 @@ const MAX_THREADS: usize = 8;
 
 type Validate<T> = dyn Fn(&T) -> Result<(), String> + Send + Sync;
 
-/// Each running call holds a reference.
-pub(super) struct Validator<T>(Arc<Validate<T>>);
+/// Starts a call that may block. The simulation runs it in place, because a thread would make a run irreproducible.
+pub(crate) type Spawn = fn(Box<dyn FnOnce() + Send>) -> io::Result<()>;
+
+pub(super) fn spawn_thread(call: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+    // A runtime that shuts down would wait for a call that hangs in its blocking pool.
+    let thread = thread::Builder::new().name("health-validator".to_owned());
+    thread.spawn(call).map(drop)
+}
+
+pub(super) struct Validator<T> {
+    validate: Arc<Validate<T>>,
+    spawn: Spawn,
+    /// Each running call holds a permit.
+    threads: Arc<Semaphore>,
+}
 
 impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
-    pub(super) fn new(validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(validate))
+    pub(super) fn new(
+        validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
+        spawn: Spawn,
+    ) -> Self {
+        Self {
+            validate: Arc::new(validate),
+            spawn,
+            threads: Arc::new(Semaphore::new(MAX_THREADS)),
+        }
     }
 
     pub(super) fn running_calls(&self) -> usize {
-        Arc::strong_count(&self.0) - 1
+        MAX_THREADS - self.threads.available_permits()
     }
 
     /// The value of `text`, or why it is invalid. `None` is the default, which is always valid.
@@ -34,37 +55,33 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
         let Some(text) = text.map(str::to_owned) else {
             return Ok(Ok(T::default()));
         };
-        if self.running_calls() >= MAX_THREADS {
-            return Err(format!("{MAX_THREADS} calls of the validator hang"));
-        }
-        let validate = Arc::clone(&self.0);
+        let permit = Arc::clone(&self.threads)
+            .try_acquire_owned()
+            .map_err(|_| format!("{MAX_THREADS} calls of the validator hang"))?;
+        let validate = Arc::clone(&self.validate);
         let parse = catch_panic(move || async move {
+            let _permit = permit;
             let value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
             validate(&value).map(|()| value)
         });
-        // Threads would keep a seed from reproducing its simulation.
-        let result = if cfg!(test) {
-            parse.await
-        } else {
-            run_on_thread(parse).await?
-        };
+        let (sender, receiver) = mpsc::channel();
+        // The future blocks instead of yielding, so one poll completes it.
+        let call = move || drop(parse.now_or_never().map(|result| sender.send(result)));
+        (self.spawn)(Box::new(call))
+            .map_err(|error| format!("no thread for the validator: {error}"))?;
+        let result = wait(receiver)
+            .await
+            .ok_or_else(|| format!("the validator did not return within {TIMEOUT:?}"))?;
         Ok(result.unwrap_or_else(|panic| Err(format!("the validator panicked: {panic}"))))
     }
 }
 
-/// Runs a future that blocks instead of yielding.
-async fn run_on_thread<R: Send + 'static>(
-    work: impl Future<Output = R> + Send + 'static,
-) -> Result<R, String> {
-    let (sender, receiver) = mpsc::channel();
-    // A runtime that shuts down would wait for a call that hangs in its blocking pool.
-    let thread = thread::Builder::new().name("health-validator".to_owned());
-    thread
-        .spawn(move || work.now_or_never().map(|result| sender.send(result)))
-        .map_err(|error| format!("no thread for the validator: {error}"))?;
-    // Unlike a timer, this also works in a service's tests with paused time.
-    match spawn_blocking(move || receiver.recv_timeout(TIMEOUT)).await {
-        Ok(Ok(result)) => Ok(result),
-        _ => Err(format!("the validator did not return within {TIMEOUT:?}")),
+/// Waits for a result, at most for the timeout.
+async fn wait<R: Send + 'static>(receiver: mpsc::Receiver<R>) -> Option<R> {
+    if let Ok(result) = receiver.try_recv() {
+        return Some(result);
     }
+    // Unlike a timer, this also works in a service's tests with paused time.
+    let result = spawn_blocking(move || receiver.recv_timeout(TIMEOUT)).await;
+    result.ok()?.ok()
 }

@@ -12,14 +12,6 @@ use crate::store::keys;
 #[async_trait]
 impl Guard for Shared {
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
-        #[cfg(feature = "config")]
-        if failure
-            .check
-            .strip_prefix(crate::membership::member::CONFIG_CHECK)
-            .is_some_and(|name| self.lock().config.contains_key(name))
-        {
-            return Err(Veto::new("the member only waits for its configuration"));
-        }
         let check = self
             .health
             .upgrade()

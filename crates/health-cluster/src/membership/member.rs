@@ -81,6 +81,7 @@ pub(crate) struct Notices {
 
 /// What a member publishes about a document of the shared configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct ConfigState {
     /// The latest revision of the record that the member has read.
     pub(crate) revision: u64,
@@ -215,6 +216,7 @@ impl Member {
     }
 
     /// The version of the shared document `name` that the member has applied; `None` if it does not use the document.
+    /// It is also 0 while the member has no value.
     pub fn config_version(&self, name: &str) -> Option<u64> {
         self.config.get(name)?.version
     }

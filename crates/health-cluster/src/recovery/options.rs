@@ -35,6 +35,9 @@ pub enum RecoveryError {
         "the check `{0}` is informational, and would never start an action; make it non-critical"
     )]
     Informational(String),
+    /// The check is exempt from recovery actions, like that of a shared document.
+    #[error("a recovery action cannot repair the check `{0}`")]
+    Exempt(String),
     /// The check has an action already.
     #[error("the check `{0}` has a recovery action already")]
     Duplicate(String),

@@ -30,7 +30,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// The check is not registered, is informational, or has an action already. [`Recovery::on_errors`] also requires that the node
+    /// The check is not registered, is informational or exempt, or has an action already. [`Recovery::on_errors`] also requires that the node
     /// measures its requests.
     ///
     /// # Examples
@@ -56,6 +56,9 @@ impl Cluster {
         };
         if recovery.trigger == Trigger::Exhaustion && state.spec.impact == Impact::Informational {
             return Err(RecoveryError::Informational(check));
+        }
+        if !state.spec.allows_restart {
+            return Err(RecoveryError::Exempt(check));
         }
         // All actions share the extension of the first.
         let _ = self.health.attach(NAME, RecoveryExtension::default());

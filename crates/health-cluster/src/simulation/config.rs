@@ -35,12 +35,15 @@ impl User {
                     .then_some(())
                     .ok_or_else(String::new)
             };
-            let (mut value, subscriber) =
-                member.subscribe_config("number", validate).await.unwrap();
+            let subscription = member.subscribe_config("number", validate, |call| {
+                call();
+                Ok(())
+            });
+            let (mut value, subscriber) = subscription.await.unwrap();
             let record = async {
                 while value.changed().await.is_ok() {
                     let version = member.shared.member().config_version("number").unwrap();
-                    log.lock().unwrap().push((version, *value.borrow()));
+                    log.lock().unwrap().push((version, value.borrow().unwrap()));
                 }
             };
             tokio::join!(driver.run(), subscriber, record);
@@ -80,7 +83,7 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
         assert_eq!(activated.keys().last(), Some(&version), "run {run}");
     }
     assert!(
-        document.proposal.is_none() && document.watch.is_none(),
+        document.proposal.is_none() && document.bake.is_none(),
         "run {run}: {document:?}"
     );
     for user in users {
@@ -116,7 +119,12 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
 async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     const FAULTS: u32 = 30;
     let end = world.begin + SECOND * FAULTS;
+    // A change does not wait for a member that is silent. So in every other run, member 1 has no faults.
+    let is_refusal_heard = seed.is_multiple_of(2);
     let users = (0..3 + world.below(7)).map(|name| {
+        if name == 1 && is_refusal_heard {
+            return User::start(&world, name, Faults::default(), Vec::new());
+        }
         let periods = || world.periods(2, 4, 0..FAULTS);
         let faults = Faults {
             store_lossy: vec![world.begin..end],
@@ -146,6 +154,18 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     let (results, ()) = tokio::join!(join_all(proposals), kill);
     sleep_until(end + SECOND * 40).await;
     let activated = verify(&world, &users, seed);
+    let is_refused = |number: &u64| *number > 0 && number.is_multiple_of(5);
+    if is_refusal_heard && !users[1].task.is_finished() {
+        assert!(
+            !activated.values().any(is_refused),
+            "seed {seed}: {activated:?}"
+        );
+    }
+    let applied = users[1].applied.lock().unwrap().clone();
+    assert!(
+        !applied.iter().any(|(_, number)| is_refused(number)),
+        "seed {seed}"
+    );
     for (number, result) in results {
         match result {
             Ok(result) => assert_eq!(

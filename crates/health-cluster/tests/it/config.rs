@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Store};
 use health_core::extension::{Extension, ExtensionState};
-use health_core::integration::{extension_command, extension_sections};
+use health_core::integration::{
+    extension_command, extension_json, extension_metrics, extension_sections,
+};
 use health_core::{CheckStatus, Health, Probe, Reporter, ReporterSpec};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -18,7 +20,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A member that uses the document `limit`, and has the check `db`.
 struct User {
     health: Health,
-    limit: watch::Receiver<u32>,
+    cluster: Cluster,
+    limit: watch::Receiver<Option<u32>>,
     db: Reporter,
 }
 
@@ -39,6 +42,7 @@ impl User {
         Self {
             limit: limit.await.unwrap(),
             health,
+            cluster,
             db,
         }
     }
@@ -71,6 +75,24 @@ impl User {
             .clone()
     }
 
+    /// Asserts that the member has no value, and that only its readiness fails for that.
+    #[track_caller]
+    fn assert_waits(&self, reason: &str) {
+        let check = self.health.check("config:limit").unwrap();
+        assert!(
+            check.message.contains(reason)
+                && !check.message.contains("too high")
+                && !check.spec.allows_restart,
+            "{check:?}"
+        );
+        assert_eq!(*self.limit.borrow(), None);
+        let probes = [Probe::Ready, Probe::Live, Probe::Startup];
+        assert_eq!(
+            probes.map(|it| self.health.verdict(it).passing),
+            [false, true, true]
+        );
+    }
+
     fn is_ready(&self) -> bool {
         self.health.verdict(Probe::Ready).passing
     }
@@ -100,7 +122,7 @@ async fn watching(names: &str) -> (FaultyStore, Vec<User>) {
 #[track_caller]
 fn assert_limit(users: &[User], expected: u32) {
     for user in users {
-        assert_eq!(*user.limit.borrow(), expected);
+        assert_eq!(*user.limit.borrow(), Some(expected));
     }
 }
 
@@ -175,13 +197,18 @@ async fn a_validator_that_hangs_does_not_block_a_rollback() {
     let users = start("a", &store).await;
     users[0].set(102).await.unwrap();
     users[0].set(1).await.unwrap();
-    let _strict = start("strict", &store).await;
+    let strict = start("strict", &store).await;
     let result = users[0]
         .run("rollback", json!({"version": 1}))
         .await
         .unwrap();
     assert_eq!([&result["applied"], &result["members"]], [1, 2]);
     assert_limit(&users, 102);
+    // A member that has a value keeps it.
+    sleep(SECOND * 3).await;
+    assert_limit(&strict, 1);
+    let check = strict[0].health.check("config:limit").unwrap();
+    assert!(check.status == CheckStatus::Degraded && strict[0].is_ready());
 }
 
 #[tokio::test(start_paused = true)]
@@ -197,18 +224,103 @@ async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
     sleep(SECOND * 40).await;
     assert_limit(&users, 100);
     for (user, reason) in [
-        (&strict, "cannot accept version 1: too high"),
-        (&cut_off, "uses the default"),
+        (&strict, "cannot accept version 1"),
+        (&cut_off, "cannot read the active version"),
     ] {
-        let check = user.health.check("config:limit").unwrap();
-        assert!(
-            check.status == CheckStatus::Degraded && check.message.contains(reason),
-            "{check:?}"
-        );
+        user.assert_waits(reason);
     }
     store.set(Fault::None);
     sleep(SECOND * 3).await;
+    assert!(cut_off.is_ready());
     assert_limit(&[cut_off], 100);
+    strict.cluster.leave().await;
+    sleep(SECOND * 30).await;
+    assert!(!strict.is_ready());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_without_a_value_leads_and_votes_for_the_repair() {
+    // The validator refuses, panics, or hangs.
+    for limit in [100, 101, 102] {
+        let store = FaultyStore::default();
+        let old = start("a", &store).await;
+        old[0].set(limit).await.unwrap();
+        old[0].health.stop().await;
+        let new = start("strict", &store).await;
+        new[0].assert_waits("cannot accept version 1");
+        #[cfg(feature = "recovery")]
+        {
+            let action =
+                health_cluster::Recovery::on_exhaustion("config:limit", |_| async { Ok(()) });
+            assert!(new[0].cluster.recover(action).is_err());
+        }
+        wait_for_leadership(&new[0].cluster).await;
+        new[0].set(7).await.unwrap();
+        assert_limit(&new, 7);
+        assert!(new[0].is_ready());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_shown_only_to_the_operator() {
+    let store = FaultyStore::default();
+    let users = start("a strict", &store).await;
+    let observe = async {
+        for _ in 0..500 {
+            for User { health, .. } in &users {
+                let shown = (
+                    health.report(),
+                    extension_json(health, "cluster"),
+                    extension_sections(health),
+                );
+                let shown = format!("{shown:?}");
+                assert!(!shown.contains("hunter2"), "{shown}");
+            }
+            sleep(SECOND / 20).await;
+        }
+    };
+    let set = users[0].run("set", json!({"document": r#""hunter2""#}));
+    let (result, ()) = tokio::join!(set, observe);
+    assert!(result.unwrap_err().contains("hunter2"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
+    let (_store, users) = watching("a b c").await;
+    let set = || users[0].run("set", json!({"document": "3", "watch_ms": 5000}));
+    let verdict = async |version: u64| {
+        let verdict = users[0].run("verdict", json!({"version": version}));
+        verdict.await.unwrap()["verdict"].clone()
+    };
+    let error = set().await.unwrap_err();
+    assert!(
+        error.contains("version 2 is still being watched"),
+        "{error}"
+    );
+    assert_eq!(verdict(2).await, "pending");
+
+    users.iter().for_each(|it| it.db.report(false));
+    sleep(SECOND * 30).await;
+    assert_eq!(verdict(2).await, "failed");
+    let metrics = extension_metrics(&users[2].health);
+    let rollbacks = metrics.iter().find(|it| it.name.contains("rollbacks"));
+    assert_eq!(rollbacks.unwrap().samples[0].value.to_string(), "1");
+    let error = set().await.unwrap_err();
+    assert!(
+        error.contains("`db` fails on 3 of 3 members already"),
+        "{error}"
+    );
+    assert_limit(&users, 1);
+    users[0]
+        .run("rollback", json!({"version": 0}))
+        .await
+        .unwrap();
+
+    users.iter().for_each(|it| it.db.report(true));
+    sleep(SECOND * 10).await;
+    assert_eq!(set().await.unwrap()["version"], 5);
+    sleep(SECOND * 20).await;
+    assert_eq!(verdict(5).await, "passed");
 }
 
 #[tokio::test(start_paused = true)]
@@ -304,7 +416,11 @@ async fn after_a_crash_of_all_members_their_successors_roll_back_before_they_ser
         let users = start(after, &store).await;
         for _ in 0..80 {
             for user in &users {
-                assert_eq!(*user.limit.borrow(), u32::from(user.is_ready()), "{after}");
+                assert_eq!(
+                    *user.limit.borrow(),
+                    user.is_ready().then_some(1),
+                    "{after}"
+                );
             }
             sleep(SECOND / 4).await;
         }
@@ -321,7 +437,7 @@ async fn one_failed_heartbeat_does_not_let_a_process_start_with_a_watched_versio
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
     store.set(Fault::None);
     let limit = cluster.config::<u32>("limit", |_| Ok(())).await.unwrap();
-    assert_eq!(*limit.borrow(), 0);
+    assert_eq!(*limit.borrow(), None);
 }
 
 #[tokio::test(start_paused = true)]

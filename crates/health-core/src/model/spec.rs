@@ -47,6 +47,8 @@ pub struct Spec {
     pub tags: Vec<String>,
     /// A disabled check neither runs nor counts.
     pub enabled: bool,
+    /// Whether a critical policy or a recovery action may respond to its failure; true by default.
+    pub allows_restart: bool,
 }
 
 /// How many members of a cluster may be unready because they fail the same check. `Cluster::budget` of
@@ -112,6 +114,7 @@ impl Spec {
             history: 100,
             tags: Vec::new(),
             enabled: true,
+            allows_restart: true,
         }
     }
 

@@ -16,6 +16,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// The policy covers every critical check and reporter, including missed heartbeats. A failure that a cluster's
 /// budget keeps ready does not count. Maintenance neither begins a shutdown nor suspends the policy.
+/// A cluster member that waits for its shared configuration is not restarted for that.
 ///
 /// **If all replicas check the same database, its outage restarts all of them**, which repairs nothing. Leave such
 /// a check out with [`except`](Self::except), or join a cluster of `health-cluster`: its restart guard limits how
@@ -132,6 +133,7 @@ impl CriticalPolicy {
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {
         check.spec.impact == Impact::Critical
+            && check.spec.allows_restart
             && self
                 .only
                 .as_ref()

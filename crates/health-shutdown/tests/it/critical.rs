@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use health_core::{
     CheckExt, Group, Health, Registration, ReporterSpec, check_fn,
     extension::{CriticalFailure, Extension, Guard, Veto},
-    integration::keep_ready,
+    integration::{forbid_restart, keep_ready},
     model::KeptReady,
 };
 use health_shutdown::{CriticalPolicy, Reason, Shutdown};
@@ -92,6 +92,20 @@ async fn a_missed_heartbeat_begins_a_shutdown() {
     let ingest = ingest.unwrap();
     ingest.beat();
     assert!(begins_within(&shutdown, secs(12)).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reporter_that_forbids_a_restart_begins_no_shutdown() {
+    let health = Health::new();
+    let spec = forbid_restart(ReporterSpec::new("config").critical());
+    let config = health.reporter(spec).unwrap();
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy())
+        .install()
+        .unwrap();
+    health.start().unwrap();
+    config.set_unhealthy("no value");
+    assert_eq!(begins_within(&shutdown, secs(500)).await, None);
 }
 
 #[tokio::test(start_paused = true)]

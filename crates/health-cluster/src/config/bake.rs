@@ -1,25 +1,29 @@
-//! Decides whether a new version has made the members fail. Pure.
+//! The bake period of a version, which operators request with `--watch`. Decides whether the members fail. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
+use super::document::UnknownFields;
 use crate::membership::member::{CONFIG_CHECK, Member, count};
 use crate::membership::member_list::{Liveness, Process};
 
-/// The observation of the active version.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Watch {
-    /// Unix time in milliseconds.
-    pub(super) deadline_ms: u64,
+/// The time after an activation in which failures roll the version back.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct BakePeriod {
     pub(super) duration_ms: u64,
     /// The share of the members that may fail.
     threshold: f64,
-    /// The checks that failed before the change, for each member.
-    baseline: BTreeMap<String, BTreeSet<String>>,
+    /// Unix time in milliseconds. This field and the next two are set at the activation.
+    pub(super) deadline_ms: u64,
+    /// How many members were live before the change.
+    members: usize,
     /// The incarnations that were silent before the change.
     absent: BTreeSet<String>,
+    #[serde(flatten)]
+    unknown: UnknownFields,
 }
 
 /// The incarnations of the processes that no longer run.
@@ -38,22 +42,29 @@ fn failing(member: &Member) -> impl Iterator<Item = &String> {
         .filter(|check| *check != "cluster" && !check.starts_with(CONFIG_CHECK))
 }
 
-impl Watch {
-    pub(super) fn new(users: &[Process], unix_ms: u64, duration_ms: u64, threshold: f64) -> Self {
-        let live = users.iter().filter(|it| it.liveness < Liveness::Silent);
-        let baseline = live.map(|Process { member, .. }| {
-            (
-                member.id.clone(),
-                failing(member).chain(&member.critical).cloned().collect(),
-            )
-        });
+impl BakePeriod {
+    pub(super) fn new(duration_ms: u64, threshold: f64) -> Self {
         Self {
-            deadline_ms: unix_ms + duration_ms,
             duration_ms,
             threshold,
-            baseline: baseline.collect(),
-            absent: absent(users),
+            ..Self::default()
         }
+    }
+
+    pub(super) fn start(self, users: &[Process], unix_ms: u64) -> Self {
+        let live = users.iter().filter(|it| it.liveness < Liveness::Silent);
+        Self {
+            deadline_ms: unix_ms.saturating_add(self.duration_ms),
+            members: count(live.map(|it| &it.member)),
+            absent: absent(users),
+            ..self
+        }
+    }
+
+    /// The failure that exceeds the threshold before the change, so that the period could not judge the change.
+    pub(super) fn existing_failure(&self, users: &[Process]) -> Option<String> {
+        let started = self.clone().start(users, 0);
+        started.failure(users, Liveness::Silent)
     }
 
     /// Why the version must be rolled back. A process counts as crashed from the liveness `crashed_from` on.
@@ -74,13 +85,11 @@ impl Watch {
         }
         // A crashed member and its replacement count once, even if their names differ.
         let all = count(live.iter().chain(&crashed).copied());
-        let total = all
-            .min(self.baseline.len())
-            .max(count(live.iter().copied()));
+        let total = all.min(self.members).max(count(live.iter().copied()));
 
         let mut failures = BTreeMap::from([(None, crashed.clone())]);
         for member in live.into_iter().filter(|it| it.is_running()) {
-            for check in failing(member).filter(|check| self.passed_before(&member.id, check)) {
+            for check in failing(member) {
                 failures
                     .entry(Some(check))
                     .or_insert_with(|| crashed.clone())
@@ -99,14 +108,6 @@ impl Watch {
                 Some(check) => format!("{failed} of {total} members crashed or fail `{check}`"),
             })
         })
-    }
-
-    /// A member that joined later is compared with all the earlier ones.
-    fn passed_before(&self, member: &str, check: &str) -> bool {
-        match self.baseline.get(member) {
-            Some(failed) => !failed.contains(check),
-            None => !self.baseline.values().any(|failed| failed.contains(check)),
-        }
     }
 }
 
@@ -152,13 +153,15 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn only_new_failures_and_crashes_of_enough_members_count() {
+    fn only_failures_and_crashes_of_enough_members_count() {
         for (before, after, threshold, expected) in [
             ("a b c", "a:db b:db c", 0.5, "`db` fails on 2 of 3 members"),
             ("a b c d", "a:db b:db c d", 0.5, ""),
             ("a b c", "a:db b c", 0.0, "`db` fails on 1 of 3 members"),
             ("a b c", "a:db b:queue c", 0.5, ""),
-            ("a:db b c", "a:db b:db c", 0.5, ""),
+            ("a:db b c", "a:db b c", 0.5, ""),
+            // Earlier failures below the threshold must not hide a failure of all members.
+            ("a:db b", "a:db b:db", 0.5, "`db` fails on 2 of 2 members"),
             ("a b", "a:cluster b:cluster", 0.5, ""),
             (
                 "a b c",
@@ -174,11 +177,11 @@ pub(super) mod tests {
             // Deployments and scaling.
             ("a b", "a:stops,gone b:stops,gone x y", 0.0, ""),
             ("a b", "b:stops,db x:starts,db y", 0.0, ""),
-            ("a:db b:db", "x:db y:db", 0.5, ""),
             ("a b c d", "x:db", 0.5, "`db` fails on 1 of 1 members"),
             ("a", "a:db b c", 0.5, ""),
         ] {
-            let failure = Watch::new(&users(before), 0, 0, threshold)
+            let failure = BakePeriod::new(0, threshold)
+                .start(&users(before), 0)
                 .failure(&users(after), Liveness::Silent);
             assert_eq!(failure.unwrap_or_default(), expected, "{before} to {after}");
         }
