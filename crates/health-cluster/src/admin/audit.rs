@@ -250,8 +250,13 @@ pub(super) fn section(shared: &Shared) -> Option<Section> {
     let recent = shared.admin.actions().recent.clone();
     let rows = recent.iter().map(|action| {
         let (name, _) = action.what.split_once(' ').unwrap_or((&action.what, ""));
+        // The reason why a change of the configuration failed may quote the document.
+        let result = match action.result.split_once(": ") {
+            Some((summary, _)) if name.starts_with("config") => summary,
+            _ => &action.result,
+        };
         Row::new(name)
-            .message(&action.result)
+            .message(result)
             .field("who", Field::Text(action.who.clone()))
             .field("when", Field::Text(rfc3339(action.unix_ms)))
     });
