@@ -13,9 +13,6 @@ use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
 use crate::shared::{ClusterState, ElectionCommand, Shared};
 
-/// The maximum number of figures that a member publishes.
-const MAX_FIGURES: usize = 8;
-
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
 ///
 /// The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), also if this handle is dropped.
@@ -147,19 +144,6 @@ impl Cluster {
                 () = task => {}
             }
         });
-    }
-
-    /// Publishes a figure of the application, such as the length of a queue, with the health of this member. At
-    /// most 8 are kept. A value that is not finite removes the figure. In a cluster of N ≥ 8 members, the others
-    /// see a new value within 2 × N intervals.
-    pub fn set_figure(&self, name: impl Into<String>, value: f64) {
-        let name = self.health.redact(&name.into());
-        let figures = &mut self.shared.lock().figures;
-        if !value.is_finite() {
-            figures.remove(&name);
-        } else if figures.len() < MAX_FIGURES || figures.contains_key(&name) {
-            figures.insert(name, value);
-        }
     }
 
     /// For [`CheckExt::within`](health_core::CheckExt::within): a critical check makes this node unready only

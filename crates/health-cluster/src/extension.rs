@@ -117,8 +117,6 @@ fn rows(state: ClusterState) -> Vec<Row> {
         let height = member
             .height
             .map(|height| ("height".to_owned(), Field::Text(height.to_string())));
-        let figures = member.figures.into_iter();
-        let figures = figures.map(|(name, figure)| (name, Field::Number(figure)));
         let mut row = Row::new(member.id).status(member.status);
         if maintenance.is_some() && member.status == CheckStatus::Healthy {
             row = row
@@ -138,8 +136,7 @@ fn rows(state: ClusterState) -> Vec<Row> {
             .into_iter()
             .chain(height)
             .chain(phase)
-            .chain(maintenance)
-            .chain(figures);
+            .chain(maintenance);
         others.fold(row, |row, (name, field)| row.field(name, field))
     });
     incidents.chain(members).collect()

@@ -116,7 +116,6 @@ pub(crate) struct State {
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
     pub(crate) config: BTreeMap<String, ConfigState>,
-    pub(crate) figures: BTreeMap<String, f64>,
     beat: u64,
 }
 
@@ -154,7 +153,6 @@ impl State {
             delete_refusal: None,
             may_be_restarting: true,
             config: BTreeMap::new(),
-            figures: BTreeMap::new(),
             beat: 0,
         }
     }
@@ -199,7 +197,6 @@ impl Shared {
             config,
             height,
             address: self.endpoint.as_ref().map(|(address, _)| address.clone()),
-            figures: self.lock().figures.clone(),
             ..member.unwrap_or_default()
         }
     }

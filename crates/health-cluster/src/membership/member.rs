@@ -142,8 +142,6 @@ pub struct Member {
     /// Whether a failure began its shutdown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_failed: bool,
-    /// Figures of the application: see [`Cluster::set_figure`](crate::Cluster::set_figure).
-    pub figures: BTreeMap<String, f64>,
     /// The time since the last update from the member, in seconds in JSON; `None` if it has never
     /// joined.
     #[serde(serialize_with = "seconds", skip_deserializing)]
@@ -187,7 +185,6 @@ impl Member {
             height: None,
             phase: state.shutdown_phase,
             has_failed: state.has_failed,
-            figures: BTreeMap::new(),
             seen: Some(Duration::ZERO),
             config: BTreeMap::new(),
         }
@@ -209,7 +206,6 @@ impl Member {
             height: None,
             phase: None,
             has_failed: false,
-            figures: BTreeMap::new(),
             seen: None,
             config: BTreeMap::new(),
         }

@@ -68,7 +68,6 @@ impl PartialEq for SummaryEntry {
         let stable = |entry: &Self| Member {
             lag: None,
             height: None,
-            figures: BTreeMap::new(),
             ..entry.heartbeat.member.clone()
         };
         stable(self) == stable(other)

@@ -287,10 +287,7 @@ async fn expected_members_that_never_joined_are_listed() {
     let cluster = Cluster::join(&health, MemoryStore::new()).await.unwrap();
     cluster.expect_members(["a", "b"]);
     tokio::task::yield_now().await;
-    cluster.set_figure("queue", 12.0);
-    cluster.set_figure("broken", f64::NAN);
     let members = serde_json::to_value(cluster.members()).unwrap();
-    assert_eq!(members[0]["figures"], serde_json::json!({"queue": 12.0}));
     assert_eq!(
         (&members[1]["id"], &members[1]["status"]),
         (&"b".into(), &"unknown".into())
