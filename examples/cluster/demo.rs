@@ -149,6 +149,7 @@ impl Process {
             .args(["node", "--id", id, "--listen", "127.0.0.1:0", "--store"])
             .arg(format!("sqlite:{}/cluster.sqlite", directory.display()))
             .args(["--peer-listen", "127.0.0.1:0"])
+            .args(["--lease=3s", "--interval=1s"])
             .arg(format!("--file-check=db={check}:critical:budget"))
             .arg(format!("--admin=unix:{}/{id}.sock", directory.display()))
             .args(["--queue=50", "--operators"])

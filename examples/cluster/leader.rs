@@ -1,4 +1,5 @@
 //! Runs a job on one of several replicas. Start it in two terminals, and stop or kill the leader.
+//! A leader that was killed is replaced after its lease of 15 s.
 #![expect(clippy::print_stdout, reason = "printing is the job")]
 
 use std::error::Error;
@@ -18,11 +19,8 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let shutdown = Shutdown::new(&health)?;
 
     // Replicas on several machines use `PostgresStore` or `EtcdStore`.
-    let store = SqliteStore::open(
-        std::env::temp_dir().join("health-leader.sqlite"),
-        "reminders",
-    )
-    .await?;
+    let file = std::env::temp_dir().join("health-leader.sqlite");
+    let store = SqliteStore::open(file, "reminders").await?;
     let cluster = Cluster::join(&health, store).await?;
     // The job is cancelled when this replica stops leading. The epoch is a fencing token.
     cluster.while_leader(|epoch| async move {

@@ -53,10 +53,10 @@ pub(crate) struct Flags {
     /// <etcds://HOST:PORT?cacert=FILE&cert=FILE&key=FILE>
     #[arg(long)]
     store: String,
-    /// How long after its last renewal a leader is replaced [default: 3s; etcd 8s; Kubernetes 15s]
+    /// How long after its last renewal a leader is replaced [default: 15s]
     #[arg(long, value_parser = humantime::parse_duration)]
     lease: Option<Duration>,
-    /// How often a replica publishes its health [default: 1s; Kubernetes 5s]
+    /// How often a replica publishes its health [default: 2s; Kubernetes 5s]
     #[arg(long, value_parser = humantime::parse_duration)]
     interval: Option<Duration>,
     /// How many replicas may be unready because they fail the same check with a budget

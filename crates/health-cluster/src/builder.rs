@@ -181,14 +181,17 @@ impl ClusterBuilder {
     }
 
     /// How long a leader may act without a renewal. A leader that was killed is replaced after about that time. The
-    /// store supplies the [default](Timings), usually 3 s.
+    /// default is 15 s.
+    ///
+    /// A leader keeps its job through a stall of the store of up to about half the lease. A shorter lease also causes
+    /// more calls: three idle members make about 8 a second by default, and 26 with a lease of 3 s.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.lease = Some(lease);
         self
     }
 
     /// How often a member publishes its health. After five intervals without a heartbeat a member is silent, so all
-    /// members need a similar interval. The store supplies the [default](Timings), usually 1 s.
+    /// members need a similar interval. The store supplies the [default](Timings), usually 2 s.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self

@@ -2,7 +2,7 @@
 //! They coordinate through a database that the service already has, or through Kubernetes Leases.
 //!
 //! - **One replica does a job**, such as a scheduler or a nightly import: [`Cluster::while_leader`]. If it
-//!   crashes, another one takes over after a lease, usually 3 s; if it shuts down, usually within 100 ms.
+//!   crashes, another one takes over after a lease, 15 s by default; if it shuts down, within 500 ms of the job's return.
 //!   On Kubernetes Leases these times are about 17 s and 2 s.
 //! - **Every replica knows the others**: which are there, which are ready, and what fails:
 //!   [`Cluster::members`], and `/health/cluster` of `health-http`.

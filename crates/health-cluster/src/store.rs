@@ -82,19 +82,20 @@ pub enum StoreError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timings {
-    /// See [`ClusterBuilder::lease`](crate::ClusterBuilder::lease); 3 s by default.
+    /// See [`ClusterBuilder::lease`](crate::ClusterBuilder::lease); 15 s by default, as in client-go.
     pub lease: Duration,
-    /// See [`ClusterBuilder::interval`](crate::ClusterBuilder::interval); 1 s by default.
+    /// See [`ClusterBuilder::interval`](crate::ClusterBuilder::interval); 2 s by default.
     pub interval: Duration,
-    /// The shortest time between two reads of the lease that watch for a handover; 40 ms by default.
+    /// The shortest time between two reads of the lease that watch for a handover; 40 ms by default. The reads
+    /// are also at least 1/64 of the lease apart.
     pub min_read_interval: Duration,
 }
 
 impl Default for Timings {
     fn default() -> Self {
         Self {
-            lease: Duration::from_secs(3),
-            interval: Duration::from_secs(1),
+            lease: Duration::from_secs(15),
+            interval: Duration::from_secs(2),
             min_read_interval: Duration::from_millis(40),
         }
     }

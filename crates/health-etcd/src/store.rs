@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
 use health_checks::InvalidCheck;
 use health_checks::server::{self, Stage, within};
-use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
+use health_cluster::{Record, Records, Store, StoreError, Version};
 use tonic::Status;
 
 use crate::NAME;
@@ -16,8 +16,6 @@ use crate::error::{adapter_error, is_permanent, is_stale_token};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Outlasts an election of etcd, which takes two rounds of up to 2 s after a split vote.
-const LEASE: Duration = Duration::from_secs(8);
 
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
 ///
@@ -29,7 +27,7 @@ const LEASE: Duration = Duration::from_secs(8);
 /// ```
 ///
 /// A leader keeps its epoch when one etcd member fails. If that member is etcd's own leader, etcd's election
-/// (1 to 2 s by default) must end within about half of the cluster's lease. So the default lease is 8 s.
+/// (1 to 2 s by default) must end within about half of the cluster's lease. Choose a lease of at least 8 s.
 ///
 /// # Compaction is required
 ///
@@ -167,12 +165,6 @@ impl Store for EtcdStore {
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
         self.write(key, Some(expected), None).await.map(drop)
-    }
-
-    fn timings(&self) -> Timings {
-        let mut timings = Timings::default();
-        timings.lease = LEASE;
-        timings
     }
 }
 

@@ -141,11 +141,10 @@ impl Store for KubernetesStore {
             .map_err(|error| self.explain("delete", key, error))
     }
 
-    /// The lease and the read interval are those of client-go. A single successor sends the most requests a second:
+    /// The read interval is that of client-go. A single successor sends the most requests a second:
     /// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
     fn timings(&self) -> Timings {
         let mut timings = Timings::default();
-        timings.lease = Duration::from_secs(15);
         timings.interval = Duration::from_secs(5);
         timings.min_read_interval = Duration::from_secs(2);
         timings

@@ -55,7 +55,9 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
 pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
     let join = async |name| {
         let health = Health::builder().node_id(name).build();
-        let cluster = Cluster::builder(&health).interval(Duration::from_secs(1));
+        let cluster = Cluster::builder(&health)
+            .lease(Duration::from_secs(3))
+            .interval(Duration::from_secs(1));
         let cluster = cluster.join(open().await).await.unwrap();
         let validate = |text: &String| {
             if text.is_empty() {

@@ -86,11 +86,10 @@ pub(crate) const TAKEOVER: Figure = figure(
     4_000.0,
     "ms",
 );
-pub(crate) const HANDOVER: Figure = figure(
-    "SIGTERM to the leader: the next one leads, p99",
-    100.0,
-    "ms",
-);
+pub(crate) const IDLE_TRANSACTIONS: Figure = figure("three idle members: transactions", 10.0, "/s");
+pub(crate) const HANDOVER: Figure =
+    figure("planned handover: the next member leads, p99", 500.0, "ms");
+pub(crate) const STALLS: Figure = figure("five database stalls of 5 s: jobs cancelled", 0.0, "");
 pub(crate) const OVERLOAD: Figure = figure(
     "leaderships lost with a CPU load of twice the machine",
     0.0,

@@ -15,8 +15,8 @@ use crate::clock::wait_for;
 use crate::postgres;
 use crate::server::Server;
 
-pub(crate) const DEFAULT_LEASE: Duration = Duration::from_secs(3);
-pub(crate) const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const DEFAULT_LEASE: Duration = Duration::from_secs(15);
+pub(crate) const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The databases in which clusters meet.
 pub(crate) struct Databases {

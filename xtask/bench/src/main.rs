@@ -128,7 +128,7 @@ mod tests {
         );
         assert_eq!(
             selected(&["cluster"]),
-            ["traffic", "faults", "members", "config"]
+            ["defaults", "traffic", "faults", "members", "config"]
         );
         assert!(select(&["speed".to_owned()]).is_err());
     }

@@ -5,6 +5,7 @@ mod check_run;
 mod clean_clone;
 mod config;
 mod deadline;
+mod defaults;
 mod events;
 mod faults;
 mod flood;
@@ -58,6 +59,7 @@ pub(crate) const ALL: &[Measurement] = &[
     measurement("reliability", "sigterm", sigterm::run, "time from SIGTERM until readiness fails"),
     measurement("reliability", "deadline", deadline::run, "shutdown deadline with a blocked runtime (25 s)"),
     measurement("reliability", "overload", overload::run, "leaderships lost on an overloaded machine (1 min)"),
+    measurement("cluster", "defaults", defaults::run, "idle transactions, planned handovers and database stalls (2.5 min)"),
     measurement("cluster", "traffic", traffic::run, "bytes to the store and to peers, with up to 500 members (3 min)"),
     measurement("cluster", "faults", faults::run, "killed leaders, a locked table, a full pool, a frozen etcd (3 min)"),
     measurement("cluster", "members", members::run, "CPU time of 100 members and their PostgreSQL (40 s)"),

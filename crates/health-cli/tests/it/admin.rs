@@ -89,6 +89,8 @@ async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
     let mut clusters = Vec::new();
     for node in &nodes {
         let cluster = Cluster::builder(&node.health)
+            .lease(Duration::from_secs(3))
+            .interval(Duration::from_secs(1))
             .audit_key([7; 16])
             .join(store().await)
             .await

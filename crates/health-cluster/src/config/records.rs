@@ -36,7 +36,7 @@ impl DocumentRecords<'_> {
         processes
     }
 
-    /// How long the leader waits for votes: 10 s with the default timings.
+    /// How long the leader waits for votes: 29 s with the default timings.
     pub(super) fn vote_timeout(self) -> Duration {
         self.shared.timings.interval * 7 + self.shared.timings.lease
     }

@@ -172,9 +172,14 @@ fn pause(shared: &Shared, fitness: Fitness, pause: Duration) -> Duration {
         .leader
         .as_ref()
         .and_then(|(claim, _)| claim.leader.as_ref());
-    let Some(leader) = leader.filter(|it| **it != shared.me && fitness != Fitness::Unready) else {
+    let Some(leader) = leader.filter(|it| **it != shared.me) else {
         return pause;
     };
+    // The lease names the latest summary, so a long lease must not delay the news of other members.
+    let pause = pause.min(shared.timings.interval * 3 / 4);
+    if fitness == Fitness::Unready {
+        return pause;
+    }
     let others = || state.member_list.candidates(leader).take(SUCCESSORS);
     let rank = others().filter(|other| **other < shared.me).count();
     let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);

@@ -135,7 +135,7 @@ impl World {
         let incarnation = self.below(u64::MAX);
         let endpoint = Some((name.to_string(), incarnation.to_string()));
         let clock = Clock::simulated(self.begin.into_std());
-        let builder = Cluster::builder(&health).lease(lease);
+        let builder = Cluster::builder(&health).lease(lease).interval(SECOND);
         let (cluster, mut driver) = builder
             .assemble(link.clone(), clock, incarnation, endpoint)
             .unwrap();

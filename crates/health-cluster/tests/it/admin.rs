@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version, keys};
+use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
 use health_core::integration::{audit_log, extension_command, extension_sections};
 use health_core::{Health, Probe};
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ impl Store for LossyStore {
 
 async fn join(number: usize, store: &Arc<LossyStore>) -> Health {
     let health = node(&number.to_string());
-    Cluster::builder(&health)
+    crate::builder(&health)
         .audit_key([7; 16])
         .join(store.clone())
         .await

@@ -32,7 +32,7 @@ struct Replica {
 impl Replica {
     async fn join(name: &str, store: &FaultyStore, percent: u8) -> Self {
         let health = node(name);
-        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
         let fails = Arc::new(AtomicBool::new(false));
         let check = check_fn_with_state("db", fails.clone(), |fails| async move {
             !fails.load(Ordering::Relaxed)
@@ -163,7 +163,7 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let health = node("d");
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
     health.register(check.within(cluster.budget(0.3))).unwrap();
     health.run_now("db").await.unwrap();
@@ -180,7 +180,7 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
 async fn a_new_replica_with_a_wrong_password_is_never_ready() {
     let (store, health) = (FaultyStore::default(), node("new"));
     store.set(Fault::Unavailable);
-    let cluster = Cluster::join(&health, store).await.unwrap();
+    let cluster = crate::builder(&health).join(store).await.unwrap();
     health
         .register(
             check_fn("db", |_| async { false })
@@ -258,7 +258,7 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
     let health = node("a");
     let is_loaded = Arc::new(AtomicBool::new(false));
     let loaded = is_loaded.clone();
-    let cluster = Cluster::builder(&health)
+    let cluster = crate::builder(&health)
         .on_acquired(move |_| {
             let loaded = loaded.clone();
             async move {
@@ -284,7 +284,10 @@ async fn a_leader_acts_when_its_preparation_has_completed() {
 #[tokio::test(start_paused = true)]
 async fn expected_members_that_never_joined_are_listed() {
     let health = node("a");
-    let cluster = Cluster::join(&health, MemoryStore::new()).await.unwrap();
+    let cluster = crate::builder(&health)
+        .join(MemoryStore::new())
+        .await
+        .unwrap();
     cluster.expect_members(["a", "b"]);
     tokio::task::yield_now().await;
     let members = serde_json::to_value(cluster.members()).unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_cluster::{Cluster, Store};
+use health_cluster::Store;
 use health_core::extension::{Extension, ExtensionState};
 use health_core::integration::{
     extension_command, extension_json, extension_metrics, extension_sections,
@@ -30,7 +30,7 @@ impl User {
         let (health, is_strict) = (node(name), name == "strict");
         let db = health.reporter(ReporterSpec::new("db")).unwrap();
         db.set_healthy();
-        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
         let limit = cluster.config::<u32>("limit", move |limit| match limit {
             100 if is_strict => Err("too high".into()),
             101 if is_strict => panic!("a bug"),
@@ -434,7 +434,7 @@ async fn one_failed_heartbeat_does_not_let_a_process_start_with_a_watched_versio
     let (store, _users) = watching("a b").await;
     let health = Health::new();
     store.set(Fault::Unavailable);
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     store.set(Fault::None);
     let limit = cluster.config::<u32>("limit", |_| Ok(())).await.unwrap();
     assert_eq!(*limit.borrow(), None);

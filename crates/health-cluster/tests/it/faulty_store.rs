@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version};
+use tokio::sync::watch;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) enum Fault {
@@ -15,13 +16,15 @@ pub(crate) enum Fault {
     /// As for a role without that permission.
     RefusesDeletes,
     Panics,
+    /// Calls wait until the fault ends.
+    Stalls,
 }
 
 /// Clones share their records and their fault.
 #[derive(Clone, Default)]
 pub(crate) struct FaultyStore {
     pub(crate) records: MemoryStore,
-    fault: Arc<Mutex<Fault>>,
+    fault: watch::Sender<Fault>,
     calls: Arc<Mutex<Vec<&'static str>>>,
 }
 
@@ -36,9 +39,18 @@ impl FaultyStore {
             .count()
     }
 
-    fn call(&self, verb: &'static str) -> Result<&MemoryStore, StoreError> {
+    /// How many calls were made since the last count.
+    pub(crate) fn count_all(&self) -> usize {
+        self.calls.lock().unwrap().drain(..).count()
+    }
+
+    async fn call(&self, verb: &'static str) -> Result<&MemoryStore, StoreError> {
         self.calls.lock().unwrap().push(verb);
-        let fault = *self.fault.lock().unwrap();
+        let mut faults = self.fault.subscribe();
+        let fault = *faults
+            .wait_for(|it| !matches!(it, Fault::Stalls))
+            .await
+            .unwrap();
         match (fault, verb) {
             (Fault::Unavailable, _) => Err(StoreError::Unavailable("connection refused".into())),
             (Fault::Panics, _) => panic!("a bug"),
@@ -50,18 +62,18 @@ impl FaultyStore {
     }
 
     pub(crate) fn set(&self, fault: Fault) {
-        *self.fault.lock().unwrap() = fault;
+        self.fault.send_replace(fault);
     }
 }
 
 #[async_trait]
 impl Store for FaultyStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        self.call("get")?.get(key).await
+        self.call("get").await?.get(key).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
-        self.call("list")?.list(prefix).await
+        self.call("list").await?.list(prefix).await
     }
 
     async fn put(
@@ -70,10 +82,10 @@ impl Store for FaultyStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
-        self.call("put")?.put(key, expected, value).await
+        self.call("put").await?.put(key, expected, value).await
     }
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
-        self.call("delete")?.delete(key, expected).await
+        self.call("delete").await?.delete(key, expected).await
     }
 }

@@ -52,7 +52,7 @@ async fn a_failover_sends_events_and_opens_no_incident() {
 #[tokio::test(start_paused = true)]
 async fn a_minority_has_no_leader_until_the_partition_heals() {
     let store = FaultyStore::default();
-    let builder = |name| Cluster::builder(&node(name)).require_quorum();
+    let builder = |name| crate::builder(&node(name)).require_quorum();
     assert!(matches!(
         builder("a").join(store.clone()).await,
         Err(JoinError::Size)
@@ -87,7 +87,7 @@ async fn a_minority_has_no_leader_until_the_partition_heals() {
 #[tokio::test]
 async fn members_on_two_copies_of_the_store_report_a_split_brain() {
     let join = async |name, store: &MemoryStore| {
-        let builder = Cluster::builder(&node(name))
+        let builder = crate::builder(&node(name))
             .peers("127.0.0.1:0")
             .interval(Duration::from_millis(200));
         builder

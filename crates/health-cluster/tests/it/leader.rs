@@ -1,6 +1,6 @@
 //! The leader is a member that can work.
 
-use health_cluster::{Cluster, MemoryStore, Store};
+use health_cluster::{MemoryStore, Store};
 use health_core::CheckStatus;
 use health_core::extension::Field;
 use health_core::integration::extension_sections;
@@ -37,7 +37,7 @@ async fn an_unready_leader_hands_over_only_to_a_ready_member() {
 async fn the_preference_can_be_switched_off() {
     let (store, health) = (MemoryStore::new(), node("a"));
     health.begin_maintenance("");
-    let a = Cluster::builder(&health)
+    let a = crate::builder(&health)
         .prefer_ready_leader(false)
         .join(store.clone())
         .await

@@ -11,6 +11,7 @@ mod admin;
 mod budget;
 #[cfg(feature = "config")]
 mod config;
+mod defaults;
 mod faulty_store;
 mod incidents;
 mod leader;
@@ -28,7 +29,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use faulty_store::{Fault, FaultyStore};
-use health_cluster::{Cluster, MemoryStore, Store};
+use health_cluster::{Cluster, ClusterBuilder, MemoryStore, Store};
 use health_core::integration::extension_sections;
 use health_core::{CheckExt, CheckStatus, Health, Probe, check_fn};
 use tokio::time::{sleep, timeout};
@@ -41,9 +42,15 @@ fn node(name: &str) -> Health {
     health
 }
 
+/// A member with short timings.
+fn builder(health: &Health) -> ClusterBuilder {
+    let builder = Cluster::builder(health).lease(LEASE);
+    builder.interval(Duration::from_secs(1))
+}
+
 async fn join(name: &str, store: &MemoryStore) -> (Health, Cluster) {
     let health = node(name);
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = builder(&health).join(store.clone()).await.unwrap();
     (health, cluster)
 }
 
@@ -136,7 +143,7 @@ async fn a_member_that_leaves_hands_over_and_can_join_again() {
         Ok(base + 1)
     );
     sleep(LEASE).await;
-    assert!(Cluster::join(&first_node, store).await.is_ok());
+    assert!(builder(&first_node).join(store).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,7 +219,7 @@ async fn two_processes_with_one_name_are_noticed() {
 async fn a_panic_of_the_election_fails_the_check() {
     let store = FaultyStore::default();
     let health = node("a");
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = builder(&health).join(store.clone()).await.unwrap();
     wait_for_leadership(&cluster).await;
     store.set(Fault::Panics);
     sleep(LEASE * 2).await;
@@ -226,7 +233,7 @@ async fn a_panic_of_the_election_fails_the_check() {
 async fn without_the_store_members_stay_ready_without_a_leader() {
     let store = FaultyStore::default();
     let health = node("a");
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = builder(&health).join(store.clone()).await.unwrap();
     let base = wait_for_leadership(&cluster).await;
     store.set(Fault::Unavailable);
     sleep(LEASE).await;
@@ -250,7 +257,7 @@ async fn in_a_large_cluster_only_the_leader_reads_all_heartbeats() {
     let mut members = Vec::new();
     for number in 0..100 {
         let health = node(&format!("node-{number}"));
-        members.push((Cluster::join(&health, store.clone()).await.unwrap(), health));
+        members.push((builder(&health).join(store.clone()).await.unwrap(), health));
     }
     sleep(LEASE).await;
     store.count("list");

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use health_cluster::{Cluster, Mdns, MemoryStore};
+use health_cluster::{Mdns, MemoryStore};
 use health_core::CheckStatus;
 use health_testkit::harness::{alone_with_network, block_on, run_command, until_async};
 
@@ -19,7 +19,7 @@ fn an_announced_node_is_expected_until_it_stops() {
             let [a, b, c] = ["a", "B.example", "c"].map(node);
             let _others = [(&c, "mail"), (&b, "shop")]
                 .map(|(node, service)| Mdns::announce(node, service).unwrap());
-            let cluster = Cluster::builder(&a)
+            let cluster = crate::builder(&a)
                 .interval(Duration::from_millis(20))
                 .join(MemoryStore::new())
                 .await

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_cluster::{Cluster, MemoryStore};
+use health_cluster::MemoryStore;
 use health_core::check_fn;
 use health_core::integration::extension_metrics;
 use tokio::time::sleep;
@@ -18,7 +18,7 @@ async fn the_metrics_show_the_whole_cluster() {
         health
             .register(check_fn("db", |_| async { false }))
             .unwrap();
-        clusters.push(Cluster::join(health, store.clone()).await.unwrap());
+        clusters.push(crate::builder(health).join(store.clone()).await.unwrap());
     }
     clusters[0].expect_members(["a", "b", "c"]);
     sleep(Duration::from_secs(3)).await;

@@ -22,7 +22,7 @@ struct Replica {
 impl Replica {
     async fn join(name: &str, store: &FaultyStore) -> Self {
         let health = node(name);
-        let cluster = Cluster::builder(&health)
+        let cluster = crate::builder(&health)
             .peers("127.0.0.1:0")
             .interval(Duration::from_millis(200))
             .lease(Duration::from_secs(1))
@@ -82,7 +82,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
 async fn a_wrong_address_degrades_the_check_before_an_outage() {
     let store = FaultyStore::default();
     let a = Replica::join("a", &store).await;
-    let builder = Cluster::builder(&node("b"))
+    let builder = crate::builder(&node("b"))
         .interval(Duration::from_millis(200))
         .peers("127.0.0.1:0")
         .advertise("127.0.0.1:1");

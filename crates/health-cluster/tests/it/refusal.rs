@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use health_cluster::Cluster;
 use health_core::ReporterSpec;
 use tokio::time::sleep;
 
@@ -22,7 +21,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         let nodes = ["a", "b", "c"].map(node);
         let mut clusters = Vec::new();
         for health in &nodes {
-            clusters.push(Cluster::join(health, store.clone()).await.unwrap());
+            clusters.push(crate::builder(health).join(store.clone()).await.unwrap());
         }
         let [leader, crashed, _] = &nodes;
         let db = ReporterSpec::new("db").critical();
@@ -42,7 +41,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
 async fn a_refusal_is_named_and_the_member_backs_off() {
     let (store, health) = (FaultyStore::default(), node("a"));
     store.set(Fault::RefusesWrites);
-    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(
         health.check("cluster").unwrap().message,

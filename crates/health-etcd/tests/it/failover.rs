@@ -88,7 +88,8 @@ async fn checks_pass_while_a_member_has_no_quorum() {
 async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     let servers = start_three().await;
     servers[0].suspend();
-    let lease = EtcdStore::new(dedicated(&servers), "shop").timings().lease;
+    // The shortest lease that the store's documentation recommends.
+    let lease = Duration::from_secs(8);
     let mut leaders = Vec::new();
     for (source, name) in sources(&servers)
         .await
@@ -97,7 +98,9 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     {
         let health = Health::builder().node_id(name).build();
         health.start().unwrap();
-        let cluster = Cluster::join(&health, EtcdStore::new(source, name))
+        let cluster = Cluster::builder(&health)
+            .lease(lease)
+            .join(EtcdStore::new(source, name))
             .await
             .unwrap();
         let mut leadership = cluster.watch_leadership();

@@ -32,7 +32,7 @@ impl Example {
         std::fs::read_to_string(&self.output).unwrap()
     }
 
-    fn wait_for(&self, words: &str) {
+    pub(crate) fn wait_for(&self, words: &str) {
         until(words, || self.output().contains(words));
     }
 

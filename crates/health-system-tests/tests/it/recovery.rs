@@ -30,7 +30,12 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
             .print_report(false)
             .install()
             .unwrap();
-        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let cluster = Cluster::builder(&health)
+            .lease(Duration::from_secs(3))
+            .interval(Duration::from_secs(1))
+            .join(store.clone())
+            .await
+            .unwrap();
         cluster
             .recover(Recovery::on_errors(shutdown.clone()))
             .unwrap();

@@ -10,16 +10,17 @@ use anyhow::{Context, Result};
 use rustix::process::Signal;
 
 use crate::budgets::{
-    FROZEN_FOLLOWER, Figure, HANDOVER, LOCKED_TABLE, SATURATED_POOL, TAKEOVER, TAKEOVER_SHORT,
+    FROZEN_FOLLOWER, Figure, LOCKED_TABLE, SATURATED_POOL, TAKEOVER, TAKEOVER_SHORT,
 };
 use crate::clock::{milliseconds, now};
-use crate::cluster::{Cluster, DEFAULT_INTERVAL, DEFAULT_LEASE, Databases};
+use crate::cluster::{Cluster, DEFAULT_INTERVAL, Databases};
 use crate::server::Server;
 use crate::statistics::percentile;
 use crate::table::Row;
 use crate::{build, etcd};
 
 const SHORT_LEASE: Duration = Duration::from_millis(300);
+const MEDIUM_LEASE: Duration = Duration::from_secs(3);
 const FAULT_TIME: Duration = Duration::from_mins(3);
 
 /// Locks the table for 2 minutes, and returns the most connections that one member had.
@@ -40,9 +41,8 @@ pub(crate) fn run() -> Result<Vec<Row>> {
             threads.spawn(|| lock_table(node)),
             threads.spawn(|| saturate_pool(&programs.pool_member)),
             threads.spawn(|| freeze_follower(node)),
-            threads.spawn(|| end_leaders(node, TAKEOVER_SHORT, SHORT_LEASE, Signal::KILL, 100)),
-            threads.spawn(|| end_leaders(node, TAKEOVER, DEFAULT_LEASE, Signal::KILL, 10)),
-            threads.spawn(|| end_leaders(node, HANDOVER, DEFAULT_LEASE, Signal::TERM, 25)),
+            threads.spawn(|| kill_leaders(node, TAKEOVER_SHORT, SHORT_LEASE, 100)),
+            threads.spawn(|| kill_leaders(node, TAKEOVER, MEDIUM_LEASE, 10)),
         ];
         let mut rows = Vec::new();
         for case in cases {
@@ -101,13 +101,7 @@ fn freeze_follower(program: &Path) -> Result<Vec<Row>> {
     )])
 }
 
-fn end_leaders(
-    program: &Path,
-    figure: Figure,
-    lease: Duration,
-    signal: Signal,
-    rounds: u32,
-) -> Result<Vec<Row>> {
+fn kill_leaders(program: &Path, figure: Figure, lease: Duration, rounds: u32) -> Result<Vec<Row>> {
     let databases = Databases::start()?;
     // The other cases load the machine while they start.
     sleep(Duration::from_secs(10));
@@ -115,7 +109,7 @@ fn end_leaders(
     for (case, store) in databases.all() {
         let mut cluster = Cluster::new(program);
         cluster.lease = lease;
-        let times = replace_leaders(cluster.start(&store, 5)?, &store, signal, rounds)?;
+        let times = replace_leaders(cluster.start(&store, 5)?, &store, Signal::KILL, rounds)?;
         let [median, p99, worst] = [50, 99, 100].map(|percent| percentile(&times, percent));
         let details = format!("median {median:.0} ms, worst {worst:.0} ms of {rounds}");
         rows.push(Row::new(figure, case, p99).details(details));
@@ -124,7 +118,7 @@ fn end_leaders(
 }
 
 /// Ends one leader after the other, and returns the milliseconds until there was the next one.
-fn replace_leaders(
+pub(super) fn replace_leaders(
     mut cluster: Cluster,
     store: &str,
     signal: Signal,

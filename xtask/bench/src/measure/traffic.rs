@@ -18,7 +18,7 @@ use crate::table::Row;
 
 /// Lease and interval are this many times their defaults, so that 500 members do not saturate 2 cores. All polling
 /// is proportional to them, and rates are converted to the default timings.
-const SLOWDOWN: u32 = 5;
+const SLOWDOWN: u32 = 3;
 const INTERVAL: Duration = DEFAULT_INTERVAL.saturating_mul(SLOWDOWN);
 
 pub(crate) fn run() -> Result<Vec<Row>> {

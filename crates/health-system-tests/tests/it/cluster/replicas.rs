@@ -43,6 +43,7 @@ impl Replicas {
             let process = Server::start(move |_, port| {
                 let mut node = Command::new(binary("cluster_node"));
                 node.args(["--id", id, "--store", &store, "--lease", lease])
+                    .args(["--interval", "1s"])
                     .args(["--listen", &format!("127.0.0.1:{port}")])
                     .args(["--peer-listen", "127.0.0.1:0", "--file-check", &check]);
                 change(&mut node);

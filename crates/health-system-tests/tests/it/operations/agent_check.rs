@@ -21,6 +21,7 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
     let check = RateCheck::with_window(Duration::from_secs(2)).unwrap();
     let requests = check.minimum(3).unwrap().attach(&health).unwrap();
     let cluster = Cluster::builder(&health)
+        .lease(Duration::from_secs(3))
         .interval(Duration::from_millis(200))
         .join(store)
         .await
