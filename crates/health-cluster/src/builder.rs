@@ -1,7 +1,6 @@
 //! The options of a member.
 
 use std::future::ready;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
@@ -22,6 +21,7 @@ use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
 use crate::leader::leadership::TermPublisher;
 use crate::membership::member::MemberId;
+#[cfg(feature = "peers")]
 use crate::membership::peers::{self, PeerTls};
 use crate::shared::{ElectionCommand, NAME, Shared, State};
 use crate::store::client::StoreClient;
@@ -42,7 +42,9 @@ pub struct ClusterBuilder {
     health: Health,
     #[cfg(feature = "admin")]
     audit_keys: Vec<Vec<u8>>,
+    #[cfg(feature = "peers")]
     peers: Option<String>,
+    #[cfg(feature = "peers")]
     advertise: Option<String>,
     lease: Option<Duration>,
     interval: Option<Duration>,
@@ -103,7 +105,9 @@ impl Cluster {
             health: health.clone(),
             #[cfg(feature = "admin")]
             audit_keys: Vec::new(),
+            #[cfg(feature = "peers")]
             peers: None,
+            #[cfg(feature = "peers")]
             advertise: None,
             lease: None,
             interval: None,
@@ -130,7 +134,9 @@ impl ClusterBuilder {
     /// their [budgets](Cluster::budget) by querying each other there.
     ///
     /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in the
-    /// store. So a process that has never reached the store has no peers.
+    /// store. So a process that has never reached the store has no peers. A member without a listener takes part in
+    /// everything else; while the store is down, the others cannot see it.
+    #[cfg(feature = "peers")]
     pub fn peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());
         self
@@ -140,6 +146,7 @@ impl ClusterBuilder {
     ///
     /// The default is the listener's address. If that is `[::]` or `0.0.0.0`, the host is the environment variable
     /// `POD_IP`, or else the address of the first network interface.
+    #[cfg(feature = "peers")]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
@@ -209,25 +216,15 @@ impl ClusterBuilder {
         if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {
             return Err(JoinError::AuditKey(key.len()));
         }
-        let (mut listener, mut endpoint) = (None, None);
-        if let Some(address) = &self.peers {
-            let failed = |error| JoinError::Listen(address.clone(), error);
-            let socket = peers::bind(address).await.map_err(failed)?;
-            let tls = PeerTls::generate()
-                .map_err(io::Error::other)
-                .map_err(failed)?;
-            let advertised = match self.advertise.clone() {
-                Some(address) if is_connectable(&address) => address,
-                Some(address) => return Err(JoinError::Address(address)),
-                None => peers::default_address(socket.local_addr().map_err(failed)?).to_string(),
-            };
-            endpoint = Some((advertised, tls.fingerprint.clone()));
-            listener = Some((socket, tls));
-        } else if self.advertise.is_some() {
-            return Err(JoinError::NoListener);
-        }
+        #[cfg(feature = "peers")]
+        let (listener, endpoint) = listen(self.peers.clone(), self.advertise.clone())
+            .await?
+            .unzip();
+        #[cfg(not(feature = "peers"))]
+        let endpoint = None;
         let incarnation = getrandom::u64().map_err(|error| JoinError::Random(error.into()))?;
         let (cluster, mut driver) = self.assemble(store, Clock::new(), incarnation, endpoint)?;
+        #[cfg(feature = "peers")]
         if let Some((socket, tls)) = listener {
             driver.transport = Some(Box::new(tls.clone()));
             driver
@@ -351,13 +348,36 @@ impl ClusterBuilder {
 impl fmt::Debug for ClusterBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClusterBuilder")
-            .field("peers", &self.peers)
             .field("lease", &self.lease)
             .field("interval", &self.interval)
             .finish_non_exhaustive()
     }
 }
 
+/// Binds the peer listener, if there is one. Also returns its advertised address and its fingerprint.
+#[cfg(feature = "peers")]
+async fn listen(
+    address: Option<String>,
+    advertise: Option<String>,
+) -> Result<Option<((tokio::net::TcpListener, PeerTls), (String, String))>, JoinError> {
+    let Some(address) = address else {
+        return advertise.map_or(Ok(None), |_| Err(JoinError::NoListener));
+    };
+    let failed = |error| JoinError::Listen(address.clone(), error);
+    let socket = peers::bind(&address).await.map_err(failed)?;
+    let tls = PeerTls::generate()
+        .map_err(io::Error::other)
+        .map_err(failed)?;
+    let advertised = match advertise {
+        Some(address) if is_connectable(&address) => address,
+        Some(address) => return Err(JoinError::Address(address)),
+        None => peers::default_address(socket.local_addr().map_err(failed)?).to_string(),
+    };
+    let endpoint = (advertised, tls.fingerprint.clone());
+    Ok(Some(((socket, tls), endpoint)))
+}
+
+#[cfg(feature = "peers")]
 fn is_connectable(address: &str) -> bool {
     let Some((host, port)) = address.rsplit_once(':') else {
         return false;
@@ -365,7 +385,7 @@ fn is_connectable(address: &str) -> bool {
     let is_wildcard = host
         .trim_matches(['[', ']'])
         .parse()
-        .is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        .is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
     !host.is_empty()
         && !host.contains('/')
         && !is_wildcard

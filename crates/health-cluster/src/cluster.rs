@@ -157,7 +157,7 @@ impl Cluster {
     ///
     /// - A member on which the check has never passed is unready. So a faulty deployment does not replace the
     ///   members that work.
-    /// - A member that sees neither the store nor a [peer](crate::ClusterBuilder::peers) keeps its last decision.
+    /// - A member that sees neither the store nor a peer (feature `peers`) keeps its last decision.
     ///
     /// # Guarantee
     ///

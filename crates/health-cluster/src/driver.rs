@@ -17,7 +17,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::leader::leadership::{Leadership, TermPublisher};
 use crate::membership::member_list::Source;
-use crate::membership::peers::Transport;
+use crate::membership::transport::Transport;
 use crate::shared::{ElectionCommand, NAME, Shared};
 use budgets::Budgets;
 use check::ClusterCheck;

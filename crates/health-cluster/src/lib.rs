@@ -51,7 +51,7 @@
 //! # While the store is down
 //!
 //! The leader stops before its lease ends, and no other member takes over. The check `cluster` fails, so the nodes
-//! are degraded, but they stay ready. Members with a [peer listener](ClusterBuilder::peers) query each other.
+//! are degraded, but they stay ready. Members with a peer listener (feature `peers`) query each other.
 //!
 //! # Restarts
 //!
@@ -80,6 +80,7 @@
 //! - `config`: `Cluster::config`, documents that all members validate and share.
 //! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
 //! - `mdns`: `Mdns`, which finds them by multicast DNS.
+//! - `peers`: `ClusterBuilder::peers`, with which members query each other over mutual TLS while the store is down.
 //! - `recovery`: `Cluster::recover` and `Cluster::serve_agent`, which respond to errors, exhausted resources and slow
 //!   responses.
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -7,6 +7,8 @@ pub(crate) mod event;
 pub(crate) mod mdns;
 pub(crate) mod member;
 pub(crate) mod member_list;
+#[cfg(feature = "peers")]
 pub(crate) mod peers;
 #[cfg(feature = "dns")]
 pub(crate) mod srv;
+pub(crate) mod transport;

@@ -25,7 +25,7 @@ use crate::membership::aggregates::Aggregates;
 use crate::membership::event::{ClusterEvent, EventTracker};
 use crate::membership::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
 use crate::membership::member_list::{MemberList, Source};
-use crate::membership::peers::Responder;
+use crate::membership::transport::Responder;
 use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
 

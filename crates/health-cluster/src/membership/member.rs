@@ -130,7 +130,7 @@ pub struct Member {
     pub critical: Vec<String>,
     /// The version of the service.
     pub version: String,
-    /// The address of its [peer listener](crate::ClusterBuilder::peers).
+    /// The address of its peer listener, if it has one.
     pub address: Option<String>,
     /// The greatest replication lag that the member monitors, in seconds.
     pub lag: Option<f64>,

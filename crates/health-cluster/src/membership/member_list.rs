@@ -383,6 +383,8 @@ impl MemberList {
     pub(crate) fn unreachable(&self, now: Duration) -> Option<(&Member, &str)> {
         self.others.values().find_map(|entry| {
             let (since, error) = entry.unreachable.as_ref()?;
+            // A member without a listener is not at fault.
+            entry.heartbeat.member.address.as_ref()?;
             // A summary reports a crash only after the member has become silent.
             let has_outlived = entry.stored? > *since + self.interval * SILENT_INTERVALS * 2;
             let is_running = self.is_within(entry.stored, SILENT_INTERVALS, now);

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsStream;
 
 use crate::membership::member::{Heartbeat, MemberId};
+use crate::membership::transport::{Responder, Transport};
 pub(crate) use tls::PeerTls;
 
 /// The longest heartbeat, in bytes.
@@ -24,22 +25,6 @@ const MAX_HEARTBEAT: u64 = 64 * 1024;
 const MAX_CONNECTIONS: usize = 128;
 /// The longest life of an accepted connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Reaches other members. The simulation replaces the network here.
-#[async_trait]
-pub(crate) trait Transport: Send + Sync {
-    /// Sends `me` to the member whose last heartbeat is `peer`, and returns its current heartbeat.
-    async fn exchange(&self, peer: &Heartbeat, me: &Heartbeat) -> io::Result<Heartbeat>;
-}
-
-/// The member behind a listener.
-pub(crate) trait Responder: Send + Sync + 'static {
-    /// The member that has published this certificate in the store.
-    fn owner(&self, fingerprint: &str) -> Option<MemberId>;
-
-    /// Receives the heartbeat of a peer, and returns its own.
-    fn respond(&self, peer: Heartbeat) -> Heartbeat;
-}
 
 #[async_trait]
 impl Transport for PeerTls {

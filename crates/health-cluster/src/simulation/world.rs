@@ -18,7 +18,7 @@ use crate::clock::Clock;
 use crate::driver::Driver;
 use crate::extension::ClusterExtension;
 use crate::membership::member::Heartbeat;
-use crate::membership::peers::{Responder, Transport};
+use crate::membership::transport::{Responder, Transport};
 use crate::shared::{NAME, Shared};
 use crate::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
 

@@ -4,7 +4,6 @@ use std::iter;
 use std::time::Duration;
 
 use health_cluster::{Cluster, ClusterEvent, Incident, JoinError, MemoryStore, Store, keys};
-use health_testkit::harness::until_async;
 use tokio::time::sleep;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -84,8 +83,11 @@ async fn a_minority_has_no_leader_until_the_partition_heals() {
     }
 }
 
+#[cfg(feature = "peers")]
 #[tokio::test]
 async fn members_on_two_copies_of_the_store_report_a_split_brain() {
+    use health_testkit::harness::until_async;
+
     let join = async |name, store: &MemoryStore| {
         let builder = crate::builder(&node(name))
             .peers("127.0.0.1:0")

@@ -19,6 +19,7 @@ mod leader;
 mod mdns;
 mod memory;
 mod metrics;
+#[cfg(feature = "peers")]
 mod peers;
 #[cfg(feature = "recovery")]
 mod recovery;

@@ -93,3 +93,19 @@ async fn a_wrong_address_degrades_the_check_before_an_outage() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_member_without_a_listener_works_beside_one_with_it() {
+    let store = FaultyStore::default();
+    let a = Replica::join("a", &store).await;
+    let b = node("b");
+    let builder = crate::builder(&b).interval(Duration::from_millis(200));
+    let cluster = builder.join(store).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    for health in [&a.health, &b] {
+        let check = health.check("cluster").unwrap();
+        assert!(check.healthy() && check.message.is_empty(), "{check:?}");
+    }
+    a.cluster.leave().await;
+    crate::wait_for_leadership(&cluster).await;
+}
