@@ -14,8 +14,10 @@ pub(crate) struct Clock {
     origin: Instant,
     /// The longest suspension that was measured, in nanoseconds.
     suspended: AtomicU64,
-    /// Whether to read the clocks of the system too. A simulation has only that of tokio.
-    is_real: bool,
+    /// The Unix time at `origin`.
+    origin_unix: Duration,
+    /// In a simulation, which has only the clock of tokio: how fast this clock runs, in percent.
+    simulated_rate: Option<u32>,
 }
 
 impl Clock {
@@ -23,34 +25,41 @@ impl Clock {
         Self {
             origin: instant(),
             suspended: AtomicU64::new(0),
-            is_real: true,
+            origin_unix: unix_time(),
+            simulated_rate: None,
         }
     }
 
     #[cfg(test)]
-    pub(crate) fn simulated(origin: Instant) -> Self {
+    pub(crate) fn simulated(origin: Instant, rate: u32) -> Self {
         Self {
             origin,
-            is_real: false,
+            origin_unix: Duration::ZERO,
+            simulated_rate: Some(rate),
             ..Self::new()
         }
     }
 
     /// Unix time in milliseconds. No lease depends on it.
     pub(crate) fn unix_ms(&self) -> u64 {
-        let time = if self.is_real {
-            wall()
-                .duration_since(SystemTime::UNIX_EPOCH)
-                .unwrap_or_default()
-        } else {
-            self.now()
-        };
+        let time = self.simulated_rate.map_or_else(unix_time, |_| self.now());
         u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Unix time in milliseconds that advances with the timers of tokio, even if the wall clock is set.
+    pub(crate) fn steady_unix_ms(&self) -> u64 {
+        u64::try_from((self.origin_unix + self.elapsed()).as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn elapsed(&self) -> Duration {
+        let elapsed = instant().saturating_duration_since(self.origin);
+        self.simulated_rate
+            .map_or(elapsed, |rate| elapsed * rate / 100)
     }
 
     /// The time since some moment before this clock was made.
     pub(crate) fn now(&self) -> Duration {
-        let measured = if self.is_real {
+        let measured = if self.simulated_rate.is_none() {
             suspended()
         } else {
             Duration::ZERO
@@ -58,7 +67,7 @@ impl Clock {
         let measured = u64::try_from(measured.as_nanos()).unwrap_or(u64::MAX);
         let before = self.suspended.fetch_max(measured, Ordering::Relaxed);
         let suspended = Duration::from_nanos(before.max(measured));
-        instant().saturating_duration_since(self.origin) + suspended
+        self.elapsed() + suspended
     }
 
     /// Simulates a suspension of one day.
@@ -73,6 +82,12 @@ impl Clock {
 /// The wall clock.
 pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
+}
+
+fn unix_time() -> Duration {
+    wall()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default()
 }
 
 /// Formats a time from the store.

@@ -1,4 +1,5 @@
-//! Clusters in paused time, with slow calls, lost responses, late writes, partitions and suspended processes.
+//! Clusters in paused time, with slow calls, lost responses, late writes, partitions, suspended processes and
+//! clocks that run at different rates.
 //!
 //! A seed reproduces its run: `HEALTH_SEED=7 cargo test -p health-cluster simulation`.
 #![allow(
@@ -45,6 +46,8 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
             store_lossy: vec![world.begin..faults_end],
             store_cut: periods(),
             peers_cut: periods(),
+            // The last tenth of the lease covers 5 % in each direction.
+            clock_drift: [-5, 0, 5][usize::try_from(world.below(3)).unwrap()],
         };
         // As during a deployment that changes the lease.
         let lease = LEASE * (1 + u32::from(world.below(4) == 0));
@@ -143,6 +146,7 @@ async fn fail(world: Arc<World>, seed: u64) -> Vec<usize> {
             store_lossy: periods(),
             store_cut: [periods(), outages.clone()].concat(),
             peers_cut: periods(),
+            ..Faults::default()
         };
         Replica::start(&world, name, faults)
     });

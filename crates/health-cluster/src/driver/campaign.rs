@@ -183,7 +183,12 @@ fn pause(shared: &Shared, fitness: Fitness, pause: Duration) -> Duration {
     let others = || state.member_list.candidates(leader).take(SUCCESSORS);
     let rank = others().filter(|other| **other < shared.me).count();
     let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);
-    let turn = next_turn(rank, others().count() + 1, slot, shared.clock.unix_ms());
+    let turn = next_turn(
+        rank,
+        others().count() + 1,
+        slot,
+        shared.clock.steady_unix_ms(),
+    );
     turn.map_or(pause, |turn| turn.min(pause))
 }
 

@@ -3,7 +3,7 @@
 //! The leader renews the record; the others see by their own clocks whether it still changes. After a lease
 //! without a change one of them replaces it by compare-and-set, with the next epoch. A leader counts its
 //! lease from the moment at which it sent the renewal. The others have seen that renewal later, so they
-//! wait longer.
+//! wait longer. A leader also stops a tenth early, so each clock may run up to 5 % fast or slow.
 
 use std::time::Duration;
 

@@ -26,7 +26,7 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 pub(super) type Periods = Vec<Range<Instant>>;
 
-/// When the links of one member are faulty.
+/// When the links of one member are faulty, and how wrong its clock is.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Faults {
     /// Calls to the store are slow, lost, or applied late.
@@ -34,6 +34,8 @@ pub(super) struct Faults {
     pub(super) store_cut: Periods,
     /// The member reaches only the peers that are cut off too.
     pub(super) peers_cut: Periods,
+    /// By how many percent the member's clock runs fast, or slow if negative.
+    pub(super) clock_drift: i32,
 }
 
 pub(super) struct World {
@@ -134,7 +136,10 @@ impl World {
         };
         let incarnation = self.below(u64::MAX);
         let endpoint = Some((name.to_string(), incarnation.to_string()));
-        let clock = Clock::simulated(self.begin.into_std());
+        let clock = Clock::simulated(
+            self.begin.into_std(),
+            100_u32.saturating_add_signed(faults.clock_drift),
+        );
         let builder = Cluster::builder(&health).lease(lease).interval(SECOND);
         let (cluster, mut driver) = builder
             .assemble(link.clone(), clock, incarnation, endpoint)

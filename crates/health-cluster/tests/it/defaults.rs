@@ -44,7 +44,7 @@ async fn three_idle_members_make_at_most_ten_calls_a_second() {
     assert!(calls <= 600, "{calls} calls in a minute");
 }
 
-/// The candidates take turns by the wall clock, which is not paused. So their turns may coincide, as with clock skew.
+/// The members start at different paused times, so their clocks disagree and their turns to read are uneven.
 #[tokio::test(start_paused = true)]
 async fn a_planned_handover_takes_less_than_half_a_second() {
     for round in 0..20 {
