@@ -18,6 +18,9 @@
 //!
 //! A command that requires more than the role `viewer` is recorded in the audit log before it acts, and again with
 //! its result. It keeps running if the client disconnects. Every command is cancelled after 4 minutes.
+//!
+//! The metric `health_admin_refused_tokens_total` counts the responses with 401. The 1st, 10th, 100th and so on is
+//! logged as a warning, and otherwise one in 10 minutes.
 
 mod operators;
 mod refusals;
@@ -72,7 +75,8 @@ pub struct AdminServer {
 }
 
 impl AdminServer {
-    /// A server for the operators in a file with lines of `NAME ROLE TOKEN`. `#` starts a comment.
+    /// A server for the operators in a file with lines of `NAME ROLE TOKEN`. `#` starts a comment. A token has
+    /// at least 16 bytes.
     ///
     /// The file is read for each request, so a change applies at once. A line that becomes malformed grants nothing,
     /// and neither does a file that becomes unreadable; both log a warning.

@@ -39,12 +39,12 @@ impl Node {
             directory,
         };
         for name in ROLES.iter().chain(&["wrong"]) {
-            node.write(name, &format!("secret-{name}\n"));
+            node.write(name, &format!("secret-token-of-{name}\n"));
         }
         node.write(
             "operators",
             &ROLES
-                .map(|role| format!("the-{role} {role} secret-{role}"))
+                .map(|role| format!("the-{role} {role} secret-token-of-{role}"))
                 .join("\n"),
         );
         node.server().serve(&node.url).unwrap().detach();
@@ -256,7 +256,7 @@ async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() 
         r#"done maintenance="outage""#,
     );
 
-    a.expect("viewer", "audit verify URL --head 999:00", 1, "cut off");
+    a.expect("viewer", "audit verify URL --heads 999:00", 1, "cut off");
     let edit = "UPDATE health_cluster SET version = version + 1, \
         value = convert_to(replace(convert_from(value, 'UTF8'), 'disk', 'fan'), 'UTF8') WHERE key LIKE 'audit/%'";
     sql.batch_execute(edit).await.unwrap();
@@ -280,7 +280,7 @@ async fn maintenance_works_without_a_cluster_and_does_not_override_the_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotation_applies_at_once_despite_a_malformed_line() {
     let node = Node::new("a");
-    node.write("operators", "typo\nann admin secret-wrong");
+    node.write("operators", "typo\nann admin secret-token-of-wrong");
     node.expect("admin", "maintenance on URL", 1, "token");
     node.expect("wrong", "maintenance on URL", 0, "");
     node.write("operators", "");
@@ -323,7 +323,7 @@ async fn a_command_outlives_its_client() {
     let [a, b] = pair(async || store.clone()).await;
     let mut client =
         std::os::unix::net::UnixStream::connect(a.directory.path().join("socket")).unwrap();
-    let request = "POST /commands/maintenance HTTP/1.1\r\nauthorization: Bearer secret-admin\r\n\
+    let request = "POST /commands/maintenance HTTP/1.1\r\nauthorization: Bearer secret-token-of-admin\r\n\
         content-length: 24\r\n\r\n{\"on\":true,\"member\":\"b\"}";
     std::io::Write::write_all(&mut client, request.as_bytes()).unwrap();
     drop(client);

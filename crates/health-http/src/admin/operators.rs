@@ -12,6 +12,9 @@ use tokio::task::spawn_blocking;
 
 use crate::service::token::{Token, is_presented};
 
+/// The shortest token, in bytes. A shorter one could be guessed.
+const MIN_TOKEN: usize = 16;
+
 pub(super) struct Operator {
     pub(super) name: String,
     pub(super) role: Role,
@@ -86,9 +89,16 @@ fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
 
 fn operator(name: &str, role: &str, token: &str) -> Result<Operator, String> {
     let role = Role::ALL.into_iter().find(|it| it.as_str() == role);
+    let role = role.ok_or("the role must be viewer, operator or admin")?;
+    if token.len() < MIN_TOKEN {
+        let length = token.len();
+        return Err(format!(
+            "the token has {length} bytes; at least {MIN_TOKEN} are required"
+        ));
+    }
     Ok(Operator {
         name: name.to_owned(),
-        role: role.ok_or("the role must be viewer, operator or admin")?,
+        role,
         token: Token::new(token).map_err(|error| error.to_string())?,
     })
 }
@@ -100,12 +110,12 @@ mod tests {
         for (text, count, problem) in [
             ("", 0, None),
             (
-                "# team\n\nann admin old\r\nann admin new # since May",
+                "# team\n\nann admin old-0123456789ab\r\nann admin new-0123456789ab # since May",
                 2,
                 None,
             ),
             (
-                "ann secret\nbob viewer b",
+                "ann secret\nbob viewer 0123456789abcdef",
                 1,
                 Some("line 1: write NAME ROLE TOKEN"),
             ),
@@ -115,7 +125,12 @@ mod tests {
                 Some("line 1: the role must be viewer, operator or admin"),
             ),
             (
-                "ann viewer a\nbob admin a",
+                "ann admin 0123456789abcde",
+                0,
+                Some("line 1: the token has 15 bytes; at least 16 are required"),
+            ),
+            (
+                "ann viewer 0123456789abcdef\nbob admin 0123456789abcdef",
                 1,
                 Some("line 2: an earlier line has the same token"),
             ),

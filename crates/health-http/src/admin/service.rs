@@ -1,5 +1,7 @@
 //! Authenticates a request, checks the role, and runs the command between two audit entries.
 
+use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,12 +12,13 @@ use health_core::integration::{MaintenanceRequest, audit_log, extension_command,
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
+use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::operators::{Operator, OperatorsFile};
-use super::refusals::Refusals;
+use super::refusals::{Refusals, RefusedTokens};
 use crate::body::Body;
 use crate::{clock, response};
 
@@ -26,7 +29,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(4 * 60);
 const MAX_RUNNING: usize = 32;
 /// Further commands of viewers wait. They share the connection to the store with the member's heartbeats.
 const MAX_READING: usize = 2;
-/// The audit log has only the size of a longer value.
+/// The audit log has only the size and the SHA-256 of a longer value.
 const MAX_RECORDED_VALUE: usize = 200;
 
 type Rejection = (StatusCode, String);
@@ -34,7 +37,9 @@ type Rejection = (StatusCode, String);
 pub(super) struct AdminService {
     health: Health,
     operators: OperatorsFile,
-    refusals: Mutex<Refusals>,
+    refused_tokens: Arc<RefusedTokens>,
+    /// The refusals for a role, by operator and command.
+    refusals: Mutex<BTreeMap<(String, &'static str), Refusals>>,
     running: Arc<Semaphore>,
     reading: Semaphore,
 }
@@ -42,6 +47,7 @@ pub(super) struct AdminService {
 impl AdminService {
     pub(super) fn new(health: Health, operators: OperatorsFile) -> Self {
         Self {
+            refused_tokens: RefusedTokens::attach(&health),
             health,
             operators,
             refusals: Mutex::default(),
@@ -52,6 +58,7 @@ impl AdminService {
 
     pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
         let Some(operator) = self.operators.authenticate(request.headers()).await else {
+            self.refused_tokens.count(clock::now());
             return response::unauthorized();
         };
         match self.execute(operator, request).await {
@@ -133,7 +140,9 @@ impl AdminService {
             .refusals
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .count(who, what, clock::now());
+            .entry((who.clone(), what))
+            .or_default()
+            .count(clock::now());
         if let Some(total) = total {
             audit_log(&self.health).record(
                 who,
@@ -218,11 +227,25 @@ fn describe(title: &str, object: &Value) -> String {
     fields.fold(title.to_owned(), |text, (name, value)| {
         match value.to_string() {
             long if long.len() > MAX_RECORDED_VALUE => {
-                format!("{text} {name}=({} bytes)", long.len())
+                // A document is a string. Its content is hashed, so that `sha256sum` of the file agrees.
+                let content = value.as_str().unwrap_or(&long);
+                format!(
+                    "{text} {name}=({} bytes, SHA-256 {})",
+                    content.len(),
+                    sha256(content)
+                )
             }
             value => format!("{text} {name}={value}"),
         }
     })
+}
+
+fn sha256(text: &str) -> String {
+    let mut hex = String::new();
+    for byte in digest(&SHA256, text.as_bytes()).as_ref() {
+        let _ = write!(hex, "{byte:02x}");
+    }
+    hex
 }
 
 /// The command `maintenance`, unless a cluster provides it.
@@ -244,4 +267,16 @@ fn local_maintenance(health: Health) -> Command {
             })
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_long_value_is_recorded_by_the_hash_of_its_content() {
+        let arguments = serde_json::json!({"document": "\"a\"\n".repeat(100), "name": "limits"});
+        assert_eq!(
+            super::describe("set", &arguments),
+            "set document=(400 bytes, SHA-256 1686b7c0d58ee1c2922f1a692eef83c584c226c4cc6267dd9c660446b8352521) name=\"limits\""
+        );
+    }
 }
