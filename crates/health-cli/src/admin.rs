@@ -67,7 +67,7 @@ impl AdminRequest {
             ("maintenance", ["off", ..]) => &["member", "reason", "force"],
             ("maintenance", _) => &["member", "reason", "force", "for_ms"],
             ("config", ["set", ..]) => &["expected", "watch_ms", "threshold"],
-            ("audit", ["verify", ..]) => &["head"],
+            ("audit", ["verify", ..]) => &["heads"],
             _ => &[],
         })?;
         let (name, target) = match (command, &operands[..]) {

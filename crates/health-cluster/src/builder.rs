@@ -124,6 +124,7 @@ impl ClusterBuilder {
     /// key, of at least 16 bytes; white space around it is ignored. Without a key, entries are only `tracing` events.
     ///
     /// To rotate the key, call this with the old key and then with the new one: the last key signs, and all verify.
+    /// `health audit verify` fails while the log has entries of a key that is no longer given.
     #[cfg(feature = "admin")]
     pub fn audit_key(mut self, key: impl AsRef<[u8]>) -> Self {
         self.audit_keys.push(key.as_ref().trim_ascii().to_vec());

@@ -222,7 +222,8 @@ pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, Command
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct VerifyRequest {
-    head: Option<String>,
+    /// Heads from the members' logs, separated by white space.
+    heads: Option<String>,
 }
 
 pub(super) async fn verify(
@@ -233,15 +234,14 @@ pub(super) async fn verify(
         return Err(CommandError::new(NO_KEY));
     }
     let segments = read_for_operator(&shared).await?;
-    let entries = chain::verify(&segments, &shared.admin.keys).map_err(CommandError::new)?;
+    let entries = chain::verify(&segments, &shared.admin.keys, request.heads.as_deref())
+        .map_err(CommandError::new)?;
     let last = entries.last().ok_or_else(|| {
         CommandError::new("the audit log is empty: it was removed, or no member has led yet")
     })?;
-    let result = match request.head {
-        Some(head) => chain::verify_head(&entries, &head)
-            .map(|()| "intact")
-            .map_err(CommandError::new)?,
-        None => "intact; give --head to check the end too",
+    let result = match request.heads {
+        Some(_) => "intact",
+        None => "intact up to its head; give --heads to detect a cut-off end",
     };
     Ok(json!({ "entries": entries.len(), "head": last.head(), "result": result }))
 }

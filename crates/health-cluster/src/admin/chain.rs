@@ -3,7 +3,7 @@
 //! The newest segment determines which older ones must exist. So retention is not mistaken for a removed beginning,
 //! and cannot hide one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use ring::hmac;
@@ -45,6 +45,11 @@ impl Entry {
     /// Identifies the log up to this entry.
     pub(super) fn head(&self) -> String {
         format!("{}:{}", self.number, self.mac)
+    }
+
+    /// The key that the entry names.
+    fn key<'a>(&self, keys: &'a [AuditKey]) -> Option<&'a AuditKey> {
+        keys.iter().find(|key| key.id() == self.key_id)
     }
 }
 
@@ -143,14 +148,30 @@ pub(super) fn append(
     segment
 }
 
-/// Returns the retained entries, or names the first one that is damaged.
+/// Returns the retained entries if all are intact and they contain the `heads`. Otherwise names the first damaged
+/// entry, and the entries that none of the `keys` can verify.
 pub(super) fn verify<'a>(
     segments: &'a Segments,
     keys: &[AuditKey],
+    heads: Option<&str>,
 ) -> Result<Vec<&'a Entry>, String> {
+    let retained = segments.range(oldest_retained(segments)..);
+    let entries: Vec<_> = retained.flat_map(|(_, entries)| entries).collect();
+    let damage = verify_chain(segments, keys)
+        .and_then(|()| heads.map_or(Ok(()), |heads| verify_heads(&entries, heads)));
+    match (damage, describe_unverifiable(&entries, keys)) {
+        (Ok(()), None) => Ok(entries),
+        (Ok(()), Some(unverifiable)) => Err(format!("{unverifiable}; no other damage was found")),
+        (Err(damage), None) => Err(damage),
+        (Err(damage), Some(unverifiable)) => Err(format!("{damage}; also, {unverifiable}")),
+    }
+}
+
+/// Names the first damaged entry. Of an entry with an unknown key, only the position is checked.
+fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
     let oldest = oldest_retained(segments);
     let mut number = oldest * SEGMENT_LENGTH + 1;
-    let mut verified: Vec<&Entry> = Vec::new();
+    let mut previous = None;
     for (segment, entries) in segments.range(oldest..) {
         if entries.is_empty() {
             return Err(format!(
@@ -158,13 +179,7 @@ pub(super) fn verify<'a>(
             ));
         }
         for entry in entries {
-            let Some(key) = keys.iter().find(|key| key.id() == entry.key_id) else {
-                let member = &entry.action.member;
-                return Err(format!(
-                    "entry {number} was changed, or the member `{member}` has a different audit key"
-                ));
-            };
-            if !key.has_signed(entry) {
+            if entry.key(keys).is_some_and(|key| !key.has_signed(entry)) {
                 return Err(format!("entry {number} was changed"));
             }
             if entry.number != number || segment_of(number) != *segment {
@@ -175,38 +190,53 @@ pub(super) fn verify<'a>(
                     if exists { "reordered" } else { "removed" }
                 ));
             }
-            if verified
-                .last()
-                .is_some_and(|last| last.mac != entry.previous)
-            {
+            if previous.is_some_and(|mac| mac != &entry.previous) {
                 return Err(format!(
                     "entry {number} does not follow the entry before; one of them was replaced"
                 ));
             }
-            verified.push(entry);
+            previous = Some(&entry.mac);
             number += 1;
         }
     }
-    Ok(verified)
+    Ok(())
 }
 
-/// Checks that the verified `entries` contain `head`.
-pub(super) fn verify_head(entries: &[&Entry], head: &str) -> Result<(), String> {
-    let number = head
-        .split_once(':')
-        .and_then(|(number, _)| number.parse().ok());
-    let number: u64 = number.ok_or("write the head as NUMBER:MAC, as the members log it")?;
+/// Describes the entries with an unknown key. They are never intact: an attacker can change the name of a key too.
+fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String> {
+    let unknown: Vec<_> = entries.iter().filter(|it| it.key(keys).is_none()).collect();
+    let (first, last) = (unknown.first()?.number, unknown.last()?.number);
+    let members: BTreeSet<_> = unknown.iter().map(|it| &*it.action.member).collect();
+    Some(format!(
+        "{} of {} entries, from {first} to {last}, cannot be verified: they were changed, or written with a \
+         different audit key (by `{}`)",
+        unknown.len(),
+        entries.len(),
+        Vec::from_iter(members).join("`, `")
+    ))
+}
+
+/// Checks that `entries` contain all `heads`, except those that have expired. The latest head alone proves nothing,
+/// because members continue a log whose end was cut off, and log the new heads too.
+fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
+    let first = entries.first().map_or(1, |first| first.number);
     let next = entries.last().map_or(1, |last| last.number + 1);
-    match entries.iter().find(|entry| entry.number == number) {
-        Some(entry) if entry.head() == head => Ok(()),
-        Some(_) => Err(format!(
-            "entry {number} differs from the head: the end was cut off, and the log has continued"
-        )),
-        None if number >= next => Err(format!("entry {next} was removed: the end was cut off")),
-        None => Err(format!(
-            "entry {number} is no longer retained; supply a later head"
-        )),
+    let mut result = Err("no head names a retained entry; supply the latest heads".to_owned());
+    for head in heads.split_whitespace() {
+        let number = head.split_once(':').and_then(|(it, _)| it.parse().ok());
+        let number: u64 = number.ok_or("write a head as NUMBER:MAC, as the members log it")?;
+        match entries.iter().find(|entry| entry.number == number) {
+            Some(entry) if entry.head() == head => result = Ok(()),
+            Some(_) => {
+                return Err(format!(
+                    "entry {number} differs from its head: the end was cut off, and the log has continued"
+                ));
+            }
+            None if number < first => {}
+            None => return Err(format!("entry {next} was removed: the end was cut off")),
+        }
     }
+    result
 }
 
 #[cfg(test)]
@@ -228,10 +258,10 @@ mod tests {
             log.entry(segment).or_default()
         }
         let (intact, keys) = (log(1110), [AuditKey::new(b"key")]);
-        let entries = verify(&intact, &keys).unwrap();
+        let entries = verify(&intact, &keys, None).unwrap();
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
         let head = entries[1009].head();
-        assert_eq!(verify_head(&entries, &head), Ok(()));
+        assert!(verify(&intact, &keys, Some(&head)).is_ok());
         let cases: [(Edit, &str); 10] = [
             (
                 |log| at(log, 2)[0].action.who.push('x'),
@@ -266,10 +296,44 @@ mod tests {
         for (edit, expected) in cases {
             let mut log = intact.clone();
             edit(&mut log);
-            let error = verify(&log, &keys)
-                .and_then(|it| verify_head(&it, &head))
-                .unwrap_err();
+            let error = verify(&log, &keys, Some(&head)).unwrap_err();
             assert!(error.contains(expected), "{error}; expected {expected}");
+        }
+    }
+
+    #[test]
+    fn entries_of_a_former_key_are_reported_and_hide_no_edit() {
+        let (mut log, keys) = (log(3), [b"key", b"new"].map(|it| AuditKey::new(it)));
+        append(&mut log, vec![Action::default(); 2], &keys[1]);
+        assert!(verify(&log, &keys, None).is_ok());
+        let unverifiable = "3 of 5 entries, from 1 to 3, cannot be verified";
+        let error = verify(&log, &keys[1..], None).unwrap_err();
+        assert!(error.starts_with(unverifiable), "{error}");
+        let error = verify(&log, &keys[1..], Some("6:00")).unwrap_err();
+        assert!(error.starts_with("entry 6 was removed"), "{error}");
+
+        log.get_mut(&0).unwrap()[4].action.who.push('x');
+        let error = verify(&log, &keys[1..], None).unwrap_err();
+        assert!(error.starts_with("entry 5 was changed"), "{error}");
+        assert!(error.contains(unverifiable), "{error}");
+    }
+
+    #[test]
+    fn every_retained_head_must_match() {
+        let (log, keys) = (log(1110), [AuditKey::new(b"key")]);
+        let latest = log[&22][9].head();
+        for (heads, expected) in [
+            (format!("100:00\n{latest}"), None),
+            (format!("101:00\n{latest}"), Some("entry 101 differs")),
+            (format!("{latest} 1111:00"), Some("entry 1111 was removed")),
+            (format!("{latest} x"), Some("write a head")),
+            ("100:00".to_owned(), Some("no head")),
+            (String::new(), Some("no head")),
+        ] {
+            match (verify(&log, &keys, Some(&heads)), expected) {
+                (Err(error), Some(part)) => assert!(error.starts_with(part), "{error}"),
+                (result, _) => assert_eq!(result.err().as_deref(), expected, "{heads}"),
+            }
         }
     }
 }
