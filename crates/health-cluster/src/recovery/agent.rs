@@ -39,7 +39,7 @@ impl Cluster {
         let bound = listener.local_addr().map_err(failed)?;
         let shared = self.shared.clone();
         self.spawn(async move {
-            let mut next_audit = Duration::ZERO;
+            let mut next_log = Duration::ZERO;
             let mut was_lowered = false;
             loop {
                 let Ok(mut stream) = listener.accept().await.and_then(|(it, _)| it.into_std())
@@ -51,14 +51,10 @@ impl Cluster {
                 let (weight, now) = (current_weight(&shared), shared.clock.now());
                 // The socket does not block, and the line fits into its empty buffer.
                 let _ = stream.write_all(format!("{weight}%\n").as_bytes());
-                // A weight that flaps must not displace other entries of the audit log.
-                if was_lowered != (weight < FULL_WEIGHT) && now >= next_audit {
-                    (was_lowered, next_audit) = (!was_lowered, now + Duration::from_secs(60));
-                    shared.audit(
-                        &shared.me.name,
-                        "recovery: set the weight",
-                        &format!("{weight}%"),
-                    );
+                // A weight that flaps must not flood the log.
+                if was_lowered != (weight < FULL_WEIGHT) && now >= next_log {
+                    (was_lowered, next_log) = (!was_lowered, now + Duration::from_secs(60));
+                    tracing::info!(weight, "the weight of this member has changed");
                 }
             }
         });
