@@ -784,6 +784,24 @@ tests:
               summary: "e closes connections to its health port to make room for new ones"
               description: "`ss -tn` on its machine shows which clients hold connections. Restrict access to the port, or raise the connection limit."
 
+  - name: one member has diverged, and later two
+    interval: 15s
+    input_series:
+      - series: health_cluster_incident_members{instance="a", job="health", check="cluster:digest"}
+        values: _x4 1x16 2x16
+      - series: health_cluster_incident_members{instance="a", job="health", check="cache"}
+        values: 1x40
+    alert_rule_test:
+      - { alertname: HealthClusterFault, eval_time: 1m45s, exp_alerts: [] }
+      - alertname: HealthClusterFault
+        eval_time: 2m45s
+        exp_alerts:
+          - exp_labels: { severity: critical, job: health, check: "cluster:digest" }
+            exp_annotations:
+              summary: "the cluster health has the incident cluster:digest"
+              description: "Members have different state (digest), see no majority (quorum), or follow different leaders (split-brain). /health/cluster names them."
+      - { alertname: HealthClusterIncident, eval_time: 8m, exp_alerts: [] }
+
   - name: a check that fails on several members, and a cluster without a leader
     interval: 15s
     input_series:

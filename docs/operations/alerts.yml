@@ -270,12 +270,21 @@ groups:
       # Each member exports the metrics of the whole cluster. `max` makes one alert of them.
       # The labels `job`, `namespace` and `app` identify a cluster; each may be absent.
       - alert: HealthClusterIncident
-        expr: max by (job, namespace, app, check) (health_cluster_incident_members) >= 2
+        expr: max by (job, namespace, app, check) (health_cluster_incident_members{check!~"cluster:digest|cluster:quorum|cluster:split-brain"}) >= 2
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "check {{ $labels.check }} fails on {{ $value }} members of {{ $labels.job }}"
           description: "Look for a shared cause, such as a database or the network. /health/cluster on any member lists the affected ones."
+
+      # These incidents may name a single member: one that has diverged, or one that sees no other.
+      - alert: HealthClusterFault
+        expr: max by (job, namespace, app, check) (health_cluster_incident_members{check=~"cluster:digest|cluster:quorum|cluster:split-brain"}) >= 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the cluster {{ $labels.job }} has the incident {{ $labels.check }}"
+          description: "Members have different state (digest), see no majority (quorum), or follow different leaders (split-brain). /health/cluster names them."
 
       - alert: HealthClusterWithoutLeader
         expr: max by (job, namespace, app) (health_cluster_epoch) == 0

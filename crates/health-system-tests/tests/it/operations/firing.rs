@@ -1,6 +1,7 @@
 //! Alerts use metrics that nodes have, and fire and resolve in a running Prometheus. `alerts.test.yml` tests when
 //! each one fires.
 
+use health_cluster::Incident;
 use health_core::CheckStatus;
 use serde_json::Value;
 
@@ -84,9 +85,12 @@ fn every_alert_has_its_series_and_labels() {
     let mut prometheus =
         Prometheus::with_prober(&[host(&node), &member], &free_address(), &directory);
     let mut selected = 0;
+    // These members have none of the faults, so the filter is only compared with their names.
+    let faults = [Incident::DIGEST, Incident::QUORUM, Incident::SPLIT_BRAIN].join("|");
+    let faults = format!("{{check=~\"{faults}\"}}");
     for rule in alerts::rules() {
-        let expression = rule["expr"].as_str().unwrap();
-        let selectors = selectors(expression);
+        let expression = rule["expr"].as_str().unwrap().replace(&faults, "");
+        let selectors = selectors(&expression);
         for selector in &selectors {
             for selector in alternatives(&any_status(selector)) {
                 prometheus.wait(&selector, |it| it.query(&selector).is_some());
