@@ -1,5 +1,6 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
+mod incidents;
 mod pods;
 mod readme;
 pub(crate) mod replicas;
