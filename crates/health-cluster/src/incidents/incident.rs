@@ -30,7 +30,8 @@ pub struct Incident {
 impl Incident {
     /// Fewer than a majority of the [size](crate::ClusterBuilder::size) are seen. Names the members that are seen.
     pub const QUORUM: &str = "cluster:quorum";
-    /// Peers keep following another leader. Names them and this member.
+    /// Peers keep following another leader. Names them and this member. Members find their peers in the store, so
+    /// members that never shared a store do not detect each other.
     pub const SPLIT_BRAIN: &str = "cluster:split-brain";
     /// [Digests](crate::Cluster::set_digest) differ. Names the members outside the majority at that height.
     pub const DIGEST: &str = "cluster:digest";

@@ -10,9 +10,10 @@ use axum::{Router, routing::get};
 use health_checks::passive::RateCheck;
 use health_cluster::{Cluster, MemoryStore};
 use health_core::Health;
+use health_http::axum::RouterExt;
 use tokio::net::TcpListener;
 
-use super::program::{Program, free_address};
+use super::cluster_guide::{block, start_haproxy};
 use crate::process::Directory;
 
 /// Starts a member that responds with its name. Returns the address part of its `server` line.
@@ -31,7 +32,10 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
         tokio::time::sleep(Duration::from_millis(delay_ms.load(Ordering::Relaxed))).await;
         name
     };
-    let app = Router::new().route("/", get(handler)).layer(requests);
+    let app = Router::new()
+        .route("/", get(handler))
+        .layer(requests)
+        .with_health(&health);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     health.spawn(async move {
@@ -62,13 +66,7 @@ fn served_by_c(front: &str) -> usize {
 fn the_share_of_a_slow_member_falls_and_returns() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (store, delay_ms) = (MemoryStore::new(), Arc::<AtomicU64>::default());
-    let guide = include_str!("../../../../../docs/cluster.md");
-    let backend = guide
-        .split("```")
-        .find_map(|block| block.strip_prefix("haproxy"));
-    let mut backend = backend
-        .unwrap()
-        .replace("agent-inter 2s", "agent-inter 100ms");
+    let mut backend = block("backend shop").replace("agent-inter 2s", "agent-inter 100ms");
     for (name, delay_ms) in [
         ("a", Arc::default()),
         ("b", Arc::default()),
@@ -77,13 +75,8 @@ fn the_share_of_a_slow_member_falls_and_returns() {
         let server = runtime.block_on(start(name, store.clone(), delay_ms));
         backend = backend.replace(&format!("shop-{name}:8080 agent-port 7801"), &server);
     }
-    let (directory, front) = (Directory::new("agent-check"), free_address());
-    let config = format!(
-        "global\nmaxconn 200\ndefaults\nmode http\ntimeout server 30s\nfrontend front\nbind {front}\ndefault_backend shop\n{backend}"
-    );
-    std::fs::write(directory.path("haproxy.cfg"), config).unwrap();
-    let mut proxy = Program::start(&directory, "haproxy", &["-db", "-f", "haproxy.cfg"]);
-    proxy.wait("the frontend", || TcpStream::connect(&front).is_ok());
+    let directory = Directory::new("agent-check");
+    let (mut proxy, front) = start_haproxy(&directory, &backend);
     for (delay, share) in [(0, 19..=21), (500, 1..=5), (0, 19..=21)] {
         delay_ms.store(delay, Ordering::Relaxed);
         proxy.wait(&format!("`c` serves {share:?} of 60"), || {

@@ -6,6 +6,7 @@ mod alertmanager;
 mod alerts;
 mod bare;
 mod blackbox;
+mod cluster_guide;
 mod collectors;
 mod curl;
 mod dashboard;
