@@ -14,7 +14,7 @@ use thiserror::Error;
 use tokio::sync::{Notify, broadcast, watch};
 
 #[cfg(feature = "admin")]
-use crate::admin::{audit, commands, executor, state::Admin};
+use crate::admin::{audit, commands, reconciler, state::Admin};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
@@ -208,6 +208,10 @@ impl ClusterBuilder {
     /// Joins the cluster in `store`. Waits for the first exchange of heartbeats, so that
     /// [`members`](Cluster::members) is complete. Cancel safe: the node has not joined then.
     ///
+    /// With the feature `admin`, it first restores the maintenance that an operator has set for this member's name, and
+    /// the node is not ready meanwhile. It waits for an unreachable store for up to 5 intervals, and then applies the
+    /// maintenance when the store returns. Join before the node serves its probes.
+    ///
     /// # Errors
     ///
     /// An option is invalid, the listener cannot start, or the node has joined already. A store that fails is not an
@@ -232,6 +236,8 @@ impl ClusterBuilder {
                 .tasks
                 .push(peers::serve(socket, tls, cluster.shared.clone()).boxed());
         }
+        #[cfg(feature = "admin")]
+        reconciler::restore(&cluster.shared).await;
         driver.heartbeats.exchange(&cluster.shared, true).await;
         incidents::observe(&cluster.shared);
         cluster
@@ -245,7 +251,7 @@ impl ClusterBuilder {
                 .attach(commands::NAME, commands::AdminExtension(shared()))?;
             driver.tasks.extend([
                 audit::run(shared()).boxed(),
-                executor::run(shared()).boxed(),
+                reconciler::run(shared()).boxed(),
             ]);
         }
         cluster.health.spawn(driver.run());

@@ -4,7 +4,7 @@ mod budgets;
 mod campaign;
 mod check;
 pub(crate) mod guard;
-mod heartbeats;
+pub(crate) mod heartbeats;
 pub(crate) mod incidents;
 
 use std::sync::Arc;

@@ -95,6 +95,8 @@ mod cluster;
 mod config;
 mod driver;
 mod extension;
+#[cfg(test)]
+mod golden;
 mod incidents;
 mod leader;
 mod membership;

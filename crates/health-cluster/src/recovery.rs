@@ -3,6 +3,6 @@
 mod agent;
 mod extension;
 mod options;
-mod runner;
+pub(crate) mod runner;
 
 pub use options::{Recovery, RecoveryError};

@@ -219,6 +219,8 @@ impl Shared {
         let well = self
             .requests()
             .filter(|it| it.errors == Some(Status::Healthy));
+        // The notices come first, so that a confirmation is never newer than the state beside it.
+        let notices = self.lock().notices.clone();
         let member = self.member();
         let mut state = self.lock();
         state.beat += 1;
@@ -239,7 +241,8 @@ impl Shared {
             latency: well.and_then(|requests| requests.latency),
             digests: digests.unwrap_or_default(),
             beat: state.beat,
-            notices: state.notices.clone(),
+            interval_ms: u64::try_from(self.timings.interval.as_millis()).unwrap_or(u64::MAX),
+            notices,
             epoch: state.stability.epoch,
             fingerprint,
             member,

@@ -21,8 +21,8 @@ pub mod keys {
     pub const SUMMARY: &str = "summary";
     /// The prefix of the audit log: 21 records of up to 50 entries.
     pub const AUDIT: &str = "audit/";
-    /// The operators' commands that are in flight.
-    pub const COMMANDS: &str = "command/orders";
+    /// The state that operators have asked for: the maintenance of each member, and a step-down.
+    pub const DESIRED: &str = "desired";
     /// The prefix of the shared configuration, followed by `NAME`, or by `NAME/SLOT` for former versions.
     pub const CONFIG: &str = "config/";
     /// When the cooldowns of the recovery actions end.

@@ -243,6 +243,15 @@ fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_golden_segment_is_readable() {
+        let segment = serde_json::json!([{
+            "number": 1, "id": "01-1", "unix_ms": 9, "member": "a", "who": "ann", "what": "step-down",
+            "result": "done", "key_id": "ab", "previous": "cd", "mac": "ef",
+        }]);
+        crate::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
+    }
+
     fn log(length: usize) -> Segments {
         let mut log = Segments::new();
         for _ in 0..length {

@@ -1,6 +1,7 @@
-//! The commands of a cluster: sends each to its target, and waits for the effect.
+//! The commands of a cluster: each changes the desired state, and waits until heartbeats show the effect.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_core::extension::{AuditLog, Command, CommandError, Extension, Role, Section};
@@ -10,17 +11,15 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::orders::{Operation, Order, Orders, Receipt};
-use super::{audit, executor};
+use super::desired::DesiredState;
+use super::{audit, reconciler};
 use crate::leader::election::LeaseRecord;
-use crate::membership::member::{Heartbeat, Member, MemberId};
+use crate::membership::member::{Heartbeat, Member};
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// The name of the extension.
 pub(crate) const NAME: &str = "cluster-operations";
-/// How many conflicts with other commands an order may have before it is refused.
-const MAX_CONFLICTS: usize = 32;
 
 pub(crate) struct AdminExtension(pub(crate) Arc<Shared>);
 
@@ -83,27 +82,61 @@ fn members(shared: &Shared) -> Value {
 
 async fn maintenance(
     shared: Arc<Shared>,
-    mut request: MaintenanceRequest,
+    request: MaintenanceRequest,
 ) -> Result<Value, CommandError> {
-    request.reason = request
-        .reason
-        .map(|it| shared.redaction.line(&it).chars().take(256).collect());
-    let target = match &request.member {
-        Some(name) if *name != shared.me.name => find(&shared, name).await?,
-        _ => shared.me.clone(),
-    };
-    if !request.force || target != shared.me {
-        return send(&shared, target, Operation::Maintenance(request)).await;
+    let name = request.member.as_deref().unwrap_or(&shared.me.name);
+    let reason = request.reason();
+    let reason = reason.map(|it| shared.redaction.line(it).chars().take(256).collect());
+    if request.force && name == shared.me.name {
+        let version = reconciler::force(&shared, reason, request.for_ms);
+        if shared.lock().store_failure.is_none() {
+            let publish = async {
+                reconciler::synchronize(&shared, &[]).await.ok()?;
+                wait_for_heartbeat(&shared, name, version).await
+            };
+            let _ = timeout(shared.timings.interval * 2, publish).await;
+        }
+        return describe(&shared.member(), request.on);
     }
-    let receipt = executor::perform(&shared, &Operation::Maintenance(request));
-    if shared.lock().store_failure.is_none() {
-        let _ = timeout(
-            shared.timings.interval * 2,
-            wait_for_heartbeat(&shared, &target, &receipt),
-        )
-        .await;
+    let desired = change(&shared, |desired, members| {
+        if !desired.maintenance.contains_key(name) && !members.iter().any(|it| it.id == name) {
+            return Err(format!("the member `{name}` is unknown"));
+        }
+        if request.on && !request.force && !desired.has_substitute(name, members) {
+            return Err(format!(
+                "maintenance of `{name}` would leave no ready member; use --force to do it anyway"
+            ));
+        }
+        let setting = desired.maintenance.entry(name.to_owned()).or_default();
+        *setting = setting.next(reason.clone(), request.for_ms, shared.clock.unix_ms());
+        Ok(())
+    });
+    let version = desired.await?.maintenance_of(name).version;
+    match wait_for_heartbeat(&shared, name, version).await {
+        Some(heartbeat) if heartbeat.notices.maintenance == version => {
+            describe(&heartbeat.member, request.on)
+        }
+        Some(_) => Err(CommandError::new(format!(
+            "the maintenance of `{name}` has expired, or a later command has changed it"
+        ))),
+        None => Err(CommandError::new(format!(
+            "the change is stored, but `{name}` has not confirmed it; it applies when the member returns"
+        ))),
     }
-    receipt.result.map_err(CommandError::new)
+}
+
+/// The result of a command that has turned the maintenance of `member` on or off.
+fn describe(member: &Member, on: bool) -> Result<Value, CommandError> {
+    match &member.maintenance {
+        Some(reason) if !on => Err(CommandError::new(format!(
+            "a maintenance file or the application keeps the node in maintenance: {reason}"
+        ))),
+        None if on && member.ready => Err(CommandError::new(format!(
+            "the maintenance has already expired by the clock of `{}`",
+            member.id
+        ))),
+        reason => Ok(json!({ "member": member.id, "ready": member.ready, "maintenance": reason })),
+    }
 }
 
 async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError> {
@@ -112,176 +145,114 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
         .get::<LeaseRecord>(keys::LEADER, shared.timings.lease)
         .await
         .map_err(store_failed)?;
-    let Some((
-        _,
-        LeaseRecord {
-            leader: Some(leader),
-            epoch,
-            ..
-        },
-    )) = lease
-    else {
-        return Err(CommandError::new("no member leads at the moment"));
-    };
-    send(&shared, leader.clone(), Operation::StepDown { epoch }).await?;
+    let (leader, epoch) = lease
+        .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
+        .ok_or_else(|| CommandError::new("no member leads at the moment"))?;
+    change(&shared, |desired, members| {
+        if !desired.has_substitute(&leader, members) {
+            return Err(format!(
+                "no other member is ready to take over from `{leader}`"
+            ));
+        }
+        desired.step_down = desired.step_down.max(Some(epoch));
+        Ok(())
+    })
+    .await?;
     let successor = poll(&shared, || async {
         shared.lock().leader().filter(|(_, later)| *later > epoch)
     });
     match successor.await {
-        Some((name, epoch)) if name != leader.name => Ok(json!({ "leader": name, "epoch": epoch })),
+        Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
         _ => Err(CommandError::new(format!(
-            "`{}` has stepped down, but no other member has taken over",
-            leader.name
+            "`{leader}` was asked to end epoch {epoch}, but no other member has taken over"
         ))),
     }
 }
 
-/// The running process of the member `name`.
-async fn find(shared: &Shared, name: &str) -> Result<MemberId, CommandError> {
-    let mut members = live_members(shared).await?;
-    members.retain(|member| member.id == name);
-    match members.as_slice() {
-        [member] => Ok(member.member_id()),
-        [] => Err(CommandError::new(format!(
-            "the member `{name}` is unknown or silent"
+/// Applies `edit` to the desired state by compare-and-set, and announces the result. `edit` gets the members, and
+/// returns the reason to refuse the command. It runs again after a conflict or a lost response.
+async fn change(
+    shared: &Shared,
+    edit: impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
+) -> Result<DesiredState, CommandError> {
+    let (store, limit) = (&shared.store, shared.timings.lease);
+    let may_be_stored = AtomicBool::new(false);
+    let attempt = || async {
+        let announced = reconciler::announced(shared);
+        let stored = store.get::<DesiredState>(keys::DESIRED, limit).await;
+        let (version, desired) = stored.map_err(store_failed)?.unzip();
+        let (mut desired, members) = (desired.unwrap_or_default(), read_members(shared).await?);
+        edit(&mut desired, &members).map_err(CommandError::new)?;
+        desired.revise(announced);
+        let before = may_be_stored.swap(true, Ordering::Relaxed);
+        let written = store.put(keys::DESIRED, version.as_ref(), &desired, limit);
+        match written.await {
+            Ok(_) => {
+                reconciler::apply(shared, &desired, announced);
+                Ok(Some(desired))
+            }
+            Err(StoreError::Unavailable(_)) => Ok(None),
+            Err(error) => {
+                may_be_stored.store(before, Ordering::Relaxed);
+                match error {
+                    StoreError::Conflict => Ok(None),
+                    error => Err(store_failed(error)),
+                }
+            }
+        }
+    };
+    let result = poll(shared, || async { attempt().await.transpose() }).await;
+    match result.unwrap_or_else(|| Err(CommandError::new("the store accepted no write in time"))) {
+        Err(error) if may_be_stored.into_inner() => Err(CommandError::new(format!(
+            "{error}; the change may have been stored, so check the members"
         ))),
-        _ => Err(CommandError::new(format!(
-            "several processes are named `{name}`; if it has just restarted, try again"
-        ))),
+        result => result,
     }
 }
 
-/// Reads the store, because the member list may not show the effect of the latest command yet. This member counts
-/// with its current state, which may be newer than its heartbeat.
-async fn live_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
+/// Reads the store, because the member list may not show the effect of the latest command yet. A member is ready only
+/// if it is known to run. This member counts with its current state, which may be newer than its heartbeat.
+async fn read_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
     let heartbeats = shared
         .store
         .list::<Heartbeat>(keys::MEMBERS, shared.timings.lease)
         .await
         .map_err(store_failed)?;
-    let members = heartbeats.into_iter().map(|it| it.member);
-    Ok(members
-        .filter(|it| it.member_id() != shared.me)
-        .filter(|it| {
-            let state = shared.lock();
-            !state.member_list.is_overdue(&it.member_id(), state.source)
-        })
-        .chain([shared.member()])
-        .collect())
+    let (me, now) = (shared.member(), shared.clock.now());
+    let state = shared.lock();
+    let others = heartbeats
+        .into_iter()
+        .filter(|it| it.member.member_id() != shared.me)
+        .map(|it| Member {
+            ready: it.member.ready && state.member_list.is_alive(&it, now),
+            ..it.member
+        });
+    Ok(others.chain([me]).collect())
 }
 
-/// Has `target` perform `operation`, and returns the result.
-async fn send(
-    shared: &Shared,
-    target: MemberId,
-    operation: Operation,
-) -> Result<Value, CommandError> {
-    let lifetime_ms = u64::try_from(lifetime(shared).as_millis()).unwrap_or_default();
-    let order = Order {
-        id: shared.admin.next_id(&shared.me),
-        target,
-        operation,
-        expires_unix_ms: shared.clock.unix_ms() + lifetime_ms,
-        is_claimed: false,
-        receipt: None,
-    };
-    submit(shared, &order).await?;
-    let (limit, name) = (shared.timings.lease, &order.target.name);
-    let announcement = Announcement::new(shared, &order.target);
-    let receipt = poll(shared, || async {
-        let (_, mut orders) = shared
-            .store
-            .get::<Orders>(keys::COMMANDS, limit)
-            .await
-            .ok()??;
-        orders.get(&order.id)?.receipt.take()
+/// Waits until a heartbeat of `name` confirms this `version` of its maintenance or a later one, and adds that heartbeat
+/// to the member list.
+async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option<Heartbeat> {
+    let prefix = format!("{}{name}/", keys::MEMBERS);
+    let heartbeat = poll(shared, || async {
+        let heartbeats = shared.store.list(&prefix, shared.timings.lease).await;
+        let confirms = |it: &Heartbeat| it.member.id == name && it.notices.maintenance >= version;
+        heartbeats.ok()?.into_iter().find(confirms)
     })
-    .await;
-    drop(announcement);
-    let Some(receipt) = receipt else {
-        let withdraw = |orders: &mut Orders| orders.withdraw(&order.id);
-        return Err(CommandError::new(
-            match shared.store.update(keys::COMMANDS, limit, withdraw).await {
-                Ok(true) => {
-                    format!("`{name}` did not respond; the command has expired, and did not run")
-                }
-                _ => format!(
-                    "`{name}` did not confirm the command before it expired; check whether it has run"
-                ),
-            },
-        ));
-    };
-    if wait_for_heartbeat(shared, &order.target, &receipt).await {
-        // After a failure, a later command removes the order.
-        let remove = |orders: &mut Orders| orders.0.retain(|it| it.id != order.id);
-        let _ = shared.store.update(keys::COMMANDS, limit, remove).await;
-    }
-    receipt.result.map_err(CommandError::new)
+    .await?;
+    let member_list = &mut shared.lock().member_list;
+    member_list.observe_peer(heartbeat.clone(), shared.clock.now());
+    Some(heartbeat)
 }
 
-/// Adds `order` to the store. After an error it is certain that the order is not there.
-async fn submit(shared: &Shared, order: &Order) -> Result<(), CommandError> {
-    let limit = shared.timings.lease;
-    let attempt = || async {
-        let (version, orders) = shared
-            .store
-            .get::<Orders>(keys::COMMANDS, limit)
-            .await
-            .map_err(store_failed)?
-            .unzip();
-        let (mut orders, live) = (orders.unwrap_or_default(), live_members(shared).await?);
-        orders
-            .admit(order, &live, shared.clock.unix_ms())
-            .map_err(CommandError::new)?;
-        match shared
-            .store
-            .put(keys::COMMANDS, version.as_ref(), &orders, limit)
-            .await
-        {
-            // The write may have been applied, so the caller waits for a receipt.
-            Ok(_) | Err(StoreError::Unavailable(_)) => Ok(true),
-            Err(StoreError::Conflict) => Ok(false),
-            Err(error) => Err(store_failed(error)),
-        }
-    };
-    for _ in 0..MAX_CONFLICTS {
-        if attempt().await? {
-            return Ok(());
-        }
-    }
-    Err(CommandError::new(
-        "too many commands are running; try again",
-    ))
-}
-
-/// Waits until the store has a heartbeat that shows the effect, and adds it to the member list. Returns `false` at the timeout.
-async fn wait_for_heartbeat(shared: &Shared, target: &MemberId, receipt: &Receipt) -> bool {
-    let observed = poll(shared, || async {
-        let (_, heartbeat) = shared
-            .store
-            .get::<Heartbeat>(&target.key(), shared.timings.lease)
-            .await
-            .ok()??;
-        (heartbeat.beat > receipt.beat).then(|| {
-            shared
-                .lock()
-                .member_list
-                .observe_peer(heartbeat, shared.clock.now());
-        })
-    });
-    observed.await.is_some()
-}
-
-/// How long an order is valid. In a large cluster its announcement passes through the leader's summary and lease.
-fn lifetime(shared: &Shared) -> Duration {
-    (shared.timings.interval * 4 + shared.timings.lease * 2).max(Duration::from_secs(5))
-}
-
-/// Repeats `attempt` until it has a result, at most for the lifetime of an order.
+/// Repeats `attempt` until it has a result, for as long as an announcement can take. In a large cluster that passes
+/// through the leader's summary and lease.
 async fn poll<T, F: Future<Output = Option<T>>>(
     shared: &Shared,
     attempt: impl Fn() -> F,
 ) -> Option<T> {
+    let interval = shared.lock().member_list.longest_interval();
+    let limit = (interval * 4 + shared.timings.lease * 2).max(Duration::from_secs(5));
     let repeat = async {
         loop {
             if let Some(result) = attempt().await {
@@ -290,7 +261,7 @@ async fn poll<T, F: Future<Output = Option<T>>>(
             sleep(shared.timings.interval / 8).await;
         }
     };
-    timeout(lifetime(shared), repeat).await.ok()
+    timeout(limit, repeat).await.ok()
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
@@ -298,32 +269,4 @@ fn store_failed(error: StoreError) -> CommandError {
     CommandError::new(format!(
         "the store fails: {error}; only local maintenance with --force works without it"
     ))
-}
-
-/// Names the target of an order in this member's heartbeats, until it is dropped.
-struct Announcement<'a> {
-    shared: &'a Shared,
-    target: &'a MemberId,
-}
-
-impl<'a> Announcement<'a> {
-    fn new(shared: &'a Shared, target: &'a MemberId) -> Self {
-        shared
-            .lock()
-            .notices
-            .targets
-            .push(target.incarnation.clone());
-        shared.wake_heartbeats.notify_one();
-        shared.admin.wake_executor.notify_one();
-        Self { shared, target }
-    }
-}
-
-impl Drop for Announcement<'_> {
-    fn drop(&mut self) {
-        let targets = &mut self.shared.lock().notices.targets;
-        if let Some(position) = targets.iter().position(|it| *it == self.target.incarnation) {
-            targets.remove(position);
-        }
-    }
 }

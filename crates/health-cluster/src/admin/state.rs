@@ -7,6 +7,7 @@ use health_core::integration::truncate;
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
+use super::reconciler::Applied;
 use crate::membership::member::MemberId;
 
 /// How many actions may wait for the store.
@@ -23,8 +24,9 @@ pub(crate) struct Admin {
     /// The segment that was last appended to. Its lock admits one appender.
     pub(super) segment: tokio::sync::Mutex<Option<u64>>,
     pub(super) wake_audit: Notify,
-    pub(super) wake_executor: Notify,
+    pub(super) wake_reconciler: Notify,
     actions: Mutex<Actions>,
+    applied: Mutex<Applied>,
 }
 
 #[derive(Default)]
@@ -48,8 +50,13 @@ impl Admin {
         self.actions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Do not call it while the member's state is locked.
+    pub(super) fn applied(&self) -> MutexGuard<'_, Applied> {
+        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// An identifier that is unique in the cluster.
-    pub(super) fn next_id(&self, me: &MemberId) -> String {
+    fn next_id(&self, me: &MemberId) -> String {
         let mut actions = self.actions();
         actions.ids += 1;
         format!("{}-{}", me.incarnation, actions.ids)
@@ -58,7 +65,7 @@ impl Admin {
     /// Makes the tasks look at the latest heartbeats.
     pub(crate) fn wake(&self) {
         self.wake_audit.notify_one();
-        self.wake_executor.notify_one();
+        self.wake_reconciler.notify_one();
     }
 
     pub(crate) fn enqueue(&self, me: &MemberId, unix_ms: u64, texts: [String; 3]) {

@@ -3,6 +3,7 @@
 //! A member publishes its failure first, and reads the others afterwards. So of several members that fail, the last
 //! one to decide sees them all.
 
+use health_core::CheckStatus;
 use health_core::model::{Budget, KeptReady};
 
 use crate::membership::member::Fitness;
@@ -37,6 +38,14 @@ impl Failure<'_> {
             return None;
         }
         let is_ready = self.kept_ready.is_some();
+        // Peers that restart are no evidence of a shared outage. Without the store, their successors stay unseen.
+        let is_stopping = |other: &Observed<'_>| other.member.status == CheckStatus::Stopping;
+        let restarts =
+            |it: &Observed<'_>| is_stopping(it) || !it.is_silent && !it.member.is_running();
+        let fails_too = |it: &Observed<'_>| !is_stopping(it) && it.member.fails(self.check);
+        if !is_ready && others.iter().any(restarts) && !others.iter().any(fails_too) {
+            return None;
+        }
         // Leaving the service needs fresh evidence. Staying out of it does not.
         let is_seen = |other: &Observed<'_>| {
             if is_ready {
@@ -138,7 +147,17 @@ mod tests {
                 Some(over(2, 3, 1)),
             ),
             (None, Some(Source::Peers), "b:db,out c:- d:-", None),
+            // Neither do peers that restart.
+            (None, Some(Source::Peers), "b:stop,- c:stop", None),
+            (None, Some(Source::Peers), "b:- c:stop,db", None),
+            (None, Some(Source::Store), "b:new c:stop", None),
             // These are evidence.
+            (
+                None,
+                Some(Source::Peers),
+                "b:db c:stop",
+                Some(over(2, 2, 1)),
+            ),
             (None, Some(Source::Peers), "b:db c", Some(over(2, 3, 1))),
             (None, Some(Source::Store), "b:- c:-", Some(Isolated)),
         ] {

@@ -13,7 +13,10 @@ const EXPIRY_MS: u64 = 300_000;
 
 /// The members that restart, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Restarts(BTreeMap<String, Reservation>);
+#[serde(default)]
+pub(crate) struct Restarts {
+    members: BTreeMap<String, Reservation>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Reservation {
@@ -46,23 +49,23 @@ impl Restarts {
         let age = |reservation: &Reservation| reservation.unix_ms.abs_diff(unix_ms);
         // An expired reservation gives the other members a turn of the same length.
         let is_waiting = |other: &Observed<'_>| other.member.fails(request.check);
-        let own_age = self.0.get(request.name).map(age);
+        let own_age = self.members.get(request.name).map(age);
         if own_age.is_some_and(|age| (EXPIRY_MS..2 * EXPIRY_MS).contains(&age))
             && running().any(is_waiting)
         {
             return Err("the last restart did not help; other members restart first".to_owned());
         }
-        self.0.retain(|name, reservation| {
+        self.members.retain(|name, reservation| {
             let is_replaced = !is_running(name) && members >= reservation.members;
             age(reservation) < EXPIRY_MS && !is_replaced
         });
-        if self.0.contains_key(request.name) {
+        if self.members.contains_key(request.name) {
             return Ok(());
         }
-        let members = members + self.0.keys().filter(|name| !is_running(name)).count();
-        request.check_limit(self.0.len(), members)?;
+        let members = members + self.members.keys().filter(|name| !is_running(name)).count();
+        request.check_limit(self.members.len(), members)?;
         let check = request.check.to_owned();
-        self.0.insert(
+        self.members.insert(
             request.name.to_owned(),
             Reservation {
                 check,
@@ -75,10 +78,10 @@ impl Restarts {
 
     /// Ends the reservation of `me` if it has recovered. Returns whether it still has one.
     pub(crate) fn release(&mut self, me: &Member) -> bool {
-        self.0.retain(|name, reservation| {
+        self.members.retain(|name, reservation| {
             *name != me.id || me.fitness() != Fitness::Ready || me.fails(&reservation.check)
         });
-        self.0.contains_key(&me.id)
+        self.members.contains_key(&me.id)
     }
 }
 

@@ -94,7 +94,8 @@ impl<'a> Budgets<'a> {
         };
         let (now, timings) = (self.shared.clock.now(), self.shared.timings);
         // In this time the others see the failure, run the same check, and publish the result.
-        let grace = timings.interval * 3 / 2
+        let interval = self.shared.lock().member_list.longest_interval();
+        let grace = interval * 3 / 2
             + if source == Some(Source::Summary) {
                 timings.lease / 2
             } else {

@@ -18,11 +18,11 @@ use crate::store::{StoreError, Version, keys};
 const MIN_SUMMARY_MEMBERS: usize = 8;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Summary {
+#[serde(default)]
+pub(crate) struct Summary {
     epoch: u64,
     revision: u64,
     members: Vec<SummaryEntry>,
-    #[serde(default)]
     aggregates: Aggregates,
 }
 
@@ -32,6 +32,8 @@ pub(crate) struct Heartbeats {
     version: Option<Version>,
     /// The summary that was last read or written.
     summary: Summary,
+    /// The epoch and the beat of the first lease that this member saw. Its leader may have been dead for long.
+    first_lease: Option<(u64, u64)>,
     /// The exchanges since this member wrote the summary.
     summary_age: usize,
     /// After the store has lost its records, the other members have until then to write theirs again.
@@ -147,6 +149,10 @@ impl Heartbeats {
         let Some((claim, expiry)) = shared.lock().leader.clone() else {
             return false;
         };
+        let lease = (claim.epoch, claim.beat);
+        if *self.first_lease.get_or_insert(lease) == lease {
+            return false;
+        }
         let Some(revision) = claim.summary.filter(|_| shared.clock.now() < expiry) else {
             return false;
         };

@@ -13,6 +13,7 @@ use crate::membership::member::Heartbeat;
 pub(crate) const LATENCY_NOISE: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Aggregates {
     /// The latency that a majority of the members achieves. `None` unless a majority is well: ready, with enough
     /// requests, and with few errors.

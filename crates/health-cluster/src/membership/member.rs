@@ -38,6 +38,8 @@ impl MemberId {
 pub(crate) struct Heartbeat {
     /// Increases with each heartbeat of a process, so it orders them whichever way they arrive.
     pub(crate) beat: u64,
+    /// The member's time between two heartbeats, by which the others judge its silence.
+    pub(crate) interval_ms: u64,
     /// The highest epoch that the member has seen.
     pub(crate) epoch: u64,
     #[serde(flatten)]
@@ -67,13 +69,14 @@ impl Heartbeat {
     }
 }
 
-/// Announces new records to the other members, so that they need not poll the store.
+/// Announces new records to the other members, so that they need not poll the store, and confirms them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Notices {
-    /// The incarnations for which this member has stored a command.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) targets: Vec<String>,
+    /// The latest revision of the desired state that the member has applied.
+    pub(crate) revision: u64,
+    /// The version of its maintenance setting that the member has applied.
+    pub(crate) maintenance: u64,
     /// When this member last stored an audit entry, in Unix milliseconds, and the entry's number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) audited: Option<(u64, u64)>,
@@ -119,7 +122,7 @@ pub struct Member {
     /// The status of the node; `unknown` if the member is silent, or has never joined.
     #[serde(deserialize_with = "read_status")]
     pub status: CheckStatus,
-    /// Whether the member is ready. A silent member is not.
+    /// Whether the member is ready. A silent member is not, and neither is one that is not yet known to run.
     pub ready: bool,
     /// The reason for its maintenance, if it is in maintenance.
     pub maintenance: Option<String>,
@@ -137,7 +140,8 @@ pub struct Member {
     /// The height of its latest [digest](crate::Cluster::set_digest).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
-    /// The phase of its shutdown.
+    /// The phase of its shutdown; `None` also for a phase that only a later release has.
+    #[serde(deserialize_with = "read_phase")]
     pub phase: Option<Phase>,
     /// Whether a failure began its shutdown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -295,16 +299,21 @@ fn own_status(report: &Report) -> CheckStatus {
     Some(worst.unwrap_or(Status::Healthy)).into()
 }
 
-/// Parses a status. A status that only a later release has becomes `Unknown`.
+/// Parses a status. A status that only a later release has becomes `Degraded`, because `Unknown` means silence.
 fn status(name: &str) -> CheckStatus {
     let found = CheckStatus::ALL
         .iter()
         .find(|status| status.as_str() == name);
-    found.copied().unwrap_or(CheckStatus::Unknown)
+    found.copied().unwrap_or(CheckStatus::Degraded)
 }
 
 fn read_status<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CheckStatus, D::Error> {
     Ok(status(&String::deserialize(deserializer)?))
+}
+
+fn read_phase<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Phase>, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    Ok(Phase::deserialize(value).ok())
 }
 
 #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]

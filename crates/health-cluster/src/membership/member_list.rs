@@ -28,6 +28,8 @@ pub(crate) struct MemberList {
     interval: Duration,
     /// When silence was last counted.
     updated: Duration,
+    /// When all heartbeats were last read, unless a summary came after that.
+    listed_at: Option<Duration>,
     others: BTreeMap<MemberId, Entry>,
     /// The names of the expected members.
     pub(crate) expected: BTreeSet<String>,
@@ -40,6 +42,8 @@ struct Entry {
     first_seen: Duration,
     /// When the member was last known to run. The first read of a record does not prove that.
     heard: Option<Duration>,
+    /// Whether the record was seen to appear or change. Until then a dead process may have left it behind.
+    is_confirmed: bool,
     /// When `heartbeat` arrived, unless it came in a summary.
     received: Option<Duration>,
     /// The beat in the store, and when it was last seen to change.
@@ -55,9 +59,11 @@ struct Entry {
 }
 
 /// A member in the leader's summary.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct SummaryEntry {
     pub(crate) heartbeat: Heartbeat,
+    is_confirmed: bool,
     is_silent: bool,
     reaches_store: bool,
 }
@@ -72,6 +78,7 @@ impl PartialEq for SummaryEntry {
         };
         stable(self) == stable(other)
             && self.heartbeat.notices == other.heartbeat.notices
+            && self.is_confirmed == other.is_confirmed
             && (self.is_silent, self.reaches_store) == (other.is_silent, other.reaches_store)
     }
 }
@@ -108,6 +115,7 @@ impl Entry {
 
     fn receive(&mut self, heartbeat: Heartbeat, now: Duration) {
         self.hear(now);
+        self.is_confirmed = true;
         if heartbeat.beat > self.heartbeat.beat {
             (self.heartbeat, self.received) = (heartbeat, Some(now));
         }
@@ -120,6 +128,7 @@ impl MemberList {
             me,
             interval,
             updated: Duration::ZERO,
+            listed_at: None,
             others: BTreeMap::new(),
             expected: BTreeSet::new(),
         }
@@ -128,12 +137,15 @@ impl MemberList {
     /// Merges all heartbeats of the store. A member without one has left.
     pub(crate) fn observe_store(&mut self, heartbeats: Vec<Heartbeat>, now: Duration) {
         let elapsed = self.advance(now);
+        let has_just_listed = self.has_just_listed(now);
+        self.listed_at = Some(now);
         let mut before = std::mem::take(&mut self.others);
         for heartbeat in heartbeats {
             let id = heartbeat.member.member_id();
-            let mut entry = before
-                .remove(&id)
-                .unwrap_or_else(|| Entry::new(&heartbeat, now));
+            let mut entry = before.remove(&id).unwrap_or_else(|| Entry {
+                is_confirmed: has_just_listed,
+                ..Entry::new(&heartbeat, now)
+            });
             if entry.stored_beat == heartbeat.beat {
                 let elapsed = elapsed.min(now.saturating_sub(entry.first_seen));
                 entry.silence += elapsed;
@@ -147,12 +159,20 @@ impl MemberList {
         self.others.remove(&self.me);
     }
 
+    /// Whether a record that this member does not know must have been written a moment ago.
+    fn has_just_listed(&self, now: Duration) -> bool {
+        self.listed_at
+            .is_some_and(|at| now <= at + self.interval * FRESH_INTERVALS)
+    }
+
     /// Merges a summary that the leader keeps up to date.
     pub(crate) fn observe_summary(&mut self, summary: &[SummaryEntry], now: Duration) {
         let elapsed = self.advance(now);
+        self.listed_at = None;
         let mut before = std::mem::take(&mut self.others);
         for SummaryEntry {
             heartbeat,
+            is_confirmed,
             is_silent,
             reaches_store,
         } in summary
@@ -162,7 +182,7 @@ impl MemberList {
                 .remove(&id)
                 .unwrap_or_else(|| Entry::new(heartbeat, now));
             // A state that the leader never saw has passed, unless it is recent.
-            let is_recent = self.is_within(entry.received, SILENT_INTERVALS, now);
+            let is_recent = self.is_within(&entry, entry.received, SILENT_INTERVALS, now);
             let is_outdated =
                 !is_recent && !is_silent && heartbeat.member != entry.heartbeat.member;
             if heartbeat.beat > entry.heartbeat.beat || is_outdated {
@@ -171,9 +191,11 @@ impl MemberList {
             if !is_silent {
                 entry.hear(now);
             } else if !is_recent {
-                entry.silence = entry.silence.max(self.interval * SILENT_INTERVALS) + elapsed;
+                entry.silence =
+                    entry.silence.max(self.interval(&entry) * SILENT_INTERVALS) + elapsed;
                 entry.absence += elapsed;
             }
+            entry.is_confirmed |= is_confirmed;
             entry.stored_beat = entry.stored_beat.max(heartbeat.beat);
             entry.stored = reaches_store.then_some(now);
             self.others.insert(id, entry);
@@ -231,8 +253,10 @@ impl MemberList {
     pub(crate) fn summary(&self, me: Heartbeat, now: Duration) -> Vec<SummaryEntry> {
         let others = self.listed().map(|(_, entry)| SummaryEntry {
             heartbeat: entry.heartbeat.clone().summarize(),
+            is_confirmed: entry.is_confirmed,
             is_silent: self.is_silent(entry),
             reaches_store: self.is_within(
+                entry,
                 entry.stored.or(Some(entry.first_seen)),
                 SILENT_INTERVALS,
                 now,
@@ -240,6 +264,7 @@ impl MemberList {
         });
         let me = SummaryEntry {
             heartbeat: me.summarize(),
+            is_confirmed: true,
             is_silent: false,
             reaches_store: true,
         };
@@ -251,6 +276,7 @@ impl MemberList {
         let others = self.listed().map(|(_, entry)| {
             let mut member = entry.heartbeat.member.clone();
             member.seen = Some(now.saturating_sub(entry.heard.unwrap_or(entry.first_seen)));
+            member.ready &= entry.is_confirmed;
             if self.is_silent(entry) {
                 (member.status, member.ready) = (CheckStatus::Unknown, false);
             }
@@ -280,7 +306,7 @@ impl MemberList {
             .map(|(_, entry)| Observed {
                 member: &entry.heartbeat.member,
                 is_silent: self.is_silent(entry),
-                is_fresh: self.is_within(entry.heard, FRESH_INTERVALS, now)
+                is_fresh: self.is_within(entry, entry.heard, FRESH_INTERVALS, now)
                     && (source != Source::Peers || entry.unreachable.is_none()),
             })
             .collect()
@@ -297,7 +323,8 @@ impl MemberList {
     /// The recent heartbeats that did not come in a summary, and when they arrived.
     pub(crate) fn received(&self, now: Duration) -> impl Iterator<Item = (&Heartbeat, Duration)> {
         let recent = self.others.values().filter(move |entry| {
-            entry.unreachable.is_none() && self.is_within(entry.received, PROBED_INTERVALS, now)
+            entry.unreachable.is_none()
+                && self.is_within(entry, entry.received, PROBED_INTERVALS, now)
         });
         recent.filter_map(|entry| Some((&entry.heartbeat, entry.received?)))
     }
@@ -307,6 +334,7 @@ impl MemberList {
         self.names(|entry| match source {
             Some(Source::Peers) => entry.unreachable.is_none() && !self.is_silent(entry),
             _ => self.is_within(
+                entry,
                 entry.stored.or(Some(entry.first_seen)),
                 SILENT_INTERVALS,
                 now,
@@ -317,7 +345,7 @@ impl MemberList {
     /// Whether a majority of `size` members is proven to write to this member's store. A peer that only responds
     /// to queries may use another copy of the store.
     pub(crate) fn has_quorum(&self, size: usize, now: Duration) -> bool {
-        self.names(|entry| self.is_within(entry.stored, SILENT_INTERVALS, now))
+        self.names(|entry| self.is_within(entry, entry.stored, SILENT_INTERVALS, now))
             .len()
             > size / 2
     }
@@ -386,8 +414,8 @@ impl MemberList {
             // A member without a listener is not at fault.
             entry.heartbeat.member.address.as_ref()?;
             // A summary reports a crash only after the member has become silent.
-            let has_outlived = entry.stored? > *since + self.interval * SILENT_INTERVALS * 2;
-            let is_running = self.is_within(entry.stored, SILENT_INTERVALS, now);
+            let has_outlived = entry.stored? > *since + self.interval(entry) * SILENT_INTERVALS * 2;
+            let is_running = self.is_within(entry, entry.stored, SILENT_INTERVALS, now);
             (has_outlived && is_running).then_some((&entry.heartbeat.member, error.as_str()))
         })
     }
@@ -408,14 +436,25 @@ impl MemberList {
         live.map(|entry| &entry.heartbeat.notices)
     }
 
-    /// Whether a process with a record has missed heartbeats, or was replaced.
+    /// Whether the process of a `heartbeat` that was just read is known to run.
     #[cfg(feature = "admin")]
-    pub(crate) fn is_overdue(&self, id: &MemberId, source: Option<Source>) -> bool {
+    pub(crate) fn is_alive(&self, heartbeat: &Heartbeat, now: Duration) -> bool {
+        let id = heartbeat.member.member_id();
         // A summary omits the members that are gone, even if their records remain.
-        let may_be_gone = source == Some(Source::Summary);
-        self.others.get(id).map_or(may_be_gone, |entry| {
-            entry.silence > self.interval * FRESH_INTERVALS || self.is_replaced(id, entry)
-        })
+        self.others
+            .get(&id)
+            .map_or(self.has_just_listed(now), |entry| {
+                let has_changed = self.has_just_listed(now) && heartbeat.beat != entry.stored_beat;
+                (entry.is_confirmed || has_changed)
+                    && entry.silence <= self.interval(entry) * FRESH_INTERVALS
+                    && !self.is_replaced(&id, entry)
+            })
+    }
+
+    /// Whether this member, or another one that is not gone, has this name.
+    #[cfg(feature = "admin")]
+    pub(crate) fn lists(&self, name: &str) -> bool {
+        name == self.me.name || self.listed().any(|(id, _)| id.name == name)
     }
 
     /// The highest epoch that another member has seen.
@@ -431,14 +470,14 @@ impl MemberList {
     pub(crate) fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
         self.others.values().any(|entry| {
             entry.heartbeat.member.fitness() > fitness
-                && self.is_within(entry.stored, FRESH_INTERVALS, now)
+                && self.is_within(entry, entry.stored, FRESH_INTERVALS, now)
         })
     }
 
     /// The other ready members that could succeed `leader`, in an order on which all members agree.
     pub(crate) fn candidates(&self, leader: &MemberId) -> impl Iterator<Item = &MemberId> {
         self.others.iter().filter_map(move |(id, entry)| {
-            let is_fresh = entry.silence <= self.interval * FRESH_INTERVALS;
+            let is_fresh = entry.silence <= self.interval(entry) * FRESH_INTERVALS;
             (id != leader && entry.heartbeat.member.ready && is_fresh).then_some(id)
         })
     }
@@ -446,9 +485,10 @@ impl MemberList {
     /// Whether another running process uses the name of this member.
     pub(crate) fn has_duplicate(&self) -> bool {
         // A summary lists the former process of this member until that is silent.
-        let long = self.interval * (SILENT_INTERVALS + FRESH_INTERVALS);
-        self.named(&self.me.name)
-            .any(|entry| !self.is_silent(entry) && entry.heard > Some(entry.first_seen + long))
+        self.named(&self.me.name).any(|entry| {
+            let long = self.longest_interval() * (SILENT_INTERVALS + FRESH_INTERVALS);
+            !self.is_silent(entry) && entry.heard > Some(entry.first_seen + long)
+        })
     }
 
     fn listed(&self) -> impl Iterator<Item = (&MemberId, &Entry)> {
@@ -462,7 +502,7 @@ impl MemberList {
         let has_stopped = entry.heartbeat.member.status == CheckStatus::Stopping;
         let is_back =
             || id.name == self.me.name || self.named(&id.name).any(|it| !self.is_silent(it));
-        entry.absence > self.interval * SILENT_INTERVALS
+        entry.absence > self.interval(entry) * SILENT_INTERVALS
             && (has_stopped || entry.absence > GONE_AFTER || is_back())
     }
 
@@ -473,12 +513,31 @@ impl MemberList {
             || self.named(&id.name).any(|other| other.first_seen > heard)
     }
 
-    fn is_silent(&self, entry: &Entry) -> bool {
-        entry.silence > self.interval * SILENT_INTERVALS
+    /// The interval by which a member is judged. Its heartbeats arrive no faster than it writes them, or than this
+    /// member reads them.
+    fn interval(&self, entry: &Entry) -> Duration {
+        Duration::from_millis(entry.heartbeat.interval_ms).max(self.interval)
     }
 
-    fn is_within(&self, time: Option<Duration>, intervals: u32, now: Duration) -> bool {
-        time.is_some_and(|time| now <= time + self.interval * intervals)
+    /// The longest interval of this member and of those that are not silent.
+    pub(crate) fn longest_interval(&self) -> Duration {
+        let live = self.others.values().filter(|it| !self.is_silent(it));
+        live.map(|it| self.interval(it))
+            .fold(self.interval, Duration::max)
+    }
+
+    fn is_silent(&self, entry: &Entry) -> bool {
+        entry.silence > self.interval(entry) * SILENT_INTERVALS
+    }
+
+    fn is_within(
+        &self,
+        entry: &Entry,
+        time: Option<Duration>,
+        intervals: u32,
+        now: Duration,
+    ) -> bool {
+        time.is_some_and(|time| now <= time + self.interval(entry) * intervals)
     }
 
     fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
@@ -524,7 +583,7 @@ impl MemberList {
                 Liveness::Gone
             } else if self.is_silent(entry) {
                 Liveness::Silent
-            } else if self.is_within(entry.heard, FRESH_INTERVALS, now) {
+            } else if self.is_within(entry, entry.heard, FRESH_INTERVALS, now) {
                 Liveness::Fresh
             } else {
                 Liveness::Late
@@ -546,8 +605,8 @@ fn rotate<T>(items: impl Iterator<Item = T>, round: usize, count: usize) -> Vec<
     items
 }
 
-/// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `maint` is in
-/// maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
+/// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `stop` is
+/// stopping, `maint` is in maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
 #[cfg(test)]
 pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
     let members = members.split_whitespace().map(|text| {
@@ -556,10 +615,12 @@ pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
         let member = Member {
             status: if has("new") {
                 CheckStatus::Starting
+            } else if has("stop") {
+                CheckStatus::Stopping
             } else {
                 CheckStatus::Healthy
             },
-            ready: !["out", "new", "maint"].into_iter().any(has),
+            ready: !["out", "new", "stop", "maint"].into_iter().any(has),
             maintenance: has("maint").then(String::new),
             critical: ["db", "queue"]
                 .into_iter()
@@ -623,12 +684,27 @@ mod tests {
     }
 
     #[test]
+    fn a_member_is_judged_by_its_own_interval() {
+        let mut member_list = member_list();
+        for at in 0..100 {
+            let slow = Heartbeat {
+                interval_ms: 10_000,
+                ..heartbeat("b", at.min(40) / 10, true)
+            };
+            member_list.observe_store(vec![slow], SECOND * at);
+            let observed = member_list.observed(Source::Store, SECOND * at);
+            assert_eq!(observed[0].is_silent, at > 90, "{at}");
+        }
+    }
+
+    #[test]
     #[cfg(feature = "admin")]
     fn a_record_that_the_summary_omits_is_no_evidence_of_a_running_member() {
-        let (member_list, id) = (member_list(), heartbeat("b", 1, true).member.member_id());
-        assert!(member_list.is_overdue(&id, Some(Source::Summary)));
-        // It has joined since the last read.
-        assert!(!member_list.is_overdue(&id, Some(Source::Store)));
+        let (mut member_list, b) = (member_list(), heartbeat("b", 1, true));
+        member_list.observe_store(Vec::new(), SECOND);
+        assert!(member_list.is_alive(&b, SECOND), "it has just joined");
+        member_list.observe_summary(&[], SECOND);
+        assert!(!member_list.is_alive(&b, SECOND));
     }
 
     #[test]

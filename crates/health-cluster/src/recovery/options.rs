@@ -54,7 +54,8 @@ impl Recovery {
     ///
     /// For longer than the window of the `RateCheck`, the member's error rate must be unhealthy while more than half
     /// of all members are well: ready, with a healthy error rate. A member with fewer requests than the check's minimum
-    /// is neither failing nor well. The [restart guard](crate#restarts) then admits one member at a time.
+    /// is neither failing nor well. The [restart guard](crate#restarts) then admits one member at a time. The
+    /// action does not run on a member in maintenance.
     pub fn on_errors(action: impl RecoveryAction) -> Self {
         Self::new(Trigger::Errors, RequestStats::CHECK.to_owned(), action)
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use health_core::extension::{CriticalFailure, Guard, Symptom};
 use health_core::integration::{catch_panic, error_chain};
 use health_core::{Error, Impact, Status};
+use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::extension::{ActionState, RecoveryExtension};
@@ -21,8 +22,12 @@ const NAME: &str = "recovery";
 /// A lasting symptom queries the store once in this many intervals.
 const RETRY_INTERVALS: u32 = 5;
 
-/// When each cooldown ends, as Unix time in milliseconds.
-type Cooldowns = BTreeMap<String, u64>;
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Cooldowns {
+    /// When each cooldown ends, as Unix time in milliseconds.
+    ends: BTreeMap<String, u64>,
+}
 
 impl Cluster {
     /// Enables a recovery action. Each run is in the audit log and on the page. An action that fails, hangs or panics
@@ -106,7 +111,8 @@ impl Runner {
             let now = self.shared.clock.now();
             if now >= *due.get_or_insert_with(|| now + self.delay()) {
                 due = Some(now + interval * RETRY_INTERVALS);
-                if self.acquire(&symptom).await == Some(true) {
+                // A maintenance may have begun while the store was queried.
+                if self.acquire(&symptom).await == Some(true) && self.observe().is_some() {
                     self.act(symptom).await;
                     due = None;
                 }
@@ -141,6 +147,7 @@ impl Runner {
                 members.retain(|name| *name == shared.me.name);
                 // The restart guard keeps a reservation only while the check fails.
                 !members.is_empty()
+                    && shared.member().maintenance.is_none()
                     && shared.requests()?.errors == Some(Status::Unhealthy)
                     && shared.usual_latency().is_some()
             }
@@ -169,7 +176,7 @@ impl Runner {
                 .get::<Cooldowns>(keys::COOLDOWNS, limit)
                 .await
                 .ok()?;
-            if stored.is_some_and(|(_, ends)| ends.get(&key) > Some(&now)) {
+            if stored.is_some_and(|(_, it)| it.ends.get(&key) > Some(&now)) {
                 return Some(false);
             }
             let mut failure = CriticalFailure::new(member, &symptom.check, &symptom.to_string());
@@ -177,7 +184,7 @@ impl Runner {
             shared.permit(&failure).await.ok()?;
         }
         let end = add(now, recovery.cooldown);
-        let start = |ends: &mut Cooldowns| {
+        let start = |Cooldowns { ends }: &mut Cooldowns| {
             ends.retain(|_, end| *end > now);
             let is_over = !ends.contains_key(&key);
             ends.entry(key.clone()).or_insert(end);

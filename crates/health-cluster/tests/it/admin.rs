@@ -1,7 +1,8 @@
 //! Commands between members, and the audit log.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -11,6 +12,7 @@ use health_core::{Health, Probe};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::faulty_store::{Fault, FaultyStore};
 use crate::{LEASE, crash, node};
 
 /// Delays writes so that they race, and loses the response to every third write of a command or an audit entry.
@@ -18,13 +20,12 @@ use crate::{LEASE, crash, node};
 struct LossyStore {
     records: MemoryStore,
     writes: AtomicU32,
-    /// Stores orders as a target sees them after a long freeze.
-    expires_orders: AtomicBool,
 }
 
 #[async_trait]
 impl Store for LossyStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        tokio::task::yield_now().await;
         self.records.get(key).await
     }
 
@@ -39,14 +40,8 @@ impl Store for LossyStore {
         value: &[u8],
     ) -> Result<Version, StoreError> {
         sleep(LEASE / 300).await;
-        let mut value = value.to_vec();
-        if key == keys::COMMANDS && self.expires_orders.swap(false, Ordering::Relaxed) {
-            let mut orders: Value = serde_json::from_slice(&value).unwrap();
-            orders[0]["expires_unix_ms"] = 1.into();
-            value = orders.to_string().into();
-        }
-        let version = self.records.put(key, expected, &value).await?;
-        if (key == keys::COMMANDS || key.starts_with(keys::AUDIT))
+        let version = self.records.put(key, expected, value).await?;
+        if (key == keys::DESIRED || key.starts_with(keys::AUDIT))
             && self
                 .writes
                 .fetch_add(1, Ordering::Relaxed)
@@ -142,21 +137,110 @@ async fn maintenance_expires_unless_it_was_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_runs_neither_after_its_expiry_nor_after_a_restart() {
+async fn maintenance_outlasts_a_restart() {
     let (nodes, store) = cluster(2).await;
-    store.expires_orders.store(true, Ordering::Relaxed);
-    assert!(
-        take_out(&nodes[0], 1)
-            .await
-            .unwrap_err()
-            .contains("expired by the clock")
-    );
-    assert!(is_ready(&nodes[1]));
-
+    take_out(&nodes[0], 1).await.unwrap();
     crash(&nodes[1]).await;
-    let (result, restarted) = tokio::join!(take_out(&nodes[0], 1), join(1, &store));
-    assert!(result.unwrap_err().contains("expired"));
+    let restarted = node("1");
+    let observe = async {
+        for _ in 0..1000 {
+            assert!(!is_ready(&restarted));
+            sleep(LEASE / 100).await;
+        }
+    };
+    let (joined, ()) = tokio::join!(crate::builder(&restarted).join(store), observe);
+    joined.unwrap();
+    let off = json!({"on": false, "member": "1"});
+    run(&nodes[0], "maintenance", off).await.unwrap();
     assert!(is_ready(&restarted));
+}
+
+async fn join_faulty(name: &str, store: &FaultyStore) -> Health {
+    let health = node(name);
+    crate::builder(&health).join(store.clone()).await.unwrap();
+    health
+}
+
+#[tokio::test(start_paused = true)]
+async fn local_maintenance_is_stored_when_the_store_returns() {
+    let store = FaultyStore::default();
+    let mut node = join_faulty("0", &store).await;
+    for on in [true, false, true] {
+        store.set(Fault::Unavailable);
+        let request = json!({"on": on, "force": true});
+        run(&node, "maintenance", request).await.unwrap();
+        assert_eq!(is_ready(&node), !on);
+        sleep(LEASE).await;
+        store.set(Fault::None);
+        sleep(LEASE).await;
+        assert_eq!(is_ready(&node), !on);
+        crash(&node).await;
+        node = join_faulty("0", &store).await;
+        assert_eq!(is_ready(&node), !on);
+    }
+
+    crash(&node).await;
+    store.set(Fault::Unavailable);
+    let node = join_faulty("0", &store).await;
+    assert!(is_ready(&node), "an outage does not hold it for ever");
+    store.set(Fault::None);
+    sleep(LEASE).await;
+    assert!(!is_ready(&node));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_maintenance_of_a_member_that_is_gone_expires() {
+    for (minutes, has_expired) in [(30, false), (75, true)] {
+        let (nodes, store) = cluster(2).await;
+        take_out(&nodes[0], 1).await.unwrap();
+        crash(&nodes[1]).await;
+        sleep(Duration::from_secs(60 * minutes)).await;
+        assert_eq!(is_ready(&join(1, &store).await), has_expired);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_down_ends_only_its_epoch() {
+    let (nodes, store) = cluster(2).await;
+    let result = run(&nodes[0], "step-down", json!({})).await.unwrap();
+    // Each member reads the step-down again.
+    for member in ["0", "1"] {
+        let off = json!({"on": false, "member": member});
+        run(&nodes[0], "maintenance", off).await.unwrap();
+    }
+    sleep(LEASE * 10).await;
+    let lease = store.get(keys::LEADER).await.unwrap().unwrap().value;
+    let lease: Value = serde_json::from_slice(&lease).unwrap();
+    assert_eq!(lease["epoch"], result["epoch"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_member_does_not_count_dead_ones_as_ready() {
+    for size in [2, 10] {
+        let (nodes, store) = cluster(size).await;
+        join_all(nodes.iter().map(crash)).await;
+        let new = join(size, &store).await;
+        for _ in 0..20 {
+            let members = run(&new, "members", json!({})).await.unwrap();
+            let ready = members.as_array().unwrap().iter();
+            assert_eq!(ready.filter(|it| it["ready"] == true).count(), 1);
+            let error = take_out(&new, size).await.unwrap_err();
+            assert!(error.contains("no ready member"), "{error}");
+            sleep(LEASE / 6).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_keep_the_fields_of_a_later_release() {
+    let (nodes, store) = cluster(2).await;
+    let later = br#"{"revision":1,"drain":["x"],"maintenance":{"x":{"version":1,"zone":2}}}"#;
+    store.records.put(keys::DESIRED, None, later).await.unwrap();
+    take_out(&nodes[0], 1).await.unwrap();
+    let stored = store.get(keys::DESIRED).await.unwrap().unwrap().value;
+    let stored: Value = serde_json::from_slice(&stored).unwrap();
+    assert_eq!(stored["drain"][0], "x");
+    assert_eq!(stored["maintenance"]["x"]["zone"], 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -85,6 +85,10 @@ impl Node {
         !self.awaited_startup.is_empty() || !self.awaited_critical.is_empty()
     }
 
+    pub(super) fn is_in_maintenance(&self) -> bool {
+        self.maintenance.iter().any(Option::is_some)
+    }
+
     /// Whether the startup probe passes.
     pub(super) fn has_started(&self) -> bool {
         self.has_run && self.awaited_startup.is_empty()

@@ -208,6 +208,13 @@ impl Scope {
                 (NodeStatus::Stopping, node.has_started())
             }
             (Lifecycle::Stopping | Lifecycle::Stopped, _) => (NodeStatus::Stopping, false),
+            // A restart would disturb the work of the operator, and might end the maintenance.
+            (_, Some(Probe::Live))
+                if node.is_in_maintenance()
+                    && self.status_without(expired) == Status::Unhealthy =>
+            {
+                (NodeStatus::Degraded, true)
+            }
             (Lifecycle::Starting, Some(Probe::Live)) => match self.status_without(expired) {
                 Status::Unhealthy => (NodeStatus::Unhealthy, false),
                 _ => (NodeStatus::Starting, true),

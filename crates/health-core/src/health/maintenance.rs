@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::spawn_blocking;
@@ -29,7 +29,8 @@ impl Health {
     /// Takes the node out of service until [`end_maintenance`](Self::end_maintenance). A second call replaces the
     /// reason.
     ///
-    /// Health and readiness fail, and liveness passes. The checks keep running, no shutdown begins, and no budget keeps the node ready.
+    /// Health and readiness fail, and no budget keeps the node ready. The checks keep running, but a failing check
+    /// neither fails liveness nor begins a shutdown. A stalled runtime still fails liveness.
     ///
     /// # Examples
     ///
@@ -81,7 +82,7 @@ impl Health {
 }
 
 /// The arguments of an operator's command `maintenance`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MaintenanceRequest {
@@ -102,6 +103,23 @@ impl MaintenanceRequest {
     /// The name of the command.
     pub const COMMAND: &str = "maintenance";
 
+    /// A request for the receiving node. It begins a maintenance if there is a `reason`, and ends it otherwise.
+    pub fn new(reason: Option<String>, for_ms: Option<u64>) -> Self {
+        Self {
+            on: reason.is_some(),
+            member: None,
+            reason,
+            for_ms,
+            force: false,
+        }
+    }
+
+    /// The reason to show; `None` if the maintenance ends.
+    pub fn reason(&self) -> Option<&str> {
+        let reason = self.reason.as_deref().unwrap_or("requested by an operator");
+        self.on.then_some(reason)
+    }
+
     /// Whether the target is `receiver`, the node that has received the command.
     pub fn is_for(&self, receiver: &str) -> bool {
         self.member.as_ref().is_none_or(|member| member == receiver)
@@ -114,7 +132,6 @@ impl MaintenanceRequest {
     /// The maintenance should end, but the application or the maintenance file keeps the node in it.
     pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
         let (sender, cancelled) = oneshot::channel();
-        let reason = self.reason.as_deref().unwrap_or("requested by an operator");
         let mut timer = health
             .inner
             .maintenance_timer
@@ -124,7 +141,7 @@ impl MaintenanceRequest {
         set(
             health.shared(),
             MaintenanceSource::Operator,
-            self.on.then(|| reason.to_owned()),
+            self.reason().map(str::to_owned),
         );
         let report = health.report();
         drop(timer);

@@ -4,8 +4,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use health_core::Health;
 use health_core::extension::{CriticalFailure, Guard, Veto};
 use health_core::integration::catch_panic;
+use health_core::model::ReadinessOverride;
 
 use super::failures::{CheckObservation, FIRST_RETRY, FailureTracker};
 use super::policy::CriticalPolicy;
@@ -33,7 +35,9 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             return;
         }
         let report = shutdown.health.report();
-        let failing = report.checks.iter();
+        // The time of a failure starts again when the maintenance ends.
+        let is_suspended = is_in_maintenance(&shutdown.health);
+        let failing = report.checks.iter().filter(|_| !is_suspended);
         let failing = failing.filter_map(|check| CheckObservation::new(check, &policy));
         failures.observe(failing, clock::instant());
         let Some((check, since)) = failures.due(clock::instant()) else {
@@ -111,6 +115,13 @@ fn log_veto_timeout(shutdown: &Inner, timeout: Duration) {
     });
 }
 
+pub(super) fn is_in_maintenance(health: &Health) -> bool {
+    matches!(
+        health.report().readiness_override,
+        Some(ReadinessOverride::Maintenance(_))
+    )
+}
+
 /// The failure of `check`; `None` if it no longer counts.
 fn current_failure(
     shutdown: &Inner,
@@ -119,7 +130,7 @@ fn current_failure(
     since: Instant,
 ) -> Option<CriticalFailure> {
     let state = shutdown.health.check(check)?;
-    CheckObservation::new(&state, policy)?;
+    CheckObservation::new(&state, policy).filter(|_| !is_in_maintenance(&shutdown.health))?;
     let mut failure =
         CriticalFailure::new(&shutdown.health.report().node_id, check, &state.reason());
     failure.runs = state.consecutive_failures;

@@ -15,7 +15,8 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// When a critical check or reporter that stays unhealthy begins a shutdown, with exit code 70.
 ///
 /// The policy covers every critical check and reporter, including missed heartbeats. A failure that a cluster's
-/// budget keeps ready does not count. Maintenance neither begins a shutdown nor suspends the policy.
+/// budget keeps ready does not count. Maintenance suspends the policy, and the time of a failure starts again when the
+/// maintenance ends. A failed worker still ends the process.
 /// A cluster member that waits for its shared configuration is not restarted for that.
 ///
 /// **If all replicas check the same database, its outage restarts all of them**, which repairs nothing. Leave such

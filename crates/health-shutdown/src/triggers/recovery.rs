@@ -4,13 +4,17 @@ use async_trait::async_trait;
 use health_core::BoxError;
 use health_core::extension::{RecoveryAction, Symptom};
 
+use super::critical::is_in_maintenance;
 use crate::report::Reason;
 use crate::shutdown::Shutdown;
 
-/// Shuts down gracefully with exit code 70, so that the supervisor restarts the process.
+/// Shuts down gracefully with exit code 70, so that the supervisor restarts the process. Fails in maintenance.
 #[async_trait]
 impl RecoveryAction for Shutdown {
     async fn recover(&self, symptom: Symptom) -> Result<(), BoxError> {
+        if is_in_maintenance(&self.inner.health) {
+            return Err("the node is in maintenance".into());
+        }
         self.inner.begin(Reason::Critical(symptom.to_string()));
         Ok(())
     }

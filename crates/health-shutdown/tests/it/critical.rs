@@ -287,6 +287,22 @@ async fn maintenance_begins_no_shutdown() {
     assert_eq!(begins_within(&shutdown, secs(100)).await, None);
 }
 
+#[tokio::test(start_paused = true)]
+async fn maintenance_suspends_the_policy() {
+    for is_live in [false, true] {
+        let register = |it: Registration| if is_live { it.live() } else { it }.critical();
+        let (health, shutdown) = failing(register, policy());
+        health.start().unwrap();
+        health.begin_maintenance("an upgrade");
+        assert_eq!(begins_within(&shutdown, secs(100)).await, None);
+        assert!(health.verdict(health_core::Probe::Live).passing);
+        health.end_maintenance();
+        assert_eq!(health.verdict(health_core::Probe::Live).passing, !is_live);
+        assert_eq!(begins_within(&shutdown, secs(4)).await, None);
+        assert!(begins_within(&shutdown, secs(30)).await.is_some());
+    }
+}
+
 pub(crate) struct VetoingExtension;
 
 impl Extension for VetoingExtension {

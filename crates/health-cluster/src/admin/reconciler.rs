@@ -1,0 +1,177 @@
+//! Applies the desired state to this member, and stores the maintenance that was set without the store.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use health_core::integration::MaintenanceRequest;
+use tokio::time::{sleep, timeout};
+
+use super::desired::{DesiredState, Maintenance};
+use crate::shared::{ElectionCommand, Shared};
+use crate::store::{StoreError, keys};
+
+/// How long a member that joins waits for the store.
+const JOIN_INTERVALS: u32 = 5;
+/// How often the leader and the members in maintenance read the record without an announcement. The sender of a
+/// command may have crashed, or the store may have lost the record.
+const POLL_INTERVALS: u32 = 10;
+/// The setting of a member is removed when the member has been gone for this long.
+const EXPIRY: Duration = Duration::from_secs(60 * 60);
+
+/// The part of the desired state that this member has applied.
+#[derive(Default)]
+pub(super) struct Applied {
+    maintenance: Maintenance,
+    /// When the maintenance expires, by the monotonic clock.
+    expiry: Option<Duration>,
+    /// Whether the store is known to have `maintenance`, or a later setting.
+    is_stored: bool,
+    step_down: Option<u64>,
+}
+
+/// Keeps a node that joins out of service, until it is dropped.
+struct Hold<'a>(&'a Shared);
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        if self.0.admin.applied().maintenance == Maintenance::default() {
+            set_node(self.0, None, None);
+        }
+    }
+}
+
+/// Applies the stored maintenance to a node that joins. The node is not ready until that is done, or the store has
+/// failed for some intervals.
+pub(crate) async fn restore(shared: &Shared) {
+    set_node(shared, Some("joining the cluster".to_owned()), None);
+    let _hold = Hold(shared);
+    let interval = shared.timings.interval;
+    let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);
+    let attempts = async {
+        while let Err(StoreError::Unavailable(_)) = synchronize(shared, &[]).await {
+            sleep(interval / 4).await;
+        }
+    };
+    let _ = timeout(limit.max(interval), attempts).await;
+}
+
+/// Runs after each exchange of heartbeats, and usually does not call the store.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let period = shared.timings.interval * POLL_INTERVALS;
+    let mut next_poll = shared.clock.now() + period;
+    let mut gone_since = BTreeMap::<String, Duration>::new();
+    loop {
+        shared.admin.wake_reconciler.notified().await;
+        let now = shared.clock.now();
+        let (is_stored, is_on) = {
+            let mut applied = shared.admin.applied();
+            if applied.expiry.take_if(|expiry| *expiry <= now).is_some() {
+                (applied.maintenance, applied.is_stored) = (applied.maintenance.expired(), false);
+            }
+            (applied.is_stored, applied.maintenance.is_on())
+        };
+        let is_leader = shared.lease.epoch().is_some();
+        let is_announced = announced(&shared) > shared.lock().notices.revision;
+        let is_due = now >= next_poll && (is_leader || is_on);
+        if is_stored && !is_announced && !is_due {
+            continue;
+        }
+        let is_gone = |name: &str| is_leader && !shared.lock().member_list.lists(name);
+        gone_since.retain(|name, _| is_gone(name));
+        let expired = gone_since
+            .iter()
+            .filter(|(_, since)| now > **since + EXPIRY);
+        let expired: Vec<_> = expired.map(|(name, _)| name.clone()).collect();
+        // After a failure, the next exchange causes a retry.
+        if let Ok(desired) = synchronize(&shared, &expired).await {
+            next_poll = now + period;
+            gone_since.retain(|name, _| desired.maintenance.contains_key(name));
+            for name in desired.maintenance.into_keys().filter(|it| is_gone(it)) {
+                gone_since.entry(name).or_insert(now);
+            }
+        }
+    }
+}
+
+/// The latest revision that a member has announced.
+pub(super) fn announced(shared: &Shared) -> u64 {
+    let state = shared.lock();
+    let revisions = state.all_notices().map(|it| it.revision);
+    revisions.max().unwrap_or_default()
+}
+
+/// Merges this member's setting with the stored one, and removes the settings of the `expired` members.
+pub(super) async fn synchronize(
+    shared: &Shared,
+    expired: &[String],
+) -> Result<DesiredState, StoreError> {
+    let (name, announced) = (&shared.me.name, announced(shared));
+    let own = shared.admin.applied().maintenance.clone();
+    let merge = |desired: &mut DesiredState| {
+        desired.maintenance.retain(|it, _| !expired.contains(it));
+        if own.supersedes(&desired.maintenance_of(name)) {
+            desired.maintenance.insert(name.clone(), own.clone());
+            desired.revise(announced);
+        }
+        desired.clone()
+    };
+    let desired = shared
+        .store
+        .update(keys::DESIRED, shared.timings.lease, merge)
+        .await?;
+    apply(shared, &desired, announced);
+    Ok(desired)
+}
+
+/// Acts on a record that was read after the revision `announced`, and announces the record to the other members.
+pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
+    let stored = desired.maintenance_of(&shared.me.name);
+    let mut applied = shared.admin.applied();
+    applied.is_stored = !applied.maintenance.supersedes(&stored);
+    if stored.supersedes(&applied.maintenance) {
+        applied.set(shared, stored);
+    }
+    if desired.step_down > applied.step_down && desired.step_down == shared.lease.epoch() {
+        applied.step_down = desired.step_down;
+        shared.send(ElectionCommand::StepDown);
+    }
+    let notices = &mut shared.lock().notices;
+    if desired.revision.max(announced) > notices.revision {
+        notices.revision = desired.revision.max(announced);
+        shared.wake_heartbeats.notify_one();
+    }
+}
+
+/// Changes the maintenance of this member without the store, and returns the version of the setting.
+pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) -> u64 {
+    let mut applied = shared.admin.applied();
+    let setting = applied
+        .maintenance
+        .next(reason, for_ms, shared.clock.unix_ms());
+    applied.is_stored = false;
+    applied.set(shared, setting);
+    applied.maintenance.version
+}
+
+impl Applied {
+    fn set(&mut self, shared: &Shared, setting: Maintenance) {
+        let unix_ms = shared.clock.unix_ms();
+        let for_ms = setting.until_unix_ms.map(|it| it.saturating_sub(unix_ms));
+        let reason = setting.reason.clone().filter(|_| for_ms != Some(0));
+        set_node(shared, reason, for_ms);
+        // The heartbeats confirm the setting only after it has taken effect.
+        shared.lock().notices.maintenance = setting.version;
+        shared.wake_heartbeats.notify_one();
+        self.expiry = for_ms.map(|ms| shared.clock.now() + Duration::from_millis(ms));
+        self.maintenance = setting;
+    }
+}
+
+/// The node itself ends the maintenance after `for_ms`, even if the store is down by then.
+fn set_node(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) {
+    if let Some(health) = shared.health.upgrade() {
+        // The heartbeat shows if a maintenance file keeps the node out of service.
+        let _ = MaintenanceRequest::new(reason, for_ms).apply(&health);
+    }
+}

@@ -1,0 +1,103 @@
+//! Records as releases have stored them. Add a record for each new shape, and never change an existing one: see
+//! `docs/compatibility.md`.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::availability::restart::Restarts;
+use crate::driver::heartbeats::Summary;
+use crate::leader::election::LeaseRecord;
+use crate::membership::member::Heartbeat;
+
+/// Asserts that this release keeps every field of `golden`, also with an unknown field in each of the `objects`.
+#[track_caller]
+pub(crate) fn assert_readable<T: Serialize + DeserializeOwned>(golden: &Value, objects: &[&str]) {
+    let mut later = golden.clone();
+    for pointer in objects {
+        later.pointer_mut(pointer).unwrap()["later"] = json!({"kind": [1]});
+    }
+    for record in [golden, &later] {
+        let read: T = serde_json::from_str(&record.to_string()).unwrap();
+        assert_contains(&serde_json::to_value(read).unwrap(), golden);
+    }
+}
+
+#[track_caller]
+fn assert_contains(written: &Value, golden: &Value) {
+    match golden {
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                assert_contains(&written[name], value);
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                assert_contains(&written[index], item);
+            }
+        }
+        _ => assert_eq!(written, golden),
+    }
+}
+
+fn heartbeat() -> Value {
+    json!({
+        "beat": 7, "interval_ms": 1000, "epoch": 3, "revision": 2, "maintenance": 5, "audited": [9, 4],
+        "fingerprint": "ab", "leader": ["a", 3], "latency": {"secs": 0, "nanos": 5}, "digests": {"8": 1},
+        "member": {
+            "id": "a", "incarnation": "01", "status": "stopping", "ready": true, "maintenance": "disk",
+            "failing": ["db"], "critical": ["db"], "version": "1.2", "address": "a:1", "lag": 0.5, "height": 8,
+            "phase": "drain_delay", "has_failed": true,
+        },
+    })
+}
+
+#[test]
+fn heartbeats_and_the_summary() {
+    assert_readable::<Heartbeat>(&heartbeat(), &["", "/member"]);
+    let summary = json!({
+        "epoch": 3, "revision": 7,
+        "members": [{"heartbeat": heartbeat(), "is_confirmed": true, "is_silent": true, "reaches_store": true}],
+        "aggregates": {"usual_latency": {"secs": 0, "nanos": 5}, "divergence": {"height": 8, "members": ["a"]}},
+    });
+    let objects = ["", "/members/0", "/aggregates", "/aggregates/divergence"];
+    assert_readable::<Summary>(&summary, &objects);
+}
+
+#[test]
+fn a_member_with_an_unknown_status_and_phase_stays_listed() {
+    let mut later = heartbeat();
+    later["member"]["status"] = "warming".into();
+    later["member"]["phase"] = "hand_over".into();
+    let Heartbeat { member, .. } = serde_json::from_str(&later.to_string()).unwrap();
+    assert!(member.is_present() && member.ready && member.phase.is_none());
+}
+
+#[test]
+fn the_lease() {
+    let lease = json!({
+        "epoch": 3, "leader": {"name": "a", "incarnation": "01"}, "beat": 7, "lease_ms": 15000, "summary": 7,
+    });
+    assert_readable::<LeaseRecord>(&lease, &["", "/leader"]);
+}
+
+#[test]
+fn restarts() {
+    let restarts = json!({"members": {"a": {"check": "db", "unix_ms": 9, "members": 3}}});
+    assert_readable::<Restarts>(&restarts, &["", "/members/a"]);
+}
+
+#[test]
+#[cfg(feature = "recovery")]
+fn cooldowns() {
+    assert_readable::<crate::recovery::runner::Cooldowns>(&json!({"ends": {"run/db/a": 9}}), &[""]);
+}
+
+#[test]
+#[cfg(feature = "admin")]
+fn the_desired_state() {
+    let desired = json!({
+        "revision": 2, "step_down": 3, "maintenance": {"a": {"version": 5, "reason": "disk", "until_unix_ms": 9}},
+    });
+    assert_readable::<crate::admin::desired::DesiredState>(&desired, &["", "/maintenance/a"]);
+}
