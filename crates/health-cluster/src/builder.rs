@@ -198,8 +198,8 @@ impl ClusterBuilder {
         self
     }
 
-    /// How often a member publishes its health. After five intervals without a heartbeat a member is silent, so all
-    /// members need a similar interval. The store supplies the [default](Timings), usually 2 s.
+    /// How often a member publishes its health. After five intervals without a heartbeat a member is silent. Members
+    /// may have different intervals. The store supplies the [default](Timings), usually 2 s.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self

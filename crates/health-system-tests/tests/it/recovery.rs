@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use tower::ServiceExt;
 
 struct Replica {
+    health: Health,
     cluster: Cluster,
     requests: RateRecorder,
     shutdown: Shutdown,
@@ -41,6 +42,7 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
             .unwrap();
         health.start().unwrap();
         replicas.push(Replica {
+            health,
             cluster,
             requests,
             shutdown,
@@ -52,6 +54,7 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
 #[tokio::test(start_paused = true)]
 async fn errors_restart_one_member_and_only_while_most_are_well() {
     // `+` is well, `E` has errors, `e` has errors in too few requests, `B` has one burst, and `.` is idle.
+    // `M` has errors in maintenance.
     for (members, expected) in [
         ("++E", 1),
         ("+++EE", 1),
@@ -61,6 +64,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
         ("+.E", 0),
         ("++e", 0),
         ("++B", 0),
+        ("++M", 0),
         ("E", 0),
     ] {
         let replicas = start(&MemoryStore::new(), members.len()).await;
@@ -70,6 +74,10 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
                     '.' => continue,
                     'e' => (1, StatusCode::BAD_GATEWAY),
                     'E' => (5, StatusCode::BAD_GATEWAY),
+                    'M' => {
+                        replica.health.begin_maintenance("a repair");
+                        (5, StatusCode::BAD_GATEWAY)
+                    }
                     'B' if second == 10 => (50, StatusCode::BAD_GATEWAY),
                     _ => (5, StatusCode::NOT_FOUND),
                 };
