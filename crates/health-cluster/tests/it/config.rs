@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_cluster::Store;
+use health_cluster::{Cluster, Store};
 use health_core::extension::{Extension, ExtensionState};
 use health_core::integration::{
     extension_command, extension_json, extension_metrics, extension_sections,
