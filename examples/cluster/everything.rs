@@ -30,10 +30,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let health = Health::new();
     let store = PostgresStore::connect(&url, "everything")?;
     let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
-    cluster.while_leader(|epoch| async move {
+    cluster.while_leader("announce", secs(20), |_job, epoch| async move {
         tracing::info!("leading in epoch {epoch}");
         Ok(())
-    });
+    })?;
 
     // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
     let database = PostgresCheck::connect(&url)?.interval(secs(2));

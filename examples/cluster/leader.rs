@@ -22,12 +22,15 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let file = std::env::temp_dir().join("health-leader.sqlite");
     let store = SqliteStore::open(file, "reminders").await?;
     let cluster = Cluster::join(&health, store).await?;
-    // The job is cancelled when this replica stops leading. The epoch is a fencing token.
-    cluster.while_leader(|epoch| async move {
-        loop {
+    // A round that takes more than 10 s counts as hung. The epoch is a fencing token. In a database, also bound the
+    // transaction and its locks, so that a dead leader does not block the next one: see docs/cluster.md.
+    let timeout = Duration::from_secs(10);
+    cluster.while_leader("reminders", timeout, |mut job, epoch| async move {
+        let mut ticks = tokio::time::interval(Duration::from_secs(1));
+        // `idle` returns `None` when another replica is to take over.
+        while job.idle(ticks.tick()).await.is_some() {
             println!("epoch {epoch}: sending reminders");
-            tokio::time::sleep(Duration::from_secs(1)).await;
         }
-    });
+    })?;
     Ok(shutdown.run().await)
 }

@@ -169,12 +169,13 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         admin.detach();
     }
     // The work stops before another replica leads.
-    cluster.while_leader(|epoch| async move {
-        loop {
+    let timeout = Duration::from_secs(10);
+    cluster.while_leader("work", timeout, |mut job, epoch| async move {
+        while !job.is_stopping() {
             println!("epoch {epoch}: the leader works");
-            sleep(Duration::from_secs(1)).await;
+            job.idle(sleep(Duration::from_secs(1))).await;
         }
-    });
+    })?;
 
     let app = Router::new().with_health(HealthService::builder(&health).details());
     println!("listening on http://{address}");

@@ -1,13 +1,10 @@
 //! The options of a member.
 
-use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use health_core::integration::TaskOutput;
 use health_core::integration::{WeakHealth, redaction};
 use health_core::{Health, ReporterSpec};
 use thiserror::Error;
@@ -48,13 +45,9 @@ pub struct ClusterBuilder {
     advertise: Option<String>,
     lease: Option<Duration>,
     interval: Option<Duration>,
-    prefers_ready: bool,
     size: Option<usize>,
     requires_quorum: bool,
-    on_acquired: Box<dyn FnMut(u64) -> Preparation + Send>,
 }
-
-type Preparation = BoxFuture<'static, Result<(), Box<dyn std::error::Error + Send + Sync>>>;
 
 /// Why a node cannot join.
 #[derive(Debug, Error)]
@@ -111,10 +104,8 @@ impl Cluster {
             advertise: None,
             lease: None,
             interval: None,
-            prefers_ready: true,
             size: None,
             requires_quorum: false,
-            on_acquired: Box::new(|_| ready(Ok(())).boxed()),
         }
     }
 }
@@ -150,27 +141,6 @@ impl ClusterBuilder {
     #[cfg(feature = "peers")]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
-        self
-    }
-
-    /// Runs `prepare` with the epoch whenever the member is elected, for example to load the former leader's state.
-    /// Until it succeeds, [`Cluster::is_leader`] is `false` and [`Cluster::while_leader`] waits. It is dropped, and
-    /// it fails, like any other job. While it takes longer than 10 leases, the check `cluster` is degraded.
-    pub fn on_acquired<P>(mut self, mut prepare: impl FnMut(u64) -> P + Send + 'static) -> Self
-    where
-        P: Future<Output: TaskOutput> + Send + 'static,
-    {
-        self.on_acquired =
-            Box::new(move |epoch| prepare(epoch).map(TaskOutput::into_result).boxed());
-        self
-    }
-
-    /// Whether ready members are preferred as the leader; `true` by default.
-    ///
-    /// An unready leader then hands over, but only to a ready member with a fresh heartbeat in the store. An unready
-    /// member takes a lease that has been vacant for two lease periods, so the cluster always gets a leader.
-    pub fn prefer_ready_leader(mut self, prefer: bool) -> Self {
-        self.prefers_ready = prefer;
         self
     }
 
@@ -290,7 +260,6 @@ impl ClusterBuilder {
             state: Mutex::new(State::new(me.clone(), timings)),
             me,
             timings,
-            prefers_ready: self.prefers_ready,
             size: self.size,
             requires_quorum: self.requires_quorum,
             events: broadcast::Sender::new(MAX_EVENTS),
@@ -306,33 +275,20 @@ impl ClusterBuilder {
             #[cfg(feature = "config")]
             documents: watch::Sender::default(),
         });
-        let (leadership, prepare) = terms.prepared(self.on_acquired, {
-            let shared = Arc::clone(&shared);
-            move |event| shared.observe_job(event)
-        });
         let driver = Driver {
             shared: Arc::clone(&shared),
             terms,
-            prepared: leadership.clone(),
             commands,
             reporter,
             events: health.subscribe(),
             heartbeats: Heartbeats::default(),
             transport: None,
             tasks: vec![
-                prepare.boxed(),
                 #[cfg(feature = "config")]
                 crate::config::coordinator::run(Arc::clone(&shared)).boxed(),
             ],
         };
-        Ok((
-            Cluster {
-                health,
-                shared,
-                leadership,
-            },
-            driver,
-        ))
+        Ok((Cluster { health, shared }, driver))
     }
 
     fn timings(&self, defaults: Timings) -> Result<Timings, JoinError> {

@@ -2,16 +2,18 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use health_core::BoxError;
-use health_core::Health;
+use health_core::integration::{TaskOutput, Worker, validate_name};
 use health_core::model::Budget;
+use health_core::{Error, Health};
 use tokio::sync::{broadcast, watch};
 
-use crate::leader::leadership::Leadership;
+use crate::leader::jobs::Job;
+use crate::leader::supervisor::Supervisor;
 use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
-use crate::shared::{ClusterState, ElectionCommand, Shared};
+use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
 
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
 ///
@@ -19,7 +21,8 @@ use crate::shared::{ClusterState, ElectionCommand, Shared};
 /// When the node begins its shutdown, another member takes over.
 ///
 /// The check `cluster` is unhealthy while the store fails or no member leads. It is degraded while a peer is
-/// unreachable, a job keeps failing, or the leader keeps changing. The check is not critical.
+/// unreachable, a job keeps failing, has hung or is missing on the leader, or the leader keeps changing. The check is
+/// not critical.
 ///
 /// # Examples
 ///
@@ -27,10 +30,10 @@ use crate::shared::{ClusterState, ElectionCommand, Shared};
 /// # use health_cluster::{Cluster, MemoryStore};
 /// # async fn example(health: health_core::Health, store: MemoryStore) -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = Cluster::join(&health, store).await?;
-/// cluster.while_leader(|epoch| async move {
+/// cluster.while_leader("import", std::time::Duration::from_secs(20), |_job, epoch| async move {
 ///     println!("leading in epoch {epoch}");
 ///     Ok(())
-/// });
+/// })?;
 /// health.start()?;
 /// # Ok(()) }
 /// ```
@@ -38,46 +41,87 @@ use crate::shared::{ClusterState, ElectionCommand, Shared};
 pub struct Cluster {
     pub(crate) health: Health,
     pub(crate) shared: Arc<Shared>,
-    /// The terms of this member, each from the end of its preparation.
-    pub(crate) leadership: Leadership,
 }
 
 impl Cluster {
-    /// Runs `work` in the background whenever this member leads, with its epoch. Returns at once.
+    /// Runs the job `name` in the background whenever this member leads. Returns at once.
     ///
-    /// The future is dropped at an await before the lease ends, so it must not block its thread. If it returns
-    /// an error or panics, another member takes over after about a lease. If it succeeds, the member keeps leading.
-    /// `?` works with any error.
+    /// `work` gets a [`Worker`] and the [epoch](Self::epoch). It returns `()` or `Ok(())`; `?` works with any error.
+    /// A job never ends the process.
+    ///
+    /// | event | effect |
+    /// |---|---|
+    /// | the job succeeds | It is done for this term. The member keeps leading. |
+    /// | it returns an error or panics | It restarts after half a lease; the backoff doubles up to four leases. After four failures a member on which the job has not failed takes over, if there is one. |
+    /// | it spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`] | It is hung: it is dropped, and the member steps down. |
+    /// | a planned handover: a step-down, a fitter member, [`leave`](Self::leave) or a shutdown | `idle` returns `None`. The lease is renewed until the job returns, at most for `timeout`. |
+    /// | the lease or the [quorum](crate::ClusterBuilder::require_quorum) is lost | The job is dropped at once, at an await. |
+    ///
+    /// `health-shutdown` asks the job to stop at the signal, and awaits it in the phase `StopServices`, as far as its
+    /// deadline allows. [`Health::stop`] alone waits 3 s.
+    ///
+    /// # Which member leads
+    ///
+    /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one with the most jobs
+    /// that work. The leader hands over to such a member. An unready member takes a lease that has been vacant for two
+    /// lease periods, so the cluster always gets a leader.
+    ///
+    /// The check `cluster` is degraded on all members while the leader lacks a job of a live member, and for at least
+    /// 20 leases after a job has hung or failed repeatedly.
+    ///
+    /// # Errors
+    ///
+    /// The name is invalid or taken, or `timeout` is zero.
     ///
     /// # Examples
     ///
     /// ```
-    /// # async fn example(cluster: health_cluster::Cluster) {
-    /// cluster.while_leader(|epoch| async move {
-    ///     loop {
-    ///         println!("run the jobs that are due, in epoch {epoch}");
-    ///         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
+    /// # use std::time::Duration;
+    /// # async fn send_invoices(_epoch: u64) -> std::io::Result<()> { Ok(()) }
+    /// # fn example(cluster: health_cluster::Cluster) -> Result<(), health_core::Error> {
+    /// cluster.while_leader("billing", Duration::from_secs(20), |mut job, epoch| async move {
+    ///     let mut ticks = tokio::time::interval(Duration::from_secs(60));
+    ///     while job.idle(ticks.tick()).await.is_some() {
+    ///         send_invoices(epoch).await?;
     ///     }
-    /// });
-    /// # }
+    ///     Ok(())
+    /// })?;
+    /// # Ok(()) }
     /// ```
-    pub fn while_leader<W>(&self, work: impl FnMut(u64) -> W + Send + 'static)
+    pub fn while_leader<W>(
+        &self,
+        name: impl Into<String>,
+        timeout: Duration,
+        work: impl FnMut(Worker, u64) -> W + Send + 'static,
+    ) -> Result<(), Error>
     where
-        W: Future<Output = Result<(), BoxError>> + Send + 'static,
+        W: Future<Output: TaskOutput> + Send + 'static,
     {
-        self.health.spawn(self.lead(work));
+        self.health
+            .spawn(self.add_job(name.into(), timeout)?.run(work));
+        Ok(())
     }
 
-    /// The future that the task of [`while_leader`](Self::while_leader) runs.
-    pub(crate) fn lead<F, W>(&self, work: F) -> impl Future<Output = ()> + Send + use<F, W>
-    where
-        F: FnMut(u64) -> W + Send + 'static,
-        W: Future<Output = Result<(), BoxError>> + Send + 'static,
-    {
-        let shared = Arc::clone(&self.shared);
-        self.leadership
-            .clone()
-            .run(work, move |event| shared.observe_job(event))
+    /// Publishes that this member has the job, and returns its supervisor.
+    pub(crate) fn add_job(&self, name: String, timeout: Duration) -> Result<Supervisor, Error> {
+        validate_name(&name)?;
+        if timeout.is_zero() {
+            return Err(Error::InvalidOption {
+                check: NAME.to_owned(),
+                problem: format!("the timeout of the job `{name}` is zero"),
+            });
+        }
+        let jobs = &mut self.shared.lock().jobs;
+        if jobs.contains_key(&name) {
+            return Err(Error::Taken(name));
+        }
+        jobs.insert(name.clone(), Job::new(timeout));
+        self.shared.wake_heartbeats.notify_one();
+        Ok(Supervisor {
+            shared: Arc::clone(&self.shared),
+            name,
+            timeout,
+        })
     }
 
     /// Whether this member leads at this moment, by its own clock.
@@ -88,23 +132,23 @@ impl Cluster {
     /// The epoch, while this member leads. Pass it along with each write, so that the database can refuse
     /// those of former leaders.
     pub fn epoch(&self) -> Option<u64> {
-        self.leadership.epoch()
+        self.shared.lease.epoch()
     }
 
     /// Changes whenever this member begins or ceases to lead. It may report the end a moment late;
     /// [`epoch`](Self::epoch) does not.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
-        self.leadership.watch()
+        self.shared.lease.watch()
     }
 
-    /// Lets another member lead: stops the work of the leader, then gives up the lease. This member does not
-    /// lead again within a lease.
+    /// Lets another member lead: asks the jobs to stop, and gives up the lease when they have returned. This member
+    /// does not lead again within a lease.
     pub fn step_down(&self) {
         self.shared.send(ElectionCommand::StepDown);
     }
 
-    /// Ends the membership: stops the work of the leader, hands over, and removes this member from the list.
-    /// Waits until that is done, at most for a lease.
+    /// Ends the membership: asks the jobs to stop, hands over, and removes this member from the list. Waits for the
+    /// jobs, and then at most for a lease.
     ///
     /// [`Health::stop`] does this too, and so does a graceful shutdown. Cancel safe: the member leaves all the same.
     pub async fn leave(&self) {

@@ -15,7 +15,7 @@ use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::leader::leadership::{Leadership, TermPublisher};
+use crate::leader::leadership::TermPublisher;
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
 use crate::shared::{ElectionCommand, NAME, Shared};
@@ -26,8 +26,6 @@ pub(crate) use heartbeats::Heartbeats;
 pub(crate) struct Driver {
     pub(crate) shared: Arc<Shared>,
     pub(crate) terms: TermPublisher,
-    /// The terms after their preparation.
-    pub(crate) prepared: Leadership,
     pub(crate) commands: watch::Receiver<ElectionCommand>,
     pub(crate) reporter: Reporter,
     pub(crate) events: Subscription,
@@ -43,7 +41,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
-        let check = ClusterCheck::new(shared, self.reporter, self.prepared);
+        let check = ClusterCheck::new(shared, self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::CheckStatus;
@@ -9,6 +10,9 @@ use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Ro
 use serde_json::Value;
 
 use crate::shared::{ClusterState, Shared};
+
+/// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for releasing the lease.
+const STOP_JOBS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) struct ClusterExtension(pub(crate) Arc<Shared>);
 
@@ -47,7 +51,16 @@ impl Extension for ClusterExtension {
         Some(self.0.clone())
     }
 
+    fn drain_timeout(&self) -> Option<Duration> {
+        self.0.job_timeout()
+    }
+
+    async fn drain(&self, limit: Duration) {
+        self.0.drain(limit).await;
+    }
+
     async fn stop(&self) {
+        self.0.drain(STOP_JOBS_WITHIN).await;
         self.0.leave().await;
     }
 }

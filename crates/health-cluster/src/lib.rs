@@ -18,10 +18,10 @@
 //! let health = Health::builder().node_id("node-1").build();
 //! health.start()?;
 //! let cluster = Cluster::join(&health, MemoryStore::new()).await?;
-//! cluster.while_leader(|epoch| async move {
+//! cluster.while_leader("import", std::time::Duration::from_secs(20), |_job, epoch| async move {
 //!     println!("this node leads, in epoch {epoch}");
 //!     Ok(())
-//! });
+//! })?;
 //! cluster.watch_leadership().wait_for(Option::is_some).await?;
 //! assert!(cluster.is_leader());
 //! assert_eq!(cluster.members()[0].id, "node-1");
@@ -109,7 +109,7 @@ mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
-pub use health_core::integration::TaskOutput;
+pub use health_core::integration::{TaskOutput, Worker};
 pub use incidents::incident::Incident;
 pub use membership::discovery::Discovery;
 pub use membership::event::ClusterEvent;

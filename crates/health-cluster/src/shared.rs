@@ -19,7 +19,8 @@ use crate::incidents::digest::DigestHistory;
 use crate::incidents::incident::{Incident, Incidents};
 use crate::incidents::partition::SplitBrain;
 use crate::leader::election::LeaseRecord;
-use crate::leader::leadership::{JobEvent, Leadership};
+use crate::leader::jobs::{Job, JobStates};
+use crate::leader::leadership::Leadership;
 use crate::leader::stability::Stability;
 use crate::membership::aggregates::Aggregates;
 use crate::membership::event::{ClusterEvent, EventTracker};
@@ -66,7 +67,6 @@ pub(crate) struct Shared {
     pub(crate) redaction: Redaction,
     pub(crate) me: MemberId,
     pub(crate) timings: Timings,
-    pub(crate) prefers_ready: bool,
     /// The configured number of members.
     pub(crate) size: Option<usize>,
     pub(crate) requires_quorum: bool,
@@ -77,7 +77,7 @@ pub(crate) struct Shared {
     pub(crate) store: StoreClient,
     #[cfg(feature = "admin")]
     pub(crate) admin: crate::admin::state::Admin,
-    /// The terms of this member, including their preparation.
+    /// The terms of this member.
     pub(crate) lease: Leadership,
     /// Closed when the membership has ended.
     pub(crate) commands: watch::Sender<ElectionCommand>,
@@ -103,6 +103,7 @@ pub(crate) struct State {
     pub(crate) digests: DigestHistory,
     pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
+    pub(crate) jobs: BTreeMap<String, Job>,
     /// The leader's claim, and when it expires.
     pub(crate) leader: Option<(LeaseRecord, Duration)>,
     /// The summary that this member keeps up to date as the leader: its epoch and revision.
@@ -145,6 +146,7 @@ impl State {
             digests: DigestHistory::default(),
             aggregates: Aggregates::default(),
             stability: Stability::new(lease),
+            jobs: BTreeMap::new(),
             notices: Notices::default(),
             leader: None,
             summary: None,
@@ -161,6 +163,12 @@ impl State {
     #[cfg(feature = "admin")]
     pub(crate) fn all_notices(&self) -> impl Iterator<Item = &Notices> {
         self.member_list.notices().chain([&self.notices])
+    }
+
+    pub(crate) fn job_states(&self, now: Duration) -> JobStates {
+        let jobs = self.jobs.iter();
+        jobs.map(|(name, job)| (name.clone(), job.state(now)))
+            .collect()
     }
 
     pub(crate) fn update_aggregates(&mut self, me: &Heartbeat) {
@@ -193,8 +201,10 @@ impl Shared {
         let member = health.map(|health| Member::new(&health, self.me.clone()));
         let config = self.lock().config.clone();
         let height = self.lock().digests.height();
+        let jobs = self.lock().job_states(self.clock.now());
         Member {
             config,
+            jobs,
             height,
             address: self.endpoint.as_ref().map(|(address, _)| address.clone()),
             ..member.unwrap_or_default()
@@ -300,30 +310,36 @@ impl Shared {
     }
 
     pub(crate) fn send(&self, command: ElectionCommand) {
+        // The election may be waiting for the store.
+        self.lease.request_stop();
         self.commands
             .send_modify(|latest| *latest = command.max(*latest));
     }
 
-    /// Ends the membership, and waits for that, at most for a lease.
+    /// The longest timeout of the jobs; `None` without jobs.
+    pub(crate) fn job_timeout(&self) -> Option<Duration> {
+        self.lock().jobs.values().map(|job| job.timeout).max()
+    }
+
+    /// Hands over for good. Waits for the jobs, and drops those that still run after `limit`.
+    pub(crate) async fn drain(&self, limit: Duration) {
+        self.send(ElectionCommand::Retire);
+        if timeout(limit, self.lease.work_stopped()).await.is_err() {
+            self.lease.request_drop();
+            self.lease.work_stopped().await;
+        }
+    }
+
+    /// Ends the membership. Waits for the jobs, and then at most for a lease.
     pub(crate) async fn leave(&self) {
         self.send(ElectionCommand::Leave);
+        self.lease.work_stopped().await;
         let _ = timeout(self.timings.lease, self.commands.closed()).await;
     }
 
     #[cfg(feature = "config")]
     pub(crate) fn is_watching_config(&self) -> bool {
         self.documents.borrow().values().any(|it| it.bake.is_some())
-    }
-
-    pub(crate) fn observe_job(&self, event: JobEvent) {
-        match event {
-            JobEvent::Failed(error) => {
-                let error = self.redaction.line(&error);
-                tracing::error!(error, "the leader's job failed; stepping down");
-                self.lock().stability.observe_job_failure(self.clock.now());
-            }
-            JobEvent::StepDown => self.send(ElectionCommand::StepDown),
-        }
     }
 }
 

@@ -53,13 +53,19 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
         let lease = LEASE * (1 + u32::from(world.below(4) == 0));
         let (cluster, driver) = world.join(name, lease, faults);
         let actions = actions.clone();
-        let work = cluster.lead(move |epoch| {
-            let actions = actions.clone();
-            async move {
-                loop {
-                    actions.lock().unwrap().push((epoch, name));
-                    sleep(LEASE / 10).await;
-                }
+        let suspensions = periods();
+        let job = cluster.add_job("act".into(), LEASE * 10).unwrap();
+        let work = job.run({
+            let suspensions = suspensions.clone();
+            move |mut job, epoch| {
+                let actions = actions.clone();
+                process(suspensions.clone(), async move {
+                    // The last action follows the request to stop.
+                    while !job.is_stopping() {
+                        job.idle(sleep(LEASE / 10)).await;
+                        actions.lock().unwrap().push((epoch, name));
+                    }
+                })
             }
         });
         let (operated, maintenances) = (cluster.clone(), periods());
@@ -72,7 +78,7 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
                 operated.step_down();
             }
         };
-        tokio::spawn(process(periods(), async {
+        tokio::spawn(process(suspensions, async {
             tokio::join!(driver.run(), work, operate);
         }));
         members.push(cluster);

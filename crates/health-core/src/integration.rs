@@ -7,6 +7,7 @@ pub mod duration;
 mod exclusion;
 mod requests;
 mod task;
+mod worker;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -22,19 +23,21 @@ pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::extensions::{
-    audit_log, extension_command, extension_guards, extension_json, extension_metrics,
-    extension_sections, extension_state,
+    audit_log, extension_command, extension_drains, extension_guards, extension_json,
+    extension_metrics, extension_sections, extension_state,
 };
 pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::integration::requests::{HealthResponse, RequestGuard, requests_finished};
 pub use crate::integration::task::TaskOutput;
+pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
+pub use crate::validate::validate_name;
 
 /// Like [`Health::begin_shutdown_within`], but returns the log lines instead of writing them. For a caller that
 /// must not wait for a blocked log. The caller knows the reason, so it logs that the node is stopping.

@@ -81,9 +81,12 @@ impl Spec {
     }
 }
 
-/// Checks the name of a check, reporter, group, extension or tag. It needs no escaping in a URL path, JSON, a log line
-/// or a Prometheus label.
-pub(crate) fn validate_name(name: &str) -> Result<(), Error> {
+/// Checks the name of a check, a tag, an extension or a job.
+///
+/// # Errors
+///
+/// The name is not allowed.
+pub fn validate_name(name: &str) -> Result<(), Error> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
     // `.` and `..` have a meaning of their own in a path.
     let is_valid = (1..=MAX_NAME).contains(&name.len())

@@ -130,9 +130,9 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 /// # use health_cluster::Cluster;
 /// # use health_postgres::{PostgresCheck, PostgresStore};
-/// # async fn run_scheduler(_epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
+/// # async fn run_scheduler(_job: health_cluster::Worker, _epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-/// cluster.while_leader(|epoch| run_scheduler(epoch));
+/// cluster.while_leader("scheduler", std::time::Duration::from_secs(20), run_scheduler)?;
 /// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
 /// # Ok(()) }
 /// ```

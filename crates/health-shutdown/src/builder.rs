@@ -10,7 +10,7 @@ use health_core::Health;
 use health_core::integration::watch_runtime;
 use health_core::model::Phase;
 use tokio::runtime::Handle;
-use tokio::sync::{OnceCell, SetOnce};
+use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 #[cfg(feature = "deserialize")]
@@ -240,7 +240,7 @@ impl ShutdownBuilder {
             plan: Mutex::default(),
             triggered: AtomicBool::new(false),
             begun: SetOnce::new(),
-            announced: CancellationToken::new().drop_guard(),
+            announced: watch::Sender::new(false),
             startup: Mutex::default(),
             intake_closed: CancellationToken::new(),
             run_called: Once::new(),

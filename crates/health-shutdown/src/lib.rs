@@ -93,7 +93,6 @@ mod step;
 mod systemd;
 mod triggers;
 mod watchdog;
-mod worker;
 
 #[cfg(feature = "actix")]
 pub use actix::ActixServer;
@@ -101,7 +100,7 @@ pub use builder::ShutdownBuilder;
 #[cfg(feature = "deserialize")]
 pub use config::ShutdownConfig;
 pub use error::Error;
-pub use health_core::integration::TaskOutput;
+pub use health_core::integration::{TaskOutput, Worker};
 pub use health_core::model::Phase;
 pub use report::{
     EXIT_CRITICAL, EXIT_DEADLINE, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
@@ -111,4 +110,3 @@ pub use shutdown::Shutdown;
 pub use step::{Step, StepContext};
 pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;
-pub use worker::Worker;

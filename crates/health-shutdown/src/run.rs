@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use health_core::integration::{catch_panic, error_chain};
+use health_core::integration::{catch_panic, error_chain, extension_drains};
 use health_core::model::Phase;
 use tokio::time::{sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -70,6 +70,7 @@ pub(crate) fn start(shutdown: &Inner) {
 /// Runs the steps, at most until the deadline of the shutdown.
 async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
     let _intake = IntakeGuard(shutdown);
+    add_extension_steps(shutdown);
     progress.update(|report, _| report.run_called = true);
     let deadline = progress.began + shutdown.deadline;
     // Readiness may have failed long ago, during a slow initialisation.
@@ -111,6 +112,25 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
         }
     }
     progress.update(|report, elapsed| report.finish(elapsed >= shutdown.deadline));
+}
+
+/// Adds a step for each extension that has jobs, such as a cluster. It may have been attached at any time.
+fn add_extension_steps(shutdown: &Inner) {
+    for (name, timeout, extension) in extension_drains(&shutdown.health) {
+        let mut step = Step::new(format!("{name} jobs"), |cx| async move {
+            let limit = cx.deadline().saturating_duration_since(clock::instant());
+            extension.drain(limit).await;
+        });
+        step.drains = Some(timeout);
+        // A run that was cancelled has added the step already.
+        let is_new = shutdown
+            .plan()
+            .check(Phase::StopServices, &step.name)
+            .is_ok();
+        if is_new {
+            shutdown.insert_step(Phase::StopServices, step);
+        }
+    }
 }
 
 /// Stops the servers if the phases end, or are cancelled, before they have done so.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::TaskOutput;
+use health_core::integration::{TaskOutput, Worker};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 
@@ -15,7 +15,6 @@ use crate::startup;
 use crate::state::Inner;
 use crate::step::Step;
 use crate::triggers::supervisor;
-use crate::worker::Worker;
 
 /// The shutdown of a service. Cheap to clone; all clones are the same shutdown.
 ///

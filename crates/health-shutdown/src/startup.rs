@@ -28,7 +28,7 @@ pub(crate) fn spawn(
         }
         work.await.into_result().map_err(|it| error_chain(&*it))
     });
-    let (announced, handle) = (shutdown.announced.token().clone(), Arc::downgrade(shutdown));
+    let (mut announced, handle) = (shutdown.announced.subscribe(), Arc::downgrade(shutdown));
     runtime.spawn(async move {
         let fail = |how: String| {
             // The shutdown comes first, because a report writes to the log, which may block.
@@ -37,7 +37,12 @@ pub(crate) fn spawn(
             }
             reporter.set_unhealthy(how);
         };
-        match announced.run_until_cancelled(work).await {
+        let result = tokio::select! {
+            biased;
+            _ = announced.wait_for(|begun| *begun) => None,
+            result = work => Some(result),
+        };
+        match result {
             Some(Ok(Ok(()))) => {
                 reporter.set_healthy();
                 succeeded.cancel();

@@ -9,8 +9,8 @@ use std::time::Duration;
 use health_core::integration::{begin_shutdown_deferring_logs, redaction};
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe};
-use tokio::sync::{OnceCell, SetOnce};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::sync::{OnceCell, SetOnce, watch};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::log::BackgroundLog;
@@ -36,8 +36,8 @@ pub(crate) struct Inner {
     /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
     pub(crate) triggered: AtomicBool,
     pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
-    /// Cancelled when a shutdown has begun, or the last handle is dropped.
-    pub(crate) announced: DropGuard,
+    /// `true` when a shutdown has begun; closed when the last handle is dropped.
+    pub(crate) announced: watch::Sender<bool>,
     /// Cancelled when the last startup task has succeeded, and with it all earlier ones.
     pub(crate) startup: Mutex<Option<CancellationToken>>,
     /// Cancelled when servers are to stop taking requests.
@@ -139,7 +139,7 @@ impl Inner {
         });
         let _ = self.begun.set(Arc::clone(&progress));
         drop(plan);
-        self.announced.token().cancel();
+        self.announced.send_replace(true);
         // Does not report liveness, because the runtime may be blocked.
         #[cfg(all(feature = "systemd", unix))]
         self.notify_systemd(false);

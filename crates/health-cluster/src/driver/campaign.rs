@@ -5,10 +5,11 @@ use std::time::Duration;
 use health_core::Probe;
 use health_core::model::{KeptReady, ReadinessOverride};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::check::ClusterCheck;
 use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
+use crate::leader::jobs::Rank;
 use crate::leader::leadership::TermPublisher;
 use crate::membership::member::Fitness;
 use crate::shared::{ElectionCommand, Shared};
@@ -28,17 +29,27 @@ pub(super) async fn run(
     let mut election = Election::new(shared.me.clone(), lease);
     let mut event = ElectionEvent::Due;
     let mut is_leaving = false;
+    // The event that ends the term once the jobs have returned. Until then the lease is renewed.
+    let mut handover = None;
     let mut audited_epoch = None;
     let mut renewal_error: Option<String> = None;
     loop {
         let fitness = fitness(shared);
         let now = shared.clock.now();
-        let has_fitter = shared.lock().member_list.has_fitter(fitness, now);
-        election.candidacy = candidacy(shared, fitness == Fitness::Unready || has_fitter);
-        if has_fitter && event == ElectionEvent::Due && election.term(now).is_some() {
-            tracing::info!("this member cannot serve; handing over to one that can");
-            event = ElectionEvent::StepDown;
+        let has_fitter = has_fitter(shared, fitness, now);
+        election.candidacy = candidacy(shared, fitness, has_fitter);
+        if has_fitter && handover.is_none() && election.term(now).is_some() {
+            tracing::info!("another member is fitter to lead; handing over");
+            handover = Some(ElectionEvent::StepDown);
         }
+        if handover.is_some() {
+            shared.lease.request_stop();
+            let may_end = election.term(now).is_none() || !shared.lease.is_working();
+            if may_end && event == ElectionEvent::Due {
+                event = handover.take().unwrap_or(event);
+            }
+        }
+        // The majority may have another leader, so this does not wait for the jobs.
         if election.candidacy.lacks_quorum
             && event == ElectionEvent::Due
             && election.term(now).is_some()
@@ -69,17 +80,19 @@ pub(super) async fn run(
             term.until.saturating_sub(now).min(lease / 4)
         });
         let result = match action {
-            ElectionAction::Wait(_) if is_leaving => return,
+            ElectionAction::Wait(_) if is_leaving && handover.is_none() => return,
             ElectionAction::Wait(until) => Ok(tokio::select! {
                 biased;
                 _ = commands.changed() => {
                     let command = *commands.borrow_and_update();
                     is_leaving = command == ElectionCommand::Leave;
-                    match command {
+                    handover = Some(match command {
                         ElectionCommand::StepDown => ElectionEvent::StepDown,
                         _ => ElectionEvent::Retire,
-                    }
+                    });
+                    ElectionEvent::Due
                 }
+                () = shared.lease.work_stopped(), if handover.is_some() => ElectionEvent::Due,
                 () = sleep(pause(shared, fitness, until.saturating_sub(now))) => ElectionEvent::Due,
                 () = shared.wake_election.notified() => ElectionEvent::Due,
             }),
@@ -90,7 +103,7 @@ pub(super) async fn run(
                 .map(ElectionEvent::Read),
             ElectionAction::Write(expected, claim) => {
                 if claim.leader.is_none() {
-                    terms.wait_for_work_to_stop(lease).await;
+                    let _ = timeout(lease, shared.lease.work_stopped()).await;
                 }
                 let write = shared
                     .store
@@ -117,7 +130,7 @@ pub(super) async fn run(
 /// The fitness of this member. A failure counts only after the budget has decided on it, so that the start of a
 /// shared outage moves no leader.
 fn fitness(shared: &Shared) -> Fitness {
-    let Some(health) = shared.health.upgrade().filter(|_| shared.prefers_ready) else {
+    let Some(health) = shared.health.upgrade() else {
         return Fitness::Ready;
     };
     match health.report().readiness_override {
@@ -129,13 +142,24 @@ fn fitness(shared: &Shared) -> Fitness {
     }
 }
 
-fn candidacy(shared: &Shared, defers: bool) -> Candidacy {
+fn has_fitter(shared: &Shared, fitness: Fitness, now: Duration) -> bool {
+    let state = shared.lock();
+    let rank = Rank::new(fitness, &state.job_states(now));
+    state.member_list.has_fitter(rank, now)
+}
+
+fn candidacy(shared: &Shared, fitness: Fitness, has_fitter: bool) -> Candidacy {
     let state = shared.lock();
     let summary = state
         .summary
         .filter(|(epoch, _)| Some(*epoch) == shared.lease.epoch());
     Candidacy {
-        defers,
+        deferral: match fitness {
+            // The fitter member may be unready, and must still come first.
+            _ if has_fitter => 3,
+            Fitness::Unready => 2,
+            _ => 0,
+        },
         lacks_quorum: shared.requires_quorum
             && shared
                 .size

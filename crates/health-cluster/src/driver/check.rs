@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use health_core::{Outcome, Reporter};
+use health_core::{CheckStatus, Outcome, Reporter};
 
-use crate::leader::leadership::Leadership;
+use crate::leader::jobs;
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
 
-/// A preparation that lasts longer than this many leases is reported.
-const MAX_PREPARATION_LEASES: u32 = 10;
+/// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
+const HANDOVER_INTERVALS: u32 = 5;
 
 /// If the member's task ends, the check fails with it.
 pub(super) struct ClusterCheck<'a> {
@@ -18,24 +18,22 @@ pub(super) struct ClusterCheck<'a> {
     /// The failure of the election since a leader was last known.
     failure: Option<StoreFailure>,
     leader_known_at: Duration,
-    /// The terms of this member after their preparation, and since when the current one is being prepared.
-    prepared: Leadership,
-    preparing_since: Option<Duration>,
+    /// Since when the leader lacks a job of another member.
+    job_missing_since: Option<Duration>,
     /// The last message and epoch, and when they were last confirmed.
     reported: Option<(String, Option<u64>)>,
     reported_at: Duration,
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter, prepared: Leadership) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
         let now = shared.clock.now();
         Self {
             shared,
             reporter,
             failure: None,
             leader_known_at: now,
-            prepared,
-            preparing_since: None,
+            job_missing_since: None,
             reported: None,
             reported_at: now,
         }
@@ -47,9 +45,7 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports each change, and sends a heartbeat once per lease.
     pub(super) fn report(&mut self) {
-        let is_preparing = self.shared.lease.epoch() != self.prepared.epoch();
         let (state, now) = (self.shared.lock(), self.shared.clock.now());
-        self.preparing_since = is_preparing.then(|| self.preparing_since.unwrap_or(now));
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
             (self.leader_known_at, self.failure) = (now, None);
@@ -67,7 +63,36 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
-    fn outcome(&self, state: &State, now: Duration) -> Outcome {
+    /// The jobs of the live members that fail, or that the leader lacks.
+    fn job_problems(&mut self, state: &State, now: Duration) -> Vec<String> {
+        let (me, own_jobs) = (&self.shared.me, state.job_states(now));
+        let others = || {
+            state
+                .member_list
+                .heartbeats()
+                .flatten()
+                .map(|it| &it.member)
+        };
+        let staying = others().filter(|it| it.status != CheckStatus::Stopping);
+        let mut members = vec![(me.name.as_str(), &own_jobs)];
+        members.extend(staying.map(|it| (it.id.as_str(), &it.jobs)));
+        let leader = state.leader.as_ref().and_then(|(it, _)| it.leader.as_ref());
+        let leader_jobs = leader.and_then(|leader| {
+            let other = others().find(|it| it.incarnation == leader.incarnation);
+            other
+                .map(|it| &it.jobs)
+                .or((leader == me).then_some(&own_jobs))
+        });
+        let missing = leader_jobs.and_then(|leader| jobs::missing(&members, leader));
+        let since = self.job_missing_since.unwrap_or(now);
+        self.job_missing_since = missing.is_some().then_some(since);
+        let timings = self.shared.timings;
+        let is_overdue = now > since + timings.lease + timings.interval * HANDOVER_INTERVALS;
+        let missing = missing.filter(|_| is_overdue);
+        jobs::failing(&members).into_iter().chain(missing).collect()
+    }
+
+    fn outcome(&mut self, state: &State, now: Duration) -> Outcome {
         let mut failures = state.store_failure.iter().chain(&self.failure);
         if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
             return Outcome::unhealthy(format!("the store fails: {}", failure.message))
@@ -83,15 +108,7 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
-        let limit = self.shared.timings.lease * MAX_PREPARATION_LEASES;
-        if self
-            .preparing_since
-            .is_some_and(|since| now > since + limit)
-        {
-            problems.push(format!(
-                "no leader job runs, because `on_acquired` has not returned within {limit:?}"
-            ));
-        }
+        problems.extend(self.job_problems(state, now));
         if let Some(refusal) = &state.delete_refusal {
             problems.push(format!("old records accumulate: {refusal}"));
         }

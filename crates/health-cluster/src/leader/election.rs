@@ -30,8 +30,8 @@ pub(crate) struct LeaseRecord {
 /// What the election needs to know about the rest of the member.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Candidacy {
-    /// Whether to leave a vacant lease to fitter members, for two lease periods.
-    pub(crate) defers: bool,
+    /// For how many lease periods to leave a vacant lease to fitter members.
+    pub(crate) deferral: u32,
     /// Whether the member must not take the lease, because it is in a minority.
     pub(crate) lacks_quorum: bool,
     /// The highest epoch in the heartbeats of the members.
@@ -218,7 +218,7 @@ impl Election {
                 ..claim(term.epoch, true)
             });
         }
-        let delay = self.lease * if self.candidacy.defers { 2 } else { 0 };
+        let delay = self.lease * self.candidacy.deferral;
         if now >= self.stepped_down_until
             && !self.candidacy.lacks_quorum
             && self.vacant_since.is_some_and(|since| now >= since + delay)
@@ -440,7 +440,7 @@ mod tests {
         let vacant = || record(3, None, 6);
         play_as(
             Candidacy {
-                defers: true,
+                deferral: 2,
                 ..Candidacy::default()
             },
             &[

@@ -1,26 +1,16 @@
-//! Runs work while this member leads, and stops it before the lease ends.
+//! Tells the jobs when this member leads and when they must stop, and tells the election when they have stopped.
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use health_core::BoxError;
-use health_core::integration::{TaskOutput, catch_panic, error_chain};
-use tokio::sync::{RwLock, watch};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{RwLock, RwLockReadGuard, watch};
+use tokio::time::sleep;
 
 use crate::clock::Clock;
 use crate::leader::election::Term;
-
-/// What happened to a job.
-pub(crate) enum JobEvent {
-    /// The job returned an error or panicked, with this text.
-    Failed(String),
-    /// The pause after a failure is over, and another member should lead.
-    StepDown,
-}
 
 /// Publishes the terms of this member. Dropping it ends the term.
 #[derive(Debug)]
@@ -43,6 +33,10 @@ struct Lease {
     term: Mutex<Option<Term>>,
     /// Running work holds a read lock. The write lock waits until all work has stopped.
     working: RwLock<()>,
+    /// The jobs of this epoch and of earlier ones are asked to stop.
+    stop_through: watch::Sender<Option<u64>>,
+    /// Whether the node cannot wait any longer for jobs that were asked to stop.
+    must_drop: watch::Sender<bool>,
 }
 
 impl TermPublisher {
@@ -52,6 +46,8 @@ impl TermPublisher {
             clock,
             term: Mutex::new(None),
             working: RwLock::new(()),
+            stop_through: watch::Sender::new(None),
+            must_drop: watch::Sender::new(false),
         };
         let leadership = Leadership {
             epoch: receiver,
@@ -80,48 +76,11 @@ impl TermPublisher {
             _ => {}
         }
     }
-
-    /// Returns a leadership whose terms begin only after `prepare` has completed, and the future
-    /// that drives it.
-    pub(crate) fn prepared<F, P, D>(
-        &self,
-        mut prepare: F,
-        notify: D,
-    ) -> (Leadership, impl Future<Output = ()> + use<F, P, D>)
-    where
-        F: FnMut(u64) -> P,
-        P: Future<Output: TaskOutput>,
-        D: Fn(JobEvent),
-    {
-        let (sender, epoch) = watch::channel(None);
-        let lease = Arc::clone(&self.leadership.lease);
-        let run = self.leadership().run(
-            move |epoch| {
-                let (prepare, sender) = (prepare(epoch), sender.clone());
-                async move {
-                    prepare.await.into_result()?;
-                    sender.send_replace(Some(epoch));
-                    let _end = TermGuard(sender);
-                    pending::<Result<(), BoxError>>().await
-                }
-            },
-            notify,
-        );
-        (Leadership { epoch, lease }, run)
-    }
-
-    /// Waits until no work runs any more; at most `limit`, as work may block its thread.
-    pub(crate) async fn wait_for_work_to_stop(&self, limit: Duration) {
-        let _ = timeout(limit, self.leadership.lease.working.write()).await;
-    }
 }
 
-/// Publishes the end of a term when it is dropped.
-struct TermGuard(watch::Sender<Option<u64>>);
-
-impl Drop for TermGuard {
+impl Drop for TermPublisher {
     fn drop(&mut self) {
-        self.0.send_replace(None);
+        self.publish(None);
     }
 }
 
@@ -152,44 +111,51 @@ impl Leadership {
             .saturating_sub(self.lease.clock.now())
     }
 
-    /// Runs `work` once in each term, and drops it before the term ends.
-    pub(crate) async fn run<W>(mut self, mut work: impl FnMut(u64) -> W, notify: impl Fn(JobEvent))
-    where
-        W: Future<Output = Result<(), BoxError>>,
-    {
-        while let Some(epoch) = self.next_term().await {
-            let working = self.lease.working.read().await;
-            let ended = self.clone().ended(epoch);
-            let work = async { work(epoch).await.map_err(|error| error_chain(&*error)) };
-            // Within `catch_panic`, as dropping the work may panic too.
-            let result = catch_panic(|| async {
-                tokio::select! {
-                    biased;
-                    () = ended => Ok(false),
-                    result = work => result.map(|()| true),
-                }
-            });
-            let result = result
-                .await
-                .unwrap_or_else(|panic| Err(format!("panicked: {panic}")));
-            drop(working);
-            if let Err(error) = &result {
-                notify(JobEvent::Failed(error.clone()));
-                // Waits as long as a failover takes, so that work that always fails does not spin
-                // through all members.
-                sleep(self.remaining(epoch)).await;
-                notify(JobEvent::StepDown);
-            }
-            if result != Ok(false) {
-                // `next_term` handles a closed channel.
-                let _ = self.epoch.wait_for(|now| *now != Some(epoch)).await;
-            }
-            // Work that was stopped runs again if the term was extended at the last moment.
-        }
+    /// Returns a guard that delays a handover; `None` if the term `epoch` is over, or its handover has begun.
+    pub(crate) async fn begin_work(&self, epoch: u64) -> Option<RwLockReadGuard<'_, ()>> {
+        let working = self.lease.working.read().await;
+        let is_stopping = *self.lease.stop_through.borrow() >= Some(epoch);
+        (!is_stopping && *self.epoch.borrow() == Some(epoch)).then_some(working)
+    }
+
+    pub(crate) fn is_working(&self) -> bool {
+        self.lease.working.try_write().is_err()
+    }
+
+    /// Completes when no job runs.
+    pub(crate) async fn work_stopped(&self) {
+        drop(self.lease.working.write().await);
+    }
+
+    /// Asks the jobs of the current term to stop.
+    pub(crate) fn request_stop(&self) {
+        let epoch = *self.epoch.borrow();
+        self.lease
+            .stop_through
+            .send_modify(|it| *it = epoch.max(*it));
+    }
+
+    pub(crate) async fn stop_requested(&self, epoch: u64) {
+        let mut requests = self.lease.stop_through.subscribe();
+        let _ = requests.wait_for(|it| *it >= Some(epoch)).await;
+    }
+
+    /// From now on, drops the jobs as soon as they are asked to stop.
+    pub(crate) fn request_drop(&self) {
+        self.lease.must_drop.send_replace(true);
+    }
+
+    pub(crate) async fn drop_requested(&self) {
+        let _ = self.lease.must_drop.subscribe().wait_for(|it| *it).await;
+    }
+
+    /// Waits until the election has noticed the end of the term `epoch`.
+    pub(crate) async fn wait_for_change(&mut self, epoch: u64) {
+        let _ = self.epoch.wait_for(|now| *now != Some(epoch)).await;
     }
 
     /// Waits until this member leads; `None` when the election has ended.
-    async fn next_term(&mut self) -> Option<u64> {
+    pub(crate) async fn next_term(&mut self) -> Option<u64> {
         loop {
             let epoch = *self.epoch.wait_for(Option::is_some).await.ok()?;
             if !self.remaining(epoch?).is_zero() {
@@ -231,6 +197,8 @@ impl Leadership {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use tokio::time::timeout;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -240,16 +208,20 @@ mod tests {
         let until = clock.now() + Duration::from_secs(3);
         terms.publish(Some(Term { epoch: 1, until }));
         let acted = AtomicU64::new(0);
-        let work = |_| async {
+        let work = async {
             loop {
                 acted.fetch_add(1, Ordering::Relaxed);
                 sleep(Duration::from_secs(1)).await;
             }
         };
-        let run = timeout(
-            Duration::from_millis(1500),
-            terms.leadership().run(work, drop),
-        );
+        let run = timeout(Duration::from_millis(1500), async {
+            tokio::select! {
+                biased;
+                () = terms.leadership().ended(1) => {}
+                () = work => {}
+            }
+            terms.leadership().next_term().await
+        });
         let suspend = async {
             sleep(Duration::from_millis(500)).await;
             clock.suspend();
@@ -266,18 +238,13 @@ mod tests {
         let terms = TermPublisher::new(Arc::clone(&clock));
         let until = clock.now() + Duration::from_secs(3);
         terms.publish(Some(Term { epoch: 1, until }));
-        let begun = AtomicU64::new(0);
-        let work = |epoch| {
-            begun.store(epoch, Ordering::Relaxed);
-            pending()
-        };
-        let stepping_down = terms.leadership.lease.working.write().await;
-        let run = timeout(Duration::from_secs(1), terms.leadership().run(work, drop));
-        let step_down = async {
-            terms.publish(None);
-            drop(stepping_down);
-        };
-        let _ = tokio::join!(run, step_down);
-        assert_eq!(begun.load(Ordering::Relaxed), 0);
+        let leadership = terms.leadership();
+        assert!(leadership.begin_work(1).await.is_some());
+        leadership.request_stop();
+        assert!(leadership.begin_work(1).await.is_none());
+        terms.publish(Some(Term { epoch: 2, until }));
+        assert!(leadership.begin_work(2).await.is_some());
+        terms.publish(None);
+        assert!(leadership.begin_work(2).await.is_none());
     }
 }

@@ -1,16 +1,12 @@
-//! Detects a job that keeps failing, and leadership that keeps changing. Pure.
+//! Detects leadership that keeps changing. Pure.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Problems are reported for this many leases.
-const WINDOW_LEASES: u32 = 20;
+pub(super) const WINDOW_LEASES: u32 = 20;
 /// This many changes of the leader within the window are a problem.
 const MAX_CHANGES: usize = 5;
-/// The longest time for which a failure of a job is reported.
-const MAX_REPORTED: Duration = Duration::from_secs(3600);
-/// A failure of a job is a repeated one within this time after the last.
-const REPEATED_WITHIN: Duration = Duration::from_secs(6 * 3600);
 /// While there is a problem, a member audits one of its terms in this time.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -21,8 +17,6 @@ pub(crate) struct Stability {
     pub(crate) epoch: u64,
     /// When the latest epochs began.
     changes: VecDeque<Duration>,
-    /// When the job failed last, and until when that is reported.
-    job_failure: Option<(Duration, Duration)>,
     /// When a term was last audited during a problem.
     audited: Option<Duration>,
 }
@@ -33,7 +27,6 @@ impl Stability {
             window: lease * WINDOW_LEASES,
             epoch: 0,
             changes: VecDeque::new(),
-            job_failure: None,
             audited: None,
         }
     }
@@ -43,16 +36,6 @@ impl Stability {
             self.changes.push_front(now);
             self.changes.truncate(MAX_CHANGES);
         }
-    }
-
-    pub(crate) fn observe_job_failure(&mut self, now: Duration) {
-        let gap = self
-            .job_failure
-            .map(|(at, _)| now.saturating_sub(at))
-            .filter(|gap| *gap < REPEATED_WITHIN);
-        // A job that fails slowly is reported until its next failure is overdue.
-        let reported = gap.map(|gap| (gap * 2).min(MAX_REPORTED).max(self.window));
-        self.job_failure = Some((now, now + reported.unwrap_or_default()));
     }
 
     /// Whether a new term of this member enters the audit log. Constant changes would push out all other entries.
@@ -69,9 +52,6 @@ impl Stability {
 
     pub(crate) fn problem(&self, now: Duration) -> Option<String> {
         let is_recent = |at: Duration| now < at + self.window;
-        if self.job_failure.is_some_and(|(_, until)| now < until) {
-            return Some("the leader's job keeps failing; the log has its errors".to_owned());
-        }
         let window = self.window;
         is_recent(*self.changes.get(MAX_CHANGES - 1)?)
             .then(|| format!("the leader changed {MAX_CHANGES} times within {window:?}"))
@@ -94,18 +74,11 @@ mod tests {
     }
 
     #[test]
-    fn repeated_failures_and_changes_are_reported_for_twenty_leases() {
+    fn repeated_changes_are_reported_for_twenty_leases() {
         let secs = Duration::from_secs;
-        for (epochs, failures, at, expected) in [
-            (5, 1, 10, false),
-            (6, 0, 10, true),
-            (6, 0, 22, false),
-            (1, 2, 10, true),
-            (1, 2, 22, false),
-        ] {
+        for (epochs, at, expected) in [(5, 10, false), (6, 10, true), (6, 22, false)] {
             let mut stability = Stability::new(secs(1));
             (1..=epochs).for_each(|epoch| stability.observe_epoch(epoch, secs(epoch)));
-            (1..=failures).for_each(|at| stability.observe_job_failure(secs(at)));
             assert_eq!(
                 stability.problem(secs(at)).is_some(),
                 expected,

@@ -10,6 +10,7 @@ use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Re
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::incidents::digest::Digests;
+use crate::leader::jobs::JobStates;
 use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.
@@ -152,6 +153,8 @@ pub struct Member {
     pub seen: Option<Duration>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) config: BTreeMap<String, ConfigState>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) jobs: JobStates,
 }
 
 impl Default for Member {
@@ -191,6 +194,7 @@ impl Member {
             has_failed: state.has_failed,
             seen: Some(Duration::ZERO),
             config: BTreeMap::new(),
+            jobs: JobStates::new(),
         }
     }
 
@@ -212,6 +216,7 @@ impl Member {
             has_failed: false,
             seen: None,
             config: BTreeMap::new(),
+            jobs: JobStates::new(),
         }
     }
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::membership::member::{Fitness, Heartbeat, Member, MemberId};
+use crate::leader::jobs::Rank;
+use crate::membership::member::{Heartbeat, Member, MemberId};
 
 /// A heartbeat is fresh for this many intervals.
 const FRESH_INTERVALS: u32 = 2;
@@ -467,16 +468,24 @@ impl MemberList {
     }
 
     /// Whether a member with a fresh heartbeat in the store is fitter to lead.
-    pub(crate) fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
+    pub(crate) fn has_fitter(&self, rank: Rank, now: Duration) -> bool {
         self.others.values().any(|entry| {
-            entry.heartbeat.member.fitness() > fitness
+            let member = &entry.heartbeat.member;
+            Rank::new(member.fitness(), &member.jobs) > rank
+                && member.status != CheckStatus::Stopping
                 && self.is_within(entry, entry.stored, FRESH_INTERVALS, now)
         })
     }
 
     /// The other ready members that could succeed `leader`, in an order on which all members agree.
     pub(crate) fn candidates(&self, leader: &MemberId) -> impl Iterator<Item = &MemberId> {
-        self.others.iter().filter_map(move |(id, entry)| {
+        let has_jobs = |entry: &Entry| !entry.heartbeat.member.jobs.is_empty();
+        let needs_jobs = self.others.get(leader).is_some_and(has_jobs);
+        let suitable = self
+            .others
+            .iter()
+            .filter(move |(_, entry)| has_jobs(entry) || !needs_jobs);
+        suitable.filter_map(move |(id, entry)| {
             let is_fresh = entry.silence <= self.interval(entry) * FRESH_INTERVALS;
             (id != leader && entry.heartbeat.member.ready && is_fresh).then_some(id)
         })
@@ -641,6 +650,7 @@ pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::member::Fitness;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -675,7 +685,7 @@ mod tests {
                 .map(|it| it.is_silent);
             assert_eq!(is_silent, (at <= 600).then_some(at > 5), "{at}");
             assert_eq!(
-                member_list.has_fitter(Fitness::Unready, now),
+                member_list.has_fitter(Rank::new(Fitness::Unready, &BTreeMap::new()), now),
                 at == 1,
                 "{at}"
             );

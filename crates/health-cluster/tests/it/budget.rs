@@ -253,35 +253,6 @@ async fn replicas_restart_one_after_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_acts_when_its_preparation_has_completed() {
-    const LOADING: Duration = Duration::from_secs(80);
-    let health = node("a");
-    let is_loaded = Arc::new(AtomicBool::new(false));
-    let loaded = is_loaded.clone();
-    let cluster = crate::builder(&health)
-        .on_acquired(move |_| {
-            let loaded = loaded.clone();
-            async move {
-                sleep(LOADING).await;
-                loaded.store(true, Ordering::Relaxed);
-            }
-        })
-        .join(MemoryStore::new())
-        .await
-        .unwrap();
-    sleep(LOADING / 2).await;
-    assert!(!cluster.is_leader());
-    let check = || health.check("cluster").unwrap();
-    assert!(
-        check().message.contains("`on_acquired` has not returned"),
-        "{:?}",
-        check()
-    );
-    sleep(LOADING).await;
-    assert!(is_loaded.load(Ordering::Relaxed) && cluster.is_leader() && check().healthy());
-}
-
-#[tokio::test(start_paused = true)]
 async fn expected_members_that_never_joined_are_listed() {
     let health = node("a");
     let cluster = crate::builder(&health)

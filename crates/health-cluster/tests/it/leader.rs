@@ -7,7 +7,7 @@ use health_core::integration::extension_sections;
 use health_testkit::log::Log;
 use tokio::time::sleep;
 
-use super::{LEASE, crash, join, node, wait_for_leadership};
+use super::{LEASE, crash, join, wait_for_leadership};
 
 #[tokio::test(start_paused = true)]
 async fn an_unready_leader_hands_over_only_to_a_ready_member() {
@@ -34,32 +34,23 @@ async fn an_unready_leader_hands_over_only_to_a_ready_member() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_preference_can_be_switched_off() {
-    let (store, health) = (MemoryStore::new(), node("a"));
-    health.begin_maintenance("");
-    let a = crate::builder(&health)
-        .prefer_ready_leader(false)
-        .join(store.clone())
-        .await
-        .unwrap();
-    let _b = join("b", &store).await;
-    sleep(LEASE * 5).await;
-    assert!(a.is_leader());
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_job_that_keeps_failing_degrades_the_check_even_without_a_handle() {
     let log = Log::default();
     let _captured = log.capture();
     let (health, cluster) = join("a", &MemoryStore::new()).await;
-    cluster.while_leader(|_| async {
-        Err(std::io::Error::other("postgres://app:hunter2@db is down"))?
-    });
+    let fails =
+        |_, _| async { Err(std::io::Error::other("postgres://app:hunter2@db is down").into()) };
+    cluster.while_leader("billing", LEASE, fails).unwrap();
     drop(cluster);
     sleep(LEASE * 4).await;
     let check = health.check("cluster").unwrap();
     assert_eq!(check.status, CheckStatus::Degraded);
-    assert!(check.message.contains("job keeps failing"), "{check:?}");
+    assert!(
+        check
+            .message
+            .contains("the job `billing` keeps failing on `a`"),
+        "{check:?}"
+    );
     assert!(log.text().contains("postgres://***@db is down"));
 }
 

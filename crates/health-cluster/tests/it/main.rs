@@ -14,6 +14,7 @@ mod config;
 mod defaults;
 mod faulty_store;
 mod incidents;
+mod jobs;
 mod leader;
 #[cfg(all(feature = "mdns", target_os = "linux"))]
 mod mdns;
@@ -83,10 +84,10 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
     let (_first_node, first) = join("a", &store).await;
     let base = wait_for_leadership(&first).await;
     let (second_node, second) = join("b", &store).await;
-    first.while_leader(move |epoch| async move {
-        assert_ne!(epoch, base, "a bug");
-        Ok(())
-    });
+    for member in [&first, &second] {
+        let job = move |_, epoch| async move { assert_ne!(epoch, base, "a bug") };
+        member.while_leader("billing", LEASE, job).unwrap();
+    }
     assert_eq!(wait_for_leadership(&second).await, base + 1);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;
@@ -121,10 +122,11 @@ async fn work_that_always_panics_runs_about_once_in_a_lease() {
     for number in 0..20 {
         let (node, cluster) = join(&number.to_string(), &store).await;
         let runs = runs.clone();
-        cluster.while_leader(move |_| {
+        let job = move |_, _| {
             let run = runs.fetch_add(1, Ordering::Relaxed);
-            async move { panic!("a bug in run {run}") }
-        });
+            async move { assert_eq!(run, u32::MAX, "a bug") }
+        };
+        cluster.while_leader("billing", LEASE, job).unwrap();
         members.push((node, cluster));
     }
     sleep(LEASE * 20).await;

@@ -57,6 +57,15 @@ pub trait Extension: Any + Send + Sync {
         None
     }
 
+    /// How long the extension's jobs may take to return once they are asked to stop; `None` if it has no jobs.
+    fn drain_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Stops the extension's jobs: waits for them, and drops those that still run after `limit`. If there is a
+    /// [`drain_timeout`](Self::drain_timeout), `health-shutdown` awaits this in [`Phase::StopServices`].
+    async fn drain(&self, _limit: Duration) {}
+
     /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.
     async fn stop(&self) {}
 }
@@ -89,7 +98,7 @@ impl Extensions {
     }
 
     /// A copy of the list, so that no extension is called under the lock.
-    fn all(&self) -> ByName {
+    pub(crate) fn all(&self) -> ByName {
         self.lock().clone()
     }
 

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -93,4 +94,11 @@ pub fn audit_log(health: &Health) -> Arc<dyn AuditLog> {
 pub fn extension_guards(health: &Health) -> Vec<Arc<dyn Guard>> {
     let guards = health.inner.extensions.read(|_, it| it.guard());
     guards.into_iter().flatten().collect()
+}
+
+/// The extensions that have jobs to [drain](Extension::drain), with their names and timeouts.
+pub fn extension_drains(health: &Health) -> Vec<(String, Duration, Arc<dyn Extension>)> {
+    let all = health.inner.extensions.all().into_iter();
+    all.filter_map(|(name, it)| Some((name, catch(|| it.drain_timeout()).ok()??, it)))
+        .collect()
 }

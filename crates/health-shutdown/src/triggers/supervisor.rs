@@ -10,7 +10,8 @@ use std::thread::{self, Builder};
 use std::time::Duration;
 
 use health_core::integration::{
-    TaskOutput, catch_panic, error_chain, runtime_stall, watch_runtime,
+    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain, runtime_stall,
+    watch_runtime,
 };
 use health_core::model::Phase;
 use health_core::{Reporter, ReporterSpec};
@@ -24,7 +25,6 @@ use crate::error::Error;
 use crate::report::Reason;
 use crate::state::{Inner, Workers};
 use crate::step::Step;
-use crate::worker::{HangDetector, Worker};
 
 /// Requests in flight may still need the workers, and later steps flush what the workers wrote.
 const PHASE: Phase = Phase::StopServices;
@@ -37,7 +37,7 @@ const IGNORED_STOP: &str = "its job did not end, or it did not return when `idle
 struct Supervisor {
     name: String,
     timeout: Duration,
-    worker: Worker,
+    worker: WorkerControl,
     shutdown: Weak<Inner>,
     all: Arc<Workers>,
     /// Whether the worker occupies a thread now.
@@ -69,14 +69,19 @@ where
     let supervisor = Arc::new(Supervisor {
         name,
         timeout,
-        worker: Worker::new(shutdown.announced.token().clone()),
+        worker: WorkerControl::default(),
         shutdown: Arc::downgrade(shutdown),
         all: Arc::clone(&shutdown.workers),
         is_polled: AtomicBool::new(false),
         result: SetOnce::new(),
     });
-    let work = work(supervisor.worker.share());
-    let (startup, mut worker) = (shutdown.startup().clone(), supervisor.worker.share());
+    let worker = || {
+        supervisor
+            .worker
+            .worker(Some(shutdown.announced.subscribe()))
+    };
+    let work = work(worker());
+    let (startup, mut worker) = (shutdown.startup().clone(), worker());
     let work = async move {
         if let Some(startup) = startup
             && !startup.is_cancelled()

@@ -3,9 +3,11 @@
 //! The arguments are the member's name and the URL of PostgreSQL.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
-use health_cluster::Cluster;
+use health_cluster::{Cluster, Worker};
 use health_core::{BoxError, Health};
 use health_http::{HealthService, axum::RouterExt};
 use health_postgres::PostgresStore;
@@ -19,16 +21,21 @@ async fn main() -> Result<()> {
     health.start()?;
     let pool = PgPool::connect_lazy(&argument(2)?)?;
     let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-    cluster.while_leader(move |_| saturate(pool.clone()));
+    let timeout = Duration::from_secs(60);
+    cluster.while_leader("saturate", timeout, move |job, _| {
+        saturate(job, pool.clone())
+    })?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
     let app = axum::Router::new().with_health(HealthService::builder(&health).details());
     Ok(axum::serve(listener, app).await?)
 }
 
-async fn saturate(pool: PgPool) -> Result<(), BoxError> {
-    loop {
+async fn saturate(job: Worker, pool: PgPool) -> Result<(), BoxError> {
+    while !job.is_stopping() {
+        job.beat();
         let query = |_| sqlx::query("SELECT pg_sleep(5)").execute(&pool);
         try_join_all((0..pool.options().get_max_connections()).map(query)).await?;
     }
+    Ok(())
 }

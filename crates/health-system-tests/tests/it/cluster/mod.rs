@@ -5,6 +5,7 @@ mod pods;
 mod readme;
 pub(crate) mod replicas;
 mod restarts;
+mod shutdown;
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpStream};

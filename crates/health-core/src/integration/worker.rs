@@ -1,24 +1,28 @@
 //! The handle by which a worker shows progress, and the detection of a hang.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
-use tokio_util::sync::CancellationToken;
 
 /// The shortest and the longest time between two observations of a worker.
 const MIN_TICK: Duration = Duration::from_millis(10);
 const MAX_TICK: Duration = Duration::from_secs(1);
 
-/// The handle that a [worker](crate::Shutdown::spawn_worker) uses to show progress, and to learn that it must stop.
+/// The handle that a worker uses to show progress, and to learn that it must stop. `Shutdown::spawn_worker` of
+/// `health-shutdown` and `Cluster::while_leader` of `health-cluster` provide it.
 ///
 /// It belongs to one loop: a second loop that waits would hide a hang of the first.
 #[derive(Debug)]
 pub struct Worker {
     activity: Arc<Activity>,
-    stop: CancellationToken,
-    announced: CancellationToken,
+    stop: watch::Receiver<bool>,
+    announced: Option<watch::Receiver<bool>>,
 }
 
 #[derive(Debug, Default)]
@@ -28,31 +32,46 @@ struct Activity {
     waiting: AtomicUsize,
 }
 
-impl Worker {
-    pub(crate) fn new(announced: CancellationToken) -> Self {
-        Self {
-            activity: Arc::default(),
-            stop: CancellationToken::new(),
+/// The supervisor's side of a [`Worker`]. Dropping it asks the worker to stop.
+#[derive(Debug, Default)]
+pub struct WorkerControl {
+    activity: Arc<Activity>,
+    stop: watch::Sender<bool>,
+}
+
+impl WorkerControl {
+    /// Returns the worker's handle. After [`Worker::stop_at_signal`] it stops when `announced` is `true` or closed.
+    pub fn worker(&self, announced: Option<watch::Receiver<bool>>) -> Worker {
+        Worker {
+            activity: Arc::clone(&self.activity),
+            stop: self.stop.subscribe(),
             announced,
         }
     }
 
-    /// A second handle, for the task that the supervisor watches.
-    pub(crate) fn share(&self) -> Self {
-        Self {
-            activity: Arc::clone(&self.activity),
-            stop: self.stop.clone(),
-            announced: self.announced.clone(),
-        }
+    /// Asks the worker to stop.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
     }
 
+    /// The number of beats; `None` while the worker is idle.
+    pub fn beats(&self) -> Option<usize> {
+        let is_busy = self.activity.waiting.load(Ordering::Acquire) == 0;
+        is_busy.then(|| self.activity.beats.load(Ordering::Relaxed))
+    }
+}
+
+impl Worker {
     /// Makes the worker stop as soon as a shutdown begins, for any reason, instead of after the servers. Call it
     /// before the loop.
     ///
     /// This suits a consumer of a broker: it takes no new job during the drain delay, so its last job has the most
     /// time. A worker whose jobs come from the service's requests must outlive the servers, and does not call this.
+    /// A leader's job always stops at the signal.
     pub fn stop_at_signal(&mut self) {
-        self.stop = self.announced.clone();
+        if let Some(announced) = self.announced.take() {
+            self.stop = announced;
+        }
     }
 
     /// Awaits `work`, such as the next job or the next tick of a timer. The worker is not hung while it waits here,
@@ -64,7 +83,17 @@ impl Worker {
         let _waiting = WaitGuard(self);
         // A loop whose work is always ready must not starve the runtime.
         consume_budget().await;
-        self.stop.run_until_cancelled(work.into_future()).await
+        if self.is_stopping() {
+            return None;
+        }
+        let mut stop = self.stop.clone();
+        let mut stopped = pin!(stop.wait_for(|stop| *stop));
+        let mut work = pin!(work.into_future());
+        poll_fn(|cx| match work.as_mut().poll(cx) {
+            Poll::Ready(output) => Poll::Ready(Some(output)),
+            Poll::Pending => stopped.as_mut().poll(cx).map(|_| None),
+        })
+        .await
     }
 
     /// Shows progress during a long job: the timeout starts over. Costs one atomic addition.
@@ -74,17 +103,7 @@ impl Worker {
 
     /// Whether the worker must stop. For a loop that does not call [`idle`](Self::idle).
     pub fn is_stopping(&self) -> bool {
-        self.stop.is_cancelled()
-    }
-
-    pub(crate) fn stop(&self) {
-        self.stop.cancel();
-    }
-
-    /// The number of beats; `None` while the worker is idle.
-    pub(crate) fn beats(&self) -> Option<usize> {
-        let is_busy = self.activity.waiting.load(Ordering::Acquire) == 0;
-        is_busy.then(|| self.activity.beats.load(Ordering::Relaxed))
+        *self.stop.borrow() || self.stop.has_changed().is_err()
     }
 }
 
@@ -102,14 +121,15 @@ impl Drop for WaitGuard<'_> {
 /// Decides whether a worker is hung. It counts ticks and reads no clock, so a suspension of the process counts as
 /// one tick, however long it lasts.
 #[derive(Debug)]
-pub(crate) struct HangDetector {
+pub struct HangDetector {
     timeout: Duration,
     beats: Option<usize>,
     silence: Duration,
 }
 
 impl HangDetector {
-    pub(crate) fn new(timeout: Duration) -> Self {
+    /// A detector for a worker that may be silent for `timeout`.
+    pub fn new(timeout: Duration) -> Self {
         Self {
             timeout,
             beats: None,
@@ -118,12 +138,12 @@ impl HangDetector {
     }
 
     /// The time between two calls of [`observe`](Self::observe).
-    pub(crate) fn tick(&self) -> Duration {
+    pub fn tick(&self) -> Duration {
         (self.timeout / 10).clamp(MIN_TICK, MAX_TICK)
     }
 
-    /// Records the worker's [beats](Worker::beats), and returns whether it is hung.
-    pub(crate) fn observe(&mut self, beats: Option<usize>) -> bool {
+    /// Records the worker's [beats](WorkerControl::beats), and returns whether it is hung.
+    pub fn observe(&mut self, beats: Option<usize>) -> bool {
         if beats.is_some() && beats == self.beats {
             self.silence += self.tick();
         } else {

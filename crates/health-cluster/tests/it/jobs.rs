@@ -1,0 +1,207 @@
+//! A job runs on the leader, or the check `cluster` reports why not.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use health_cluster::{Cluster, MemoryStore};
+use health_core::{CheckStatus, Health};
+use tokio::time::sleep;
+
+use super::faulty_store::{Fault, FaultyStore};
+use super::{LEASE, join, node, wait_for_leadership};
+
+/// A round outlasts the lease.
+const ROUND: Duration = LEASE.saturating_mul(4);
+const TIMEOUT: Duration = LEASE.saturating_mul(6);
+
+/// What the jobs have done, in order.
+#[derive(Clone, Default)]
+struct Journal(Arc<Mutex<Vec<String>>>);
+
+impl Journal {
+    fn entries(&self) -> Vec<String> {
+        self.0.lock().unwrap().clone()
+    }
+
+    /// Adds a job that works in rounds until it is asked to stop.
+    fn add_job(&self, cluster: &Cluster, name: &str) {
+        let (entries, id) = (self.0.clone(), cluster.state().id);
+        let added = cluster.while_leader(name, TIMEOUT, move |mut job, _| {
+            let (entries, id) = (entries.clone(), id.clone());
+            async move {
+                entries.lock().unwrap().push(format!("{id} starts"));
+                while job.idle(async {}).await.is_some() {
+                    sleep(ROUND).await;
+                }
+                entries.lock().unwrap().push(format!("{id} returns"));
+            }
+        });
+        added.unwrap();
+    }
+}
+
+fn add_failing_job(cluster: &Cluster, name: &str) {
+    let fails = |_, _| async { Err("no such table".into()) };
+    cluster.while_leader(name, TIMEOUT, fails).unwrap();
+}
+
+#[track_caller]
+fn assert_degraded(health: &Health, message: &str) {
+    let check = health.check("cluster").unwrap();
+    assert_eq!(check.status, CheckStatus::Degraded, "{check:?}");
+    assert!(check.message.contains(message), "{check:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_job_hands_over_to_a_member_with_one_even_if_that_is_unready() {
+    for is_ready in [true, false] {
+        let (store, journal) = (MemoryStore::new(), Journal::default());
+        let (web_node, web) = join("web", &store).await;
+        let epoch = wait_for_leadership(&web).await;
+        let (worker_node, worker) = join("worker", &store).await;
+        if !is_ready {
+            worker_node.begin_maintenance("");
+        }
+        journal.add_job(&worker, "billing");
+        for _ in 0..200 {
+            sleep(LEASE / 10).await;
+            assert!(web_node.check("cluster").unwrap().healthy());
+        }
+        assert_eq!(worker.epoch(), Some(epoch + 1));
+        assert_eq!(journal.entries(), ["worker starts"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_the_leader_lacks_degrades_all_members() {
+    let (store, journal) = (MemoryStore::new(), Journal::default());
+    let (a_node, a) = join("a", &store).await;
+    journal.add_job(&a, "billing");
+    let epoch = wait_for_leadership(&a).await;
+    let (b_node, b) = join("b", &store).await;
+    journal.add_job(&b, "mail");
+    let (web_node, _web) = join("web", &store).await;
+    sleep(LEASE * 20).await;
+    assert_eq!(a.epoch(), Some(epoch));
+    for node in [&a_node, &b_node, &web_node] {
+        assert_degraded(node, "the job `mail` of `b` does not run");
+    }
+    journal.add_job(&b, "billing");
+    sleep(LEASE * 10).await;
+    assert_eq!(b.epoch(), Some(epoch + 1));
+    assert!(web_node.check("cluster").unwrap().healthy());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_handover_waits_for_the_job() {
+    for cause in ["step-down", "unready", "leave", "shutdown"] {
+        let (store, journal) = (MemoryStore::new(), Journal::default());
+        let (a_node, a) = join("a", &store).await;
+        journal.add_job(&a, "billing");
+        wait_for_leadership(&a).await;
+        let (b_node, b) = join("b", &store).await;
+        journal.add_job(&b, "billing");
+        sleep(LEASE).await;
+        match cause {
+            "step-down" => a.step_down(),
+            "unready" => a_node.begin_maintenance(""),
+            "leave" => a.leave().await,
+            _ => a_node.begin_shutdown(),
+        }
+        sleep(ROUND * 2).await;
+        let expected = ["a starts", "a returns", "b starts"];
+        assert_eq!(journal.entries(), expected, "{cause}");
+        assert!(b_node.check("cluster").unwrap().healthy(), "{cause}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_ignores_the_request_to_stop_is_dropped_when_its_time_is_up() {
+    let (_node, a) = join("a", &MemoryStore::new()).await;
+    let added = a.while_leader("billing", TIMEOUT, |job, _| async move {
+        for _ in 0..1_000 {
+            job.beat();
+            sleep(LEASE).await;
+        }
+    });
+    added.unwrap();
+    let epoch = wait_for_leadership(&a).await;
+    sleep(LEASE).await;
+    a.step_down();
+    sleep(TIMEOUT / 2).await;
+    assert_eq!(a.epoch(), Some(epoch));
+    sleep(TIMEOUT).await;
+    assert_eq!(a.epoch(), Some(epoch + 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_lease_drops_the_job_at_once_even_during_a_handover() {
+    let (store, health, journal) = (FaultyStore::default(), node("a"), Journal::default());
+    let a = crate::builder(&health).join(store.clone()).await.unwrap();
+    journal.add_job(&a, "billing");
+    sleep(LEASE).await;
+    a.step_down();
+    store.set(Fault::Unavailable);
+    sleep(ROUND * 2).await;
+    assert_eq!(journal.entries(), ["a starts"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hung_job_gives_up_the_lead_and_degrades_all_members() {
+    let (store, journal) = (MemoryStore::new(), Journal::default());
+    let (a_node, a) = join("a", &store).await;
+    a.while_leader("billing", TIMEOUT, |_, _| pending::<()>())
+        .unwrap();
+    wait_for_leadership(&a).await;
+    let (b_node, b) = join("b", &store).await;
+    journal.add_job(&b, "billing");
+    sleep(TIMEOUT * 2).await;
+    assert_eq!(journal.entries(), ["b starts"]);
+    for node in [&a_node, &b_node] {
+        assert_degraded(node, "the job `billing` has hung on `a`");
+    }
+    sleep(LEASE * 20).await;
+    assert!(a_node.check("cluster").unwrap().healthy() && b.is_leader());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_failed_job_restarts_and_the_lead_moves_only_if_that_may_help() {
+    let (store, journal) = (MemoryStore::new(), Journal::default());
+    let (_a_node, a) = join("a", &store).await;
+    journal.add_job(&a, "billing");
+    add_failing_job(&a, "mail");
+    let epoch = wait_for_leadership(&a).await;
+    let (web_node, _web) = join("web", &store).await;
+    sleep(LEASE * 50).await;
+    assert_eq!(a.epoch(), Some(epoch));
+    assert_eq!(journal.entries(), ["a starts"]);
+    assert_degraded(&web_node, "the job `mail` keeps failing on `a`");
+
+    let (_b_node, b) = join("b", &store).await;
+    journal.add_job(&b, "billing");
+    add_failing_job(&b, "mail");
+    sleep(LEASE * 15).await;
+    assert_eq!(b.epoch(), Some(epoch + 1));
+    assert_eq!(journal.entries(), ["a starts", "a returns", "b starts"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_succeeds_is_done_for_the_term() {
+    let (_node, a) = join("a", &MemoryStore::new()).await;
+    let epochs = Arc::new(Mutex::new(Vec::new()));
+    let seen = epochs.clone();
+    let job = move |_, epoch| {
+        seen.lock().unwrap().push(epoch);
+        async {}
+    };
+    a.while_leader("import", TIMEOUT, job.clone()).unwrap();
+    for (name, timeout) in [("import", TIMEOUT), ("a b", TIMEOUT), ("b", Duration::ZERO)] {
+        assert!(a.while_leader(name, timeout, job.clone()).is_err());
+    }
+    let epoch = wait_for_leadership(&a).await;
+    sleep(TIMEOUT * 2).await;
+    a.step_down();
+    sleep(TIMEOUT * 2).await;
+    assert_eq!(*epochs.lock().unwrap(), [epoch, epoch + 1]);
+}

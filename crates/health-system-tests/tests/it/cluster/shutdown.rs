@@ -1,0 +1,54 @@
+//! A shutdown stops the leader's job, without any wiring.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use health_cluster::{Cluster, MemoryStore, Store, keys};
+use health_core::Health;
+use health_shutdown::{Phase, Shutdown, Step};
+use tokio::time::sleep;
+
+#[tokio::test(start_paused = true)]
+async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
+    let secs = Duration::from_secs;
+    // The second round outlasts the deadline of the shutdown.
+    for (round, is_cluster_first, expected) in [
+        (secs(14), true, &["asked", "returned", "closed"][..]),
+        (secs(14), false, &["asked", "returned", "closed"]),
+        (secs(50), false, &["asked", "closed"]),
+    ] {
+        let (health, store) = (Health::new(), MemoryStore::new());
+        let install = || {
+            let builder = Shutdown::builder(&health).without_signals();
+            builder.deadline(secs(25)).install().unwrap()
+        };
+        let shutdown = (!is_cluster_first).then(install);
+        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let shutdown = shutdown.unwrap_or_else(install);
+
+        let events = Arc::new(Mutex::new(Vec::new()));
+        let (of_job, of_pool) = (events.clone(), events.clone());
+        let stopper = shutdown.clone();
+        let added = cluster.while_leader("billing", secs(60), move |mut job, _| {
+            let events = of_job.clone();
+            stopper.request("a deployment");
+            async move {
+                job.idle(std::future::pending::<()>()).await;
+                events.lock().unwrap().push("asked");
+                sleep(round).await;
+                events.lock().unwrap().push("returned");
+            }
+        });
+        added.unwrap();
+        let close = Step::new("pool", move |_| async move {
+            of_pool.lock().unwrap().push("closed");
+        });
+        shutdown.add_step(Phase::CloseResources, close).unwrap();
+
+        assert_eq!(shutdown.run().await.exit_code(), 0);
+        assert_eq!(*events.lock().unwrap(), expected);
+        let lease = store.get(keys::LEADER).await.unwrap().unwrap();
+        let lease: serde_json::Value = serde_json::from_str(&lease.value).unwrap();
+        assert!(lease["leader"].is_null(), "{lease}");
+    }
+}
