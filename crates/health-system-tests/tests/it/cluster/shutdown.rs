@@ -19,7 +19,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
     ] {
         let (health, store) = (Health::new(), MemoryStore::new());
         let install = || {
-            let builder = Shutdown::builder(&health).without_signals();
+            let builder = Shutdown::builder(&health).signals(None);
             builder.deadline(secs(25)).install().unwrap()
         };
         let shutdown = (!is_cluster_first).then(install);
@@ -48,7 +48,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
         assert_eq!(shutdown.run().await.exit_code(), 0);
         assert_eq!(*events.lock().unwrap(), expected);
         let lease = store.get(keys::LEADER).await.unwrap().unwrap();
-        let lease: serde_json::Value = serde_json::from_str(&lease.value).unwrap();
+        let lease: serde_json::Value = serde_json::from_slice(&lease.value).unwrap();
         assert!(lease["leader"].is_null(), "{lease}");
     }
 }
