@@ -39,7 +39,17 @@
 //! UPDATE report SET total = $1, epoch = $2 WHERE id = $3 AND epoch <= $2
 //! ```
 //!
-//! The column must be a `bigint`: the first epoch is Unix time in milliseconds. So epochs keep growing after the
+//! A leader whose machine dies in a transaction keeps its locks, and the next leader waits for them. So let the
+//! database bound each transaction and each wait for a lock, below the job's timeout. In PostgreSQL:
+//!
+//! ```sql
+//! BEGIN;
+//! SET LOCAL idle_in_transaction_session_timeout = '5s';
+//! SET LOCAL lock_timeout = '8s';
+//! SET LOCAL statement_timeout = '10s';
+//! ```
+//!
+//! The epoch's column must be a `bigint`: the first epoch is Unix time in milliseconds. So epochs keep growing after the
 //! store has lost its records. An epoch can still repeat or go back if no running member remembers the latest one,
 //! and either the clock was set back, or an older record returns by a restored backup or a failover. The fence then
 //! refuses all writes; delete the record `leader` to get a new epoch from the clock.
