@@ -48,13 +48,14 @@ fn heartbeat() -> Value {
             "id": "a", "incarnation": "01", "status": "stopping", "ready": true, "maintenance": "disk",
             "failing": ["db"], "critical": ["db"], "version": "1.2", "address": "a:1", "lag": 0.5, "height": 8,
             "phase": "drain_delay", "has_failed": true,
+            "jobs": {"billing": {"problem": "has hung", "unfit": true}},
         },
     })
 }
 
 #[test]
 fn heartbeats_and_the_summary() {
-    assert_readable::<Heartbeat>(&heartbeat(), &["", "/member"]);
+    assert_readable::<Heartbeat>(&heartbeat(), &["", "/member", "/member/jobs/billing"]);
     let summary = json!({
         "epoch": 3, "revision": 7,
         "members": [{"heartbeat": heartbeat(), "is_confirmed": true, "is_silent": true, "reaches_store": true}],
