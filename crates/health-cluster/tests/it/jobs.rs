@@ -205,3 +205,30 @@ async fn a_job_that_succeeds_is_done_for_the_term() {
     sleep(TIMEOUT * 2).await;
     assert_eq!(*epochs.lock().unwrap(), [epoch, epoch + 1]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_job_that_blocks_its_thread_is_hung_too() {
+    let health = node("a");
+    let builder = crate::builder(&health).lease(Duration::from_millis(500));
+    let a = builder.join(MemoryStore::new()).await.unwrap();
+    let (_release, blocked) = std::sync::mpsc::channel::<()>();
+    let mut blocked = Some(blocked);
+    let added = a.while_leader("billing", Duration::from_millis(100), move |_, _| {
+        let blocked = blocked.take();
+        async move {
+            let _ = blocked.map(|it| it.recv());
+        }
+    });
+    added.unwrap();
+    let reported = async {
+        while !health
+            .check("cluster")
+            .unwrap()
+            .message
+            .contains("has hung")
+        {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, reported).await.unwrap();
+}
