@@ -149,7 +149,12 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
         .ok_or_else(|| CommandError::new("no member leads at the moment"))?;
     change(&shared, |desired, members| {
-        if !desired.has_substitute(&leader, members) {
+        // The leader would return at once if the others had fewer jobs.
+        let leading = members.iter().filter(|it| it.id == leader);
+        let jobs = leading.map(|it| it.jobs.len()).max().unwrap_or_default();
+        let mut candidates = members.to_vec();
+        candidates.retain(|it| it.jobs.len() >= jobs);
+        if !desired.has_substitute(&leader, &candidates) {
             return Err(format!(
                 "no other member is ready to take over from `{leader}`"
             ));
@@ -164,7 +169,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
     match successor.await {
         Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
         _ => Err(CommandError::new(format!(
-            "`{leader}` was asked to end epoch {epoch}, but no other member has taken over"
+            "`{leader}` was asked to end epoch {epoch}, but no other member has taken over yet; its jobs may still be running"
         ))),
     }
 }
