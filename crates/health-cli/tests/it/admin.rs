@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::extension::{self, Extension, Role};
@@ -295,7 +296,7 @@ impl Extension for SlowReads {
         static RUNNING: AtomicUsize = AtomicUsize::new(0);
         let read = |_, _: serde_json::Value| async {
             let others = RUNNING.fetch_add(1, Ordering::SeqCst);
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
             RUNNING.fetch_sub(1, Ordering::SeqCst);
             Ok(others)
         };
