@@ -7,8 +7,9 @@ use std::time::Duration;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, Request, StatusCode, Url};
 use serde_json::{Map, Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
+use crate::clock;
 use crate::http_client::{BoxError, Client, ClientOptions, read};
 use crate::target::{ProbeTarget, Transport};
 
@@ -135,7 +136,7 @@ impl AdminRequest {
     /// Polls until `version` has passed its watch. Retries after an error, because the version may crash the member.
     async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
         let arguments = json!({"name": self.arguments.get("name"), "version": version});
-        let deadline = Instant::now() + watch + TIMEOUT;
+        let deadline = clock::now() + watch + TIMEOUT;
         crate::print_error(&format!(
             "version {version} is active; waiting for the verdict"
         ));
@@ -150,7 +151,7 @@ impl AdminRequest {
                         "version {version} did not pass its watch: {reason}"
                     ));
                 }
-                _ if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                _ if clock::now() < deadline => sleep(POLL_INTERVAL).await,
                 _ => {
                     let reason = response
                         .err()
