@@ -16,7 +16,7 @@ const JOIN_INTERVALS: u32 = 5;
 /// How often the leader and the members in maintenance read the record without an announcement. The sender of a
 /// command may have crashed, or the store may have lost the record.
 const POLL_INTERVALS: u32 = 10;
-/// The setting of a member is removed when the member has been gone for this long.
+/// The setting of a member is removed when the member has been gone for this long, unless it has a later end.
 const EXPIRY: Duration = Duration::from_secs(60 * 60);
 
 /// The part of the desired state that this member has applied.
@@ -60,14 +60,17 @@ pub(crate) async fn restore(shared: &Shared) {
 pub(crate) async fn run(shared: Arc<Shared>) {
     let period = shared.timings.interval * POLL_INTERVALS;
     let mut next_poll = shared.clock.now() + period;
-    let mut gone_since = BTreeMap::<String, Duration>::new();
+    // By name and version, so that a new setting for an absent member gets the whole time.
+    let mut gone_since = BTreeMap::<(String, u64), Duration>::new();
     loop {
         shared.admin.wake_reconciler.notified().await;
         let now = shared.clock.now();
         let (is_stored, is_on) = {
             let mut applied = shared.admin.applied();
             if applied.expiry.take_if(|expiry| *expiry <= now).is_some() {
-                (applied.maintenance, applied.is_stored) = (applied.maintenance.expired(), false);
+                let expired = applied.maintenance.expired();
+                applied.set(&shared, expired);
+                applied.is_stored = false;
             }
             (applied.is_stored, applied.maintenance.is_on())
         };
@@ -78,18 +81,21 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         }
         let is_gone = |name: &str| is_leader && !shared.lock().member_list.lists(name);
-        gone_since.retain(|name, _| is_gone(name));
+        gone_since.retain(|(name, _), _| is_gone(name));
         let expired = gone_since
             .iter()
             .filter(|(_, since)| now > **since + EXPIRY);
-        let expired: Vec<_> = expired.map(|(name, _)| name.clone()).collect();
+        let expired: Vec<_> = expired.map(|(key, _)| key.clone()).collect();
         // After a failure, the next exchange causes a retry.
         if let Ok(desired) = synchronize(&shared, &expired).await {
             next_poll = now + period;
-            gone_since.retain(|name, _| desired.maintenance.contains_key(name));
-            for name in desired.maintenance.into_keys().filter(|it| is_gone(it)) {
-                gone_since.entry(name).or_insert(now);
-            }
+            let unix_ms = Some(shared.clock.unix_ms());
+            let settings = desired.maintenance.into_iter();
+            gone_since = settings
+                .filter(|(name, setting)| is_gone(name) && setting.until_unix_ms <= unix_ms)
+                .map(|(name, setting)| (name, setting.version))
+                .map(|key| (key.clone(), gone_since.get(&key).copied().unwrap_or(now)))
+                .collect();
         }
     }
 }
@@ -101,15 +107,17 @@ pub(super) fn announced(shared: &Shared) -> u64 {
     revisions.max().unwrap_or_default()
 }
 
-/// Merges this member's setting with the stored one, and removes the settings of the `expired` members.
+/// Merges this member's setting with the stored one, and removes the `expired` settings, by name and version.
 pub(super) async fn synchronize(
     shared: &Shared,
-    expired: &[String],
+    expired: &[(String, u64)],
 ) -> Result<DesiredState, StoreError> {
     let (name, announced) = (&shared.me.name, announced(shared));
     let own = shared.admin.applied().maintenance.clone();
     let merge = |desired: &mut DesiredState| {
-        desired.maintenance.retain(|it, _| !expired.contains(it));
+        desired
+            .maintenance
+            .retain(|name, it| !expired.contains(&(name.clone(), it.version)));
         if own.supersedes(&desired.maintenance_of(name)) {
             desired.maintenance.insert(name.clone(), own.clone());
             desired.revise(announced);

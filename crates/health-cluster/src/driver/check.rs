@@ -63,16 +63,11 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
-    /// The jobs of the live members that fail, or that the leader lacks.
+    /// The jobs of the members that fail, or that the leader lacks.
     fn job_problems(&mut self, state: &State, now: Duration) -> Vec<String> {
         let (me, own_jobs) = (&self.shared.me, state.job_states(now));
-        let others = || {
-            state
-                .member_list
-                .heartbeats()
-                .flatten()
-                .map(|it| &it.member)
-        };
+        // The job of a member that has crashed is still needed.
+        let others = || state.member_list.last_known();
         let staying = others().filter(|it| it.status != CheckStatus::Stopping);
         let mut members = vec![(me.name.as_str(), &own_jobs)];
         members.extend(staying.map(|it| (it.id.as_str(), &it.jobs)));
@@ -102,7 +97,7 @@ impl<'a> ClusterCheck<'a> {
         let mut problems: Vec<_> = faults
             .map(|fault| format!("this member {}", fault.message))
             .collect();
-        // A lost lease is waited out for one period, and unready members wait two more.
+        // A lost lease is waited out for one period, and members that defer to others wait up to three more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
             problems.insert(0, "no member leads, although the store responds".to_owned());
             return Outcome::unhealthy(problems.join("; "));

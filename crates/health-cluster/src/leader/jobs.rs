@@ -57,7 +57,7 @@ impl Job {
         (self.has_hung, self.failed_at) = (has_hung, now);
         // A job that fails slowly is reported until its next failure is overdue.
         self.reported_until = now + (gap * 2).min(MAX_REPORTED).max(lease * WINDOW_LEASES);
-        lease / 4 * (1 << self.failures)
+        lease / 2 * (1 << (self.failures - 1))
     }
 
     pub(crate) fn state(&self, now: Duration) -> JobState {

@@ -7,12 +7,15 @@ use std::time::Duration;
 use health_core::integration::{
     HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain,
 };
+use health_core::{Health, Probe};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::jobs::Job;
 use crate::shared::{ElectionCommand, Shared};
+
+const STARTUP_POLL: Duration = Duration::from_millis(50);
 
 pub(crate) struct Supervisor {
     pub(crate) shared: Arc<Shared>,
@@ -27,8 +30,8 @@ enum Exit {
     /// The job has returned an error or panicked, with this text.
     Failed(String),
     Hung,
-    /// A handover has begun, so the job was not started.
-    Skipped,
+    /// The job has returned for a handover, or was not started because of one. That clears no earlier failure.
+    Stopped,
     /// The job did not return in time for a handover.
     Overdue,
     /// The lease has ended.
@@ -43,8 +46,15 @@ impl Supervisor {
     {
         let (shared, job) = (&self.shared, self.name.as_str());
         let mut leadership = shared.lease.clone();
+        // Like a worker, a job waits for startup tasks such as a migration.
+        let is_starting = |health: Health| !health.verdict(Probe::Startup).passing;
+        while shared.health.upgrade().is_some_and(is_starting) {
+            sleep(STARTUP_POLL).await;
+        }
+        // A separate task, so that a job that blocks its thread is detected too.
+        let mut task = JoinSet::new();
         while let Some(epoch) = leadership.next_term().await {
-            match self.run_once(&mut work, epoch).await {
+            match self.run_once(&mut work, epoch, &mut task).await {
                 Exit::Done => {
                     shared
                         .lock()
@@ -64,12 +74,11 @@ impl Supervisor {
                         ?timeout,
                         "the leader's job is hung (no call of `beat` or `idle`); stepping down"
                     );
-                    self.fail(true);
                     if leadership.epoch() == Some(epoch) {
                         shared.send(ElectionCommand::StepDown);
                     }
                 }
-                Exit::Skipped => {}
+                Exit::Stopped => {}
                 Exit::Overdue => {
                     tracing::warn!(
                         job,
@@ -79,17 +88,29 @@ impl Supervisor {
                 // The job runs again if the term was extended at the last moment.
                 Exit::Deposed => continue,
             }
+            // A second run beside one that still blocks its thread would block another thread.
+            while timeout(shared.timings.lease, task.join_next())
+                .await
+                .is_err()
+            {
+                self.fail(true);
+            }
             leadership.wait_for_change(epoch).await;
         }
     }
 
-    async fn run_once<W>(&self, work: &mut impl FnMut(Worker, u64) -> W, epoch: u64) -> Exit
+    async fn run_once<W>(
+        &self,
+        work: &mut impl FnMut(Worker, u64) -> W,
+        epoch: u64,
+        task: &mut JoinSet<Result<Exit, String>>,
+    ) -> Exit
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
         let leadership = &self.shared.lease;
         let Some(_working) = leadership.begin_work(epoch).await else {
-            return Exit::Skipped;
+            return Exit::Stopped;
         };
         let panicked = |panic| Exit::Failed(format!("panicked: {panic}"));
         let control = WorkerControl::default();
@@ -99,8 +120,6 @@ impl Supervisor {
         };
         let (cancel, cancelled) = oneshot::channel::<()>();
         let ended = leadership.clone().ended(epoch);
-        // A separate task, so that a job that blocks its thread is detected too.
-        let mut task = JoinSet::new();
         // Dropping the job may panic too, so that happens within `catch_panic`.
         task.spawn(catch_panic(|| async {
             tokio::select! {
@@ -126,9 +145,15 @@ impl Supervisor {
         };
         let exit = tokio::select! {
             biased;
-            Some(Ok(exit)) = task.join_next() => return exit.unwrap_or_else(panicked),
+            Some(Ok(exit)) = task.join_next() => return match exit.unwrap_or_else(panicked) {
+                Exit::Done if control.worker(None).is_stopping() => Exit::Stopped,
+                exit => exit,
+            },
             () = handover => Exit::Overdue,
-            () = hang => Exit::Hung,
+            () = hang => {
+                self.fail(true);
+                Exit::Hung
+            }
         };
         drop(cancel);
         // A job that blocks its thread cannot be dropped.

@@ -321,6 +321,14 @@ impl MemberList {
         current.map(|(_, entry)| (!self.is_silent(entry)).then_some(&entry.heartbeat))
     }
 
+    /// The last known state of each other member, also of a silent one.
+    pub(crate) fn last_known(&self) -> impl Iterator<Item = &Member> {
+        let current = self
+            .listed()
+            .filter(|(id, entry)| !self.is_replaced(id, entry));
+        current.map(|(_, entry)| &entry.heartbeat.member)
+    }
+
     /// The recent heartbeats that did not come in a summary, and when they arrived.
     pub(crate) fn received(&self, now: Duration) -> impl Iterator<Item = (&Heartbeat, Duration)> {
         let recent = self.others.values().filter(move |entry| {
@@ -472,7 +480,7 @@ impl MemberList {
         self.others.values().any(|entry| {
             let member = &entry.heartbeat.member;
             Rank::new(member.fitness(), &member.jobs) > rank
-                && member.status != CheckStatus::Stopping
+                && member.is_running()
                 && self.is_within(entry, entry.stored, FRESH_INTERVALS, now)
         })
     }

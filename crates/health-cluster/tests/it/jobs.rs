@@ -94,6 +94,35 @@ async fn a_job_that_the_leader_lacks_degrades_all_members() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_crash_of_the_last_member_with_a_job_degrades_the_others() {
+    let store = MemoryStore::new();
+    let (worker_node, worker) = join("worker", &store).await;
+    Journal::default().add_job(&worker, "billing");
+    wait_for_leadership(&worker).await;
+    let (web_node, _web) = join("web", &store).await;
+    sleep(LEASE * 2).await;
+    super::crash(&worker_node).await;
+    sleep(LEASE * 10).await;
+    assert_degraded(&web_node, "`billing` of `worker` does not run");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_waits_for_the_startup_of_its_node() {
+    let (health, journal) = (node("a"), Journal::default());
+    let migration = health.reporter(health_core::ReporterSpec::new("migration").startup());
+    let a = crate::builder(&health)
+        .join(MemoryStore::new())
+        .await
+        .unwrap();
+    journal.add_job(&a, "billing");
+    sleep(LEASE * 10).await;
+    assert_eq!(journal.entries(), [""; 0]);
+    migration.as_ref().unwrap().set_healthy();
+    sleep(LEASE).await;
+    assert_eq!(journal.entries(), ["a starts"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_planned_handover_waits_for_the_job() {
     for cause in ["step-down", "unready", "leave", "shutdown"] {
         let (store, journal) = (MemoryStore::new(), Journal::default());
