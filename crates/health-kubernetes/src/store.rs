@@ -7,14 +7,17 @@ use async_trait::async_trait;
 use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use kube::Client;
 use kube::api::{
     Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
 };
+use kube::{Client, ResourceExt};
+use ring::rand::{SystemRandom, generate};
 
-use crate::client::without_retries;
 use crate::error::Access;
 use crate::object;
+
+/// The annotation that identifies the latest write of an object.
+const WRITE_ID: &str = "health-cluster/write-id";
 
 /// The records of a cluster as objects in one namespace. It needs [permissions](crate#permissions).
 ///
@@ -46,14 +49,10 @@ impl KubernetesStore {
     /// The store of the cluster with this name. Services that share a namespace need different names.
     ///
     /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a hash appended.
-    ///
-    /// # Panics
-    ///
-    /// Outside a Tokio runtime, like the creation of a [`Client`].
     pub fn new(client: Client, cluster: impl Into<String>) -> Self {
         Self {
             namespace: client.default_namespace().to_owned(),
-            client: without_retries(client),
+            client,
             cluster: cluster.into(),
         }
     }
@@ -77,6 +76,15 @@ impl KubernetesStore {
         access.explain(error)
     }
 
+    async fn read(&self, key: &str) -> Result<Option<DynamicObject>, StoreError> {
+        match self.api(key).get(&object::name(&self.cluster, key)).await {
+            Ok(found) => Ok(Some(found)),
+            // `get_opt` would also accept the 404 of a proxy.
+            Err(kube::Error::Api(status)) if status.reason == "NotFound" => Ok(None),
+            Err(error) => Err(self.explain("get", key, error)),
+        }
+    }
+
     fn decode(&self, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
         let (_, record) = object::decode(&self.cluster, found).ok_or_else(|| {
             let (kind, name) = (object::resource(key).kind, object::name(&self.cluster, key));
@@ -90,12 +98,8 @@ impl KubernetesStore {
 #[async_trait]
 impl Store for KubernetesStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        match self.api(key).get(&object::name(&self.cluster, key)).await {
-            Ok(found) => self.decode(key, &found).map(Some),
-            // `get_opt` would also accept the 404 of a proxy.
-            Err(kube::Error::Api(status)) if status.reason == "NotFound" => Ok(None),
-            Err(error) => Err(self.explain("get", key, error)),
-        }
+        let found = self.read(key).await?;
+        found.map(|found| self.decode(key, &found)).transpose()
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
@@ -117,6 +121,10 @@ impl Store for KubernetesStore {
     ) -> Result<Version, StoreError> {
         let (api, name) = (self.api(key), object::name(&self.cluster, key));
         let mut object = object::encode(&self.cluster, key, value, &MicroTime(Timestamp::now()));
+        let id = write_id()?;
+        object
+            .annotations_mut()
+            .insert(WRITE_ID.to_owned(), id.clone());
         let (verb, written) = if let Some(version) = expected {
             object.metadata.resource_version = Some(version.as_str().to_owned());
             // A PUT would create a deleted Lease again, whatever the version.
@@ -125,7 +133,17 @@ impl Store for KubernetesStore {
         } else {
             ("create", api.create(&PostParams::default(), &object).await)
         };
-        let written = written.map_err(|error| self.explain(verb, key, error))?;
+        let written = match written.map_err(|error| self.explain(verb, key, error)) {
+            // The service's client may retry after a 503 or 504. Its second attempt then conflicts with its first.
+            Err(StoreError::Conflict) => {
+                let is_own = |found: &DynamicObject| found.annotations().get(WRITE_ID) == Some(&id);
+                self.read(key)
+                    .await?
+                    .filter(is_own)
+                    .ok_or(StoreError::Conflict)?
+            }
+            written => written?,
+        };
         Ok(self.decode(key, &written)?.version)
     }
 
@@ -149,6 +167,12 @@ impl Store for KubernetesStore {
         timings.min_read_interval = Duration::from_secs(2);
         timings
     }
+}
+
+fn write_id() -> Result<String, StoreError> {
+    let random = generate(&SystemRandom::new())
+        .map_err(|_| StoreError::Unavailable("the system provides no random number".into()))?;
+    Ok(format!("{:016x}", u64::from_be_bytes(random.expose())))
 }
 
 impl fmt::Debug for KubernetesStore {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use health_cluster::{Store, StoreError};
+use health_cluster::Store;
 use health_kubernetes::{KubernetesStore, infer_client};
 use health_testkit::harness::run_command;
 use http::{Response, StatusCode};
@@ -64,7 +64,6 @@ async fn a_retrying_client_does_not_turn_an_applied_write_into_a_conflict() {
             }
         });
     let store = KubernetesStore::new(Client::new(gateway, "retries"), "shop");
-    let error = store.put("key", None, b"").await.unwrap_err();
-    assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
-    assert!(store.get("key").await.unwrap().is_some());
+    let version = store.put("key", None, b"").await.unwrap();
+    assert_eq!(store.get("key").await.unwrap().unwrap().version, version);
 }
