@@ -1,13 +1,15 @@
 //! The records of a cluster in etcd.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
 use health_checks::InvalidCheck;
 use health_checks::server::{self, Stage, within};
 use health_cluster::{Record, Records, Store, StoreError, Version};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
 use tonic::Status;
 
 use crate::NAME;
@@ -16,6 +18,12 @@ use crate::error::{adapter_error, is_permanent, is_stale_token};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the store checks whether etcd is compacted. With a retention of 1 h, a new etcd is compacted within 2 h.
+const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+/// That check delays a call by at most this time.
+const COMPACTION_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
+/// A longer history counts as not compacted. With a cluster's records it fills about a quarter of the default quota.
+const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 
 /// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
 ///
@@ -33,9 +41,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// Each heartbeat and each renewal of the lease adds a revision, and by default etcd keeps all of them.
 /// Start etcd with `--auto-compaction-retention=1h`. Without it, five replicas use up the default quota
-/// of 2 GiB in about a week. etcd then raises the alarm `NOSPACE` and refuses the writes of all its clients,
+/// of 2 GiB in about two weeks. etcd then raises the alarm `NOSPACE` and refuses the writes of all its clients,
 /// until an operator runs `etcdctl compact`, `defrag` and `alarm disarm`. The store never compacts,
-/// because that would also remove the history of other applications.
+/// because that would also remove the history of other applications. It logs a warning if etcd keeps more
+/// than a million revisions, or has never been compacted after the member has run for 6 hours.
 ///
 /// # Restoring a snapshot
 ///
@@ -55,6 +64,7 @@ pub struct EtcdStore {
     source: ConnectionSource,
     /// Every key of the cluster begins with this, and no key of another one.
     prefix: String,
+    compaction_checked_at: Mutex<Option<Instant>>,
 }
 
 impl EtcdStore {
@@ -66,6 +76,7 @@ impl EtcdStore {
         Self {
             source: source.into(),
             prefix: prefix(&cluster.into()),
+            compaction_checked_at: Mutex::default(),
         }
     }
 
@@ -89,6 +100,9 @@ impl EtcdStore {
                 .await
         });
         let mut answer = with_timeout(read).await?;
+        if let Some(header) = answer.header() {
+            self.check_compaction(header.revision()).await;
+        }
         let record = |found: etcd_client::KeyValue| {
             let version = Version::new(found.mod_revision());
             let (key, value) = found.into_key_value();
@@ -97,6 +111,35 @@ impl EtcdStore {
             Some((key, Record { version, value }))
         };
         Ok(answer.take_kvs().into_iter().filter_map(record).collect())
+    }
+
+    /// Warns if etcd, which is at `revision`, can still read a revision that it should have compacted.
+    async fn check_compaction(&self, revision: i64) {
+        let (mut checked_at, now) = (self.compaction_checked_at.lock().await, server::now());
+        if checked_at.is_some_and(|at| now < at + COMPACTION_CHECK_INTERVAL) {
+            return;
+        }
+        let is_first = checked_at.replace(now).is_none();
+        drop(checked_at);
+        // At the first check, etcd may be too new for a compaction.
+        if is_first && revision <= MAX_HISTORY_REVISIONS {
+            return;
+        }
+        let old = (revision - MAX_HISTORY_REVISIONS).max(1);
+        let read = self.source.call(|client| async move {
+            let options = GetOptions::new().with_revision(old);
+            client
+                .kv_client()
+                .get(self.prefix.as_str(), Some(options))
+                .await
+        });
+        if let Ok(Ok(_)) = timeout(COMPACTION_CHECK_TIMEOUT, read).await {
+            tracing::warn!(
+                "etcd has not compacted its last {} revisions, and refuses all writes once its quota is full; \
+                 start it with `--auto-compaction-retention=1h` unless it compacts on another schedule",
+                revision - old
+            );
+        }
     }
 
     /// Sets the record of `key`, or deletes it if there is no `value`.
