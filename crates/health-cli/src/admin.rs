@@ -68,7 +68,7 @@ impl AdminRequest {
             ("maintenance", ["off", ..]) => &["member", "reason", "force"],
             ("maintenance", _) => &["member", "reason", "force", "for_ms"],
             ("config", ["set", ..]) => &["expected", "watch_ms", "threshold"],
-            ("audit", ["verify", ..]) => &["heads"],
+            ("audit", ["verify", ..]) => &["head"],
             _ => &[],
         })?;
         let (name, target) = match (command, &operands[..]) {

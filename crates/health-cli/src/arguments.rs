@@ -23,7 +23,7 @@ Usage: health probe TARGET [--wait 60s] [OPTIONS]
                                        [--threshold 0.5]
        health config rollback URL NAME VERSION
        health audit show URL
-       health audit verify URL [--heads 'NUMBER:MAC ...']
+       health audit verify URL [--head 'NUMBER:MAC ...']
 
   probe   sends one request; exit code 0 if the service passes, 1 if not
             --wait TIME     retry for this long, until the service passes
@@ -39,7 +39,7 @@ code 0 if done, 1 if refused or failed.
   --watch TIME            roll back if, within this time, a check fails on more
                           than the share --threshold of the members; waits for
                           the verdict, and exits with 1 after a rollback
-  --heads LIST            the heads in the members' logs; detects a cut-off end
+  --head LIST             the heads in the members' logs; detects a cut-off end
 
 TARGET is one of
   http://HOST:PORT/PATH   or https://; the default path is /health
@@ -96,7 +96,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("threshold") => {
                 admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?);
             }
-            Long("heads") => admin.set("heads", parser.value()?.string()?),
+            Long("head") => admin.set("head", parser.value()?.string()?),
             Value(value) if command.is_none() => command = Some(value.string()?),
             Value(value) => operands.push(value.string()?),
             _ => return Err(argument.unexpected()),

@@ -257,7 +257,7 @@ async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() 
         r#"done maintenance="outage""#,
     );
 
-    a.expect("viewer", "audit verify URL --heads 999:00", 1, "cut off");
+    a.expect("viewer", "audit verify URL --head 999:00", 1, "cut off");
     let edit = "UPDATE health_cluster SET version = version + 1, \
         value = convert_to(replace(convert_from(value, 'UTF8'), 'disk', 'fan'), 'UTF8') WHERE key LIKE 'audit/%'";
     sql.batch_execute(edit).await.unwrap();

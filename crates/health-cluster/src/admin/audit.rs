@@ -223,6 +223,7 @@ pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, Command
 #[serde(deny_unknown_fields)]
 pub(super) struct VerifyRequest {
     /// Heads from the members' logs, separated by white space.
+    #[serde(rename = "head")]
     heads: Option<String>,
 }
 
@@ -241,7 +242,7 @@ pub(super) async fn verify(
     })?;
     let result = match request.heads {
         Some(_) => "intact",
-        None => "intact up to its head; give --heads to detect a cut-off end",
+        None => "intact up to its head; give --head to detect a cut-off end",
     };
     Ok(json!({ "entries": entries.len(), "head": last.head(), "result": result }))
 }
