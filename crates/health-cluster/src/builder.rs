@@ -327,7 +327,7 @@ async fn listen(
         return advertise.map_or(Ok(None), |_| Err(JoinError::NoListener));
     };
     let failed = |error| JoinError::Listen(address.clone(), error);
-    let socket = peers::bind(&address).await.map_err(failed)?;
+    let socket = crate::listener::bind(&address).await.map_err(failed)?;
     let tls = PeerTls::generate()
         .map_err(io::Error::other)
         .map_err(failed)?;

@@ -109,6 +109,8 @@ mod extension;
 mod golden;
 mod incidents;
 mod leader;
+#[cfg(any(feature = "peers", feature = "recovery"))]
+mod listener;
 mod membership;
 #[cfg(feature = "recovery")]
 mod recovery;

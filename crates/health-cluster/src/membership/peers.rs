@@ -4,7 +4,7 @@ mod tls;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,21 +103,6 @@ async fn receive(stream: &mut TlsStream<TcpStream>, sender: &MemberId) -> io::Re
     Ok(heartbeat)
 }
 
-/// Binds `address`. `[::]` falls back to `0.0.0.0` on a host without IPv6.
-pub(crate) async fn bind(address: &str) -> io::Result<TcpListener> {
-    match (
-        TcpListener::bind(address).await,
-        address.parse::<SocketAddr>(),
-    ) {
-        (Err(error), Ok(any))
-            if any.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse =>
-        {
-            TcpListener::bind((Ipv4Addr::UNSPECIFIED, any.port())).await
-        }
-        (bound, _) => bound,
-    }
-}
-
 /// The address at which other members can reach a listener that is bound to `bound`.
 pub(crate) fn default_address(bound: SocketAddr) -> SocketAddr {
     let pod = std::env::var("POD_IP").ok().and_then(|ip| ip.parse().ok());
@@ -167,7 +152,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_members_get_a_response_even_while_strangers_fill_the_listener() {
-        let listener = bind("127.0.0.1:0").await.unwrap();
+        let listener = crate::listener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let [(a_tls, a), (b_tls, b), (stranger_tls, stranger)] =
             ["a", "b", "stranger"].map(|name| {

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::options::RecoveryError;
 use crate::cluster::Cluster;
+use crate::listener;
 use crate::membership::aggregates::LATENCY_NOISE;
-use crate::membership::peers;
 use crate::shared::Shared;
 
 /// In percent. A slow member needs requests to show that it has recovered.
@@ -35,7 +35,7 @@ impl Cluster {
     pub async fn serve_agent(&self, address: &str) -> Result<SocketAddr, RecoveryError> {
         self.shared.requests().ok_or(RecoveryError::NoRequests)?;
         let failed = |error| RecoveryError::Listen(address.to_owned(), error);
-        let listener = peers::bind(address).await.map_err(failed)?;
+        let listener = listener::bind(address).await.map_err(failed)?;
         let bound = listener.local_addr().map_err(failed)?;
         let shared = self.shared.clone();
         self.spawn(async move {

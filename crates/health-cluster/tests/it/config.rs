@@ -299,7 +299,9 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
     );
     assert_eq!(verdict(2).await, "pending");
 
-    users.iter().for_each(|it| it.db.report(false));
+    for it in &users {
+        it.db.report(false);
+    }
     sleep(SECOND * 30).await;
     assert_eq!(verdict(2).await, "failed");
     let metrics = extension_metrics(&users[2].health);
@@ -316,7 +318,9 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
         .await
         .unwrap();
 
-    users.iter().for_each(|it| it.db.report(true));
+    for it in &users {
+        it.db.report(true);
+    }
     sleep(SECOND * 10).await;
     assert_eq!(set().await.unwrap()["version"], 5);
     sleep(SECOND * 20).await;

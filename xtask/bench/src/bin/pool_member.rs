@@ -21,7 +21,7 @@ async fn main() -> Result<()> {
     health.start()?;
     let pool = PgPool::connect_lazy(&argument(2)?)?;
     let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-    let timeout = Duration::from_secs(60);
+    let timeout = Duration::from_mins(1);
     cluster.while_leader("saturate", timeout, move |job, _| {
         saturate(job, pool.clone())
     })?;
