@@ -104,7 +104,7 @@ pub(crate) struct State {
     pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
     pub(crate) jobs: BTreeMap<String, Job>,
-    /// The leader's claim, and when it expires.
+    /// The leader's lease record, and when it expires.
     pub(crate) leader: Option<(LeaseRecord, Duration)>,
     /// The summary that this member keeps up to date as the leader: its epoch and revision.
     pub(crate) summary: Option<(u64, u64)>,
@@ -185,8 +185,11 @@ impl State {
 
     /// The name of the leader, and its epoch.
     pub(crate) fn leader(&self) -> Option<(String, u64)> {
-        let (claim, _) = self.leader.as_ref()?;
-        Some((claim.leader.as_ref()?.name.clone(), claim.epoch))
+        let (lease_record, _) = self.leader.as_ref()?;
+        Some((
+            lease_record.leader.as_ref()?.name.clone(),
+            lease_record.epoch,
+        ))
     }
 }
 

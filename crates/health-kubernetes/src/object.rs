@@ -92,11 +92,11 @@ pub(crate) fn encode(cluster: &str, key: &str, value: &[u8], now: &MicroTime) ->
 }
 
 /// Shows the leader to `kubectl` and to monitoring. The election never reads these fields.
-fn leader_spec(claim: &[u8], now: &MicroTime) -> Value {
-    let claim: Value = serde_json::from_slice(claim).unwrap_or_default();
-    let lease_ms = claim.get("lease_ms").and_then(Value::as_u64);
+fn leader_spec(lease_record: &[u8], now: &MicroTime) -> Value {
+    let lease_record: Value = serde_json::from_slice(lease_record).unwrap_or_default();
+    let lease_ms = lease_record.get("lease_ms").and_then(Value::as_u64);
     json!({
-        "holderIdentity": claim.pointer("/leader/name"),
+        "holderIdentity": lease_record.pointer("/leader/name"),
         "leaseDurationSeconds": lease_ms.map(|ms| ms.div_ceil(1000)),
         "renewTime": now,
     })

@@ -101,13 +101,13 @@ pub(super) async fn run(
                 .get(keys::LEADER, limit)
                 .await
                 .map(ElectionEvent::Read),
-            ElectionAction::Write(expected, claim) => {
-                if claim.leader.is_none() {
+            ElectionAction::Write(expected, lease_record) => {
+                if lease_record.leader.is_none() {
                     let _ = timeout(lease, shared.lease.work_stopped()).await;
                 }
                 let write = shared
                     .store
-                    .put(keys::LEADER, expected.as_ref(), &claim, limit);
+                    .put(keys::LEADER, expected.as_ref(), &lease_record, limit);
                 write.await.map(ElectionEvent::Written)
             }
         };
@@ -172,20 +172,20 @@ fn candidacy(shared: &Shared, fitness: Fitness, has_fitter: bool) -> Candidacy {
 
 fn publish_leader(shared: &Shared, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
     let mut state = shared.lock();
-    if let Some((claim, _)) = leader {
-        state.stability.observe_epoch(claim.epoch, now);
+    if let Some((lease_record, _)) = leader {
+        state.stability.observe_epoch(lease_record.epoch, now);
         let before = state
             .leader
             .as_ref()
             .map(|(before, _)| (before.epoch, before.summary));
-        if claim.summary.is_some()
-            && before != Some((claim.epoch, claim.summary))
+        if lease_record.summary.is_some()
+            && before != Some((lease_record.epoch, lease_record.summary))
             && shared.lease.epoch().is_none()
         {
             shared.wake_heartbeats.notify_one();
         }
     }
-    state.leader = leader.map(|(claim, expiry)| (claim.clone(), expiry));
+    state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
 }
 
 /// How long to wait instead of `pause` before the next read. The first candidates take turns to read often, so that one
@@ -195,7 +195,7 @@ fn pause(shared: &Shared, fitness: Fitness, pause: Duration) -> Duration {
     let leader = state
         .leader
         .as_ref()
-        .and_then(|(claim, _)| claim.leader.as_ref());
+        .and_then(|(lease_record, _)| lease_record.leader.as_ref());
     let Some(leader) = leader.filter(|it| **it != shared.me) else {
         return pause;
     };

@@ -146,18 +146,18 @@ impl Heartbeats {
 
     /// Whether this member has the summary that a valid lease names.
     async fn fetch_summary(&mut self, shared: &Shared) -> bool {
-        let Some((claim, expiry)) = shared.lock().leader.clone() else {
+        let Some((lease_record, expiry)) = shared.lock().leader.clone() else {
             return false;
         };
-        let lease = (claim.epoch, claim.beat);
+        let lease = (lease_record.epoch, lease_record.beat);
         if *self.first_lease.get_or_insert(lease) == lease {
             return false;
         }
-        let Some(revision) = claim.summary.filter(|_| shared.clock.now() < expiry) else {
+        let Some(revision) = lease_record.summary.filter(|_| shared.clock.now() < expiry) else {
             return false;
         };
         let is_current =
-            |summary: &Summary| summary.epoch == claim.epoch && summary.revision >= revision;
+            |summary: &Summary| summary.epoch == lease_record.epoch && summary.revision >= revision;
         if !is_current(&self.summary)
             && let Ok(Some((_, summary))) = shared
                 .store

@@ -130,16 +130,16 @@ impl Election {
             .filter(|term| now < term.until && now >= self.stepped_down_until)
     }
 
-    /// The claim of the member that leads, as far as is known, and when the claim expires.
+    /// The lease record of the member that leads, as far as is known, and when the lease record expires.
     pub(crate) fn leader(&self, now: Duration) -> Option<(&LeaseRecord, Duration)> {
-        let (_, claim, since) = self.record.as_ref()?;
-        let leader = claim.leader.as_ref()?;
+        let (_, lease_record, since) = self.record.as_ref()?;
+        let leader = lease_record.leader.as_ref()?;
         let leads = if *leader == self.me {
             self.term(now).is_some()
         } else {
-            now < *since + claim.lease()
+            now < *since + lease_record.lease()
         };
-        leads.then_some((claim, *since + claim.lease()))
+        leads.then_some((lease_record, *since + lease_record.lease()))
     }
 
     pub(crate) fn step(&mut self, event: ElectionEvent, now: Duration) -> ElectionAction {
@@ -184,28 +184,28 @@ impl Election {
         ElectionAction::Read
     }
 
-    /// Writes the next claim, or waits if this member may not change the record.
+    /// Writes the next lease record, or waits if this member may not change the record.
     fn write(&mut self, now: Duration) -> ElectionAction {
-        let Some(claim) = self.next_claim(now) else {
+        let Some(lease_record) = self.next_record(now) else {
             let next_read = now + self.lease / 4;
             let expiry = self
                 .record
                 .as_ref()
-                .map(|(_, claim, since)| *since + claim.lease());
+                .map(|(_, lease_record, since)| *since + lease_record.lease());
             let expiry = expiry.filter(|expiry| *expiry > now);
             return ElectionAction::Wait(expiry.map_or(next_read, |expiry| expiry.min(next_read)));
         };
         self.called = now;
-        self.beat = claim.beat;
-        self.sent = Some((claim.clone(), now));
+        self.beat = lease_record.beat;
+        self.sent = Some((lease_record.clone(), now));
         ElectionAction::Write(
             self.record.as_ref().map(|(version, ..)| version.clone()),
-            claim,
+            lease_record,
         )
     }
 
-    fn next_claim(&self, now: Duration) -> Option<LeaseRecord> {
-        let claim = |epoch, leads: bool| LeaseRecord {
+    fn next_record(&self, now: Duration) -> Option<LeaseRecord> {
+        let lease_record = |epoch, leads: bool| LeaseRecord {
             epoch,
             leader: leads.then(|| self.me.clone()),
             beat: self.beat + 1,
@@ -215,7 +215,7 @@ impl Election {
         if let Some(term) = self.term(now) {
             return Some(LeaseRecord {
                 summary: self.candidacy.summary,
-                ..claim(term.epoch, true)
+                ..lease_record(term.epoch, true)
             });
         }
         let delay = self.lease * self.candidacy.deferral;
@@ -226,17 +226,21 @@ impl Election {
             // A lost record may have had epochs that this member never saw.
             let is_new = self.record.is_none() || self.lost_since.is_some();
             let seed = if is_new { self.candidacy.unix_ms } else { 0 };
-            return Some(claim(seed.max(self.epoch + 1), true));
+            return Some(lease_record(seed.max(self.epoch + 1), true));
         }
         // Releases a lease that this member no longer uses.
         let (_, current, _) = self.record.as_ref()?;
-        (current.leader.as_ref() == Some(&self.me)).then(|| claim(current.epoch, false))
+        (current.leader.as_ref() == Some(&self.me)).then(|| lease_record(current.epoch, false))
     }
 
     /// Decides after a read whether the lease is vacant.
     fn update_vacancy(&mut self, now: Duration) {
         self.epoch = self.epoch.max(self.candidacy.epoch);
-        let is_lost = self.record.as_ref().map_or(0, |(_, claim, _)| claim.epoch) < self.epoch;
+        let is_lost = self
+            .record
+            .as_ref()
+            .map_or(0, |(_, lease_record, _)| lease_record.epoch)
+            < self.epoch;
         self.lost_since = is_lost.then(|| self.lost_since.unwrap_or(now));
         // The holder of a lost lease may not have noticed the loss yet.
         let is_vacant = self.leader(now).is_none()
@@ -247,32 +251,32 @@ impl Election {
     }
 
     fn observe(&mut self, record: Option<(Version, LeaseRecord)>, now: Duration) {
-        let claim = record.as_ref().map(|(_, claim)| claim);
+        let lease_record = record.as_ref().map(|(_, lease_record)| lease_record);
         if let Some((version, _)) = &record
-            && claim == self.sent.as_ref().map(|(sent, _)| sent)
+            && lease_record == self.sent.as_ref().map(|(sent, _)| sent)
         {
             return self.confirm(version.clone(), now);
         }
         self.sent = None;
-        if claim.and_then(|claim| claim.leader.as_ref()) != Some(&self.me) {
+        if lease_record.and_then(|lease_record| lease_record.leader.as_ref()) != Some(&self.me) {
             self.end_term();
         }
-        let Some((version, claim)) = record else {
+        let Some((version, lease_record)) = record else {
             self.record = None;
             return;
         };
-        if claim.epoch > self.epoch {
+        if lease_record.epoch > self.epoch {
             // A whole term may have passed between two reads.
-            (self.epoch, self.vacant_since) = (claim.epoch, None);
+            (self.epoch, self.vacant_since) = (lease_record.epoch, None);
         }
-        self.beat = self.beat.max(claim.beat);
-        self.longest_lease = self.longest_lease.max(claim.lease());
+        self.beat = self.beat.max(lease_record.beat);
+        self.longest_lease = self.longest_lease.max(lease_record.lease());
         if self
             .record
             .as_ref()
-            .is_none_or(|(known, before, _)| *known != version || *before != claim)
+            .is_none_or(|(known, before, _)| *known != version || *before != lease_record)
         {
-            self.record = Some((version, claim, now));
+            self.record = Some((version, lease_record, now));
         }
     }
 
@@ -285,19 +289,21 @@ impl Election {
 
     /// Records that the last write was applied.
     fn confirm(&mut self, version: Version, now: Duration) {
-        let Some((claim, sent)) = self.sent.take() else {
+        let Some((lease_record, sent)) = self.sent.take() else {
             return;
         };
-        let is_new = self.term.is_none_or(|term| term.epoch != claim.epoch);
-        if claim.leader.is_some() && (is_new || self.term(now).is_some()) {
+        let is_new = self
+            .term
+            .is_none_or(|term| term.epoch != lease_record.epoch);
+        if lease_record.leader.is_some() && (is_new || self.term(now).is_some()) {
             self.term = Some(Term {
-                epoch: claim.epoch,
+                epoch: lease_record.epoch,
                 // The last tenth of the lease gives the work time to stop.
                 until: sent + self.lease * 9 / 10,
             });
         }
-        self.epoch = self.epoch.max(claim.epoch);
-        self.record = Some((version, claim, now));
+        self.epoch = self.epoch.max(lease_record.epoch);
+        self.record = Some((version, lease_record, now));
         (self.vacant_since, self.lost_since) = (None, None);
     }
 }
@@ -327,26 +333,29 @@ mod tests {
 
     /// The record with the version `version`, as `leader` wrote it.
     fn record(version: u64, leader: Option<&str>, epoch: u64) -> ElectionEvent {
-        let claim = LeaseRecord {
+        let lease_record = LeaseRecord {
             epoch,
             leader: leader.map(id),
             beat: version,
             lease_ms: LEASE,
             summary: None,
         };
-        ElectionEvent::Read(Some((Version::new(version), claim)))
+        ElectionEvent::Read(Some((Version::new(version), lease_record)))
     }
 
     fn text(action: &ElectionAction) -> String {
         match action {
             ElectionAction::Wait(until) => format!("wait {}", until.as_millis()),
             ElectionAction::Read => "read".to_owned(),
-            ElectionAction::Write(expected, claim) => {
+            ElectionAction::Write(expected, lease_record) => {
                 let expected = expected.as_ref().map_or("0", Version::as_str);
-                let leader = claim.leader.as_ref().map_or("none", |leader| &leader.name);
+                let leader = lease_record
+                    .leader
+                    .as_ref()
+                    .map_or("none", |leader| &leader.name);
                 format!(
                     "{expected} -> {leader} {}, beat {}",
-                    claim.epoch, claim.beat
+                    lease_record.epoch, lease_record.beat
                 )
             }
         }
