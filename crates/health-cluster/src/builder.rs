@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
+#[cfg(any(feature = "admin", feature = "config", feature = "peers"))]
 use futures_util::FutureExt;
 use health_core::integration::{WeakHealth, redaction};
 use health_core::{Health, ReporterSpec};
