@@ -56,6 +56,7 @@ impl Supervisor {
         while let Some(epoch) = leadership.next_term().await {
             match self.run_once(&mut work, epoch, &mut task).await {
                 Exit::Done => {
+                    tracing::info!(job, "the leader's job is done for this term");
                     shared
                         .lock()
                         .jobs
