@@ -162,10 +162,9 @@ impl PolledFollowers {
     /// Updates the roster, and unregisters the followers that it no longer counts.
     fn count(&mut self, named: &ByName, epoch: Option<u64>, is_complete: bool, now: Instant) {
         let roster = &mut self.roster;
-        // A connected follower that was unregistered returns. It must not count as the replacement of another.
         for (name, known) in &self.known {
-            if !known.follower.is_registered() && !named.contains_key(name) {
-                roster.remove(name);
+            if !known.follower.is_registered() {
+                roster.remove(name, named.contains_key(name));
             }
         }
         let connected = named.iter().map(|(name, readings)| {

@@ -76,9 +76,12 @@ impl Roster {
         names
     }
 
-    /// Forgets the followers of this name.
-    pub(super) fn remove(&mut self, name: &str) {
-        self.counts.remove(name);
+    /// Forgets the lost followers of this name. A connected one stays, so that it does not count as a replacement.
+    pub(super) fn remove(&mut self, name: &str, is_connected: bool) {
+        match self.counts.get_mut(name) {
+            Some(count) if is_connected => count.lost = 0,
+            _ => _ = self.counts.remove(name),
+        }
     }
 
     /// The number of connected and lost followers of this name.
