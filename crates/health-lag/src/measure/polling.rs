@@ -2,7 +2,7 @@
 
 mod followers;
 mod group;
-mod roster;
+mod membership;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -107,14 +107,14 @@ impl Poller {
     /// Requires this many followers, whatever their names; none by default. While the source names fewer, the
     /// monitor has a follower `missing:<leader>` without data, which fails the check and raises an alert.
     pub fn min_followers(mut self, count: usize) -> Self {
-        self.followers.roster.min_followers = count;
+        self.followers.membership.min_followers = count;
         self
     }
 
     /// How long a follower may be lost before it is removed with a warning in the log; 1 hour by default. Followers
     /// that [`expect`](Self::expect) or [`min_followers`](Self::min_followers) require do not expire.
     pub fn expire_after(mut self, time: Duration) -> Self {
-        self.followers.roster.expire_after = time;
+        self.followers.membership.expire_after = time;
         self
     }
 
@@ -155,9 +155,9 @@ impl Poller {
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);
             self.timeout = config.timeout.unwrap_or(self.timeout);
-            let roster = &mut self.followers.roster;
-            roster.expire_after = config.expire_after.unwrap_or(roster.expire_after);
-            roster.min_followers = config.min_followers.unwrap_or(roster.min_followers);
+            let membership = &mut self.followers.membership;
+            membership.expire_after = config.expire_after.unwrap_or(membership.expire_after);
+            membership.min_followers = config.min_followers.unwrap_or(membership.min_followers);
         }
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {

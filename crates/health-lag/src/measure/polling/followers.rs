@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use super::group::{Group, merge};
-use super::roster::Roster;
+use super::membership::Membership;
 use crate::error::LagError;
 use crate::measure::position::{Leader, PreviousSample};
 use crate::measure::sample::Sample;
@@ -26,7 +26,7 @@ type ByName = BTreeMap<String, Vec<FollowerReading>>;
 pub(super) struct PolledFollowers {
     pub(super) monitor: LagMonitor,
     pub(super) prefix: String,
-    pub(super) roster: Roster,
+    pub(super) membership: Membership,
     pub(super) timing: PollTiming,
     leader: String,
     /// Stands in for the followers that are missing to the minimum.
@@ -46,13 +46,13 @@ struct PolledFollower {
 
 impl PolledFollowers {
     pub(super) fn new(monitor: LagMonitor, leader: &str) -> Self {
-        let mut roster = Roster::default();
-        roster.expire_after = DEFAULT_EXPIRY;
+        let mut membership = Membership::default();
+        membership.expire_after = DEFAULT_EXPIRY;
         Self {
             leader: valid_name(&monitor.shared.redaction.line(leader)),
             monitor,
             prefix: String::new(),
-            roster,
+            membership,
             timing: PollTiming::default(),
             placeholder: None,
             known: BTreeMap::new(),
@@ -69,7 +69,7 @@ impl PolledFollowers {
     pub(super) fn expect(&mut self, name: &str) -> Result<(), LagError> {
         let name = self.monitor.shared.redaction.line(name);
         self.add(&name)?;
-        self.roster.expected.insert(name);
+        self.membership.expected.insert(name);
         Ok(())
     }
 
@@ -110,7 +110,11 @@ impl PolledFollowers {
         // A node that does not lead, such as a Raft follower, needs no followers.
         let leads =
             !readings.complete || readings.leader.is_some() || !readings.followers.is_empty();
-        let min_followers = if leads { self.roster.min_followers } else { 0 };
+        let min_followers = if leads {
+            self.membership.min_followers
+        } else {
+            0
+        };
         self.require(min_followers, readings.followers.len());
 
         let epoch = readings.epoch();
@@ -123,7 +127,7 @@ impl PolledFollowers {
                 .push(reading);
         }
         self.count(&named, epoch, readings.complete, now);
-        for name in self.known.keys().chain(&self.roster.expected) {
+        for name in self.known.keys().chain(&self.membership.expected) {
             named.entry(name.clone()).or_default();
         }
 
@@ -135,12 +139,13 @@ impl PolledFollowers {
         state.followers = pushed.collect();
         state.unmonitored = count - state.followers.len();
         let was_reconnecting = state.is_reconnecting;
-        state.is_reconnecting = self.roster.is_reconnecting(now);
-        let (leader, missing) = (&self.leader, self.roster.missing_since_failover());
+        state.is_reconnecting = self.membership.is_reconnecting(now);
+        let (leader, missing) = (&self.leader, self.membership.missing_since_failover());
         if was_reconnecting && !state.is_reconnecting && missing > 0 {
             tracing::warn!(%leader, missing, "followers have not connected to the new leader, and are no longer monitored");
         }
-        state.is_standalone = leads && count + min_followers == 0 && self.roster.is_standalone(now);
+        state.is_standalone =
+            leads && count + min_followers == 0 && self.membership.is_standalone(now);
         state.epoch = epoch.or(state.epoch);
         if let Some((position, epoch)) = readings.leader {
             state.leader_position = Some(position);
@@ -159,29 +164,29 @@ impl PolledFollowers {
         }
     }
 
-    /// Updates the roster, and unregisters the followers that it no longer counts.
+    /// Updates the membership, and unregisters the followers that it no longer counts.
     fn count(&mut self, named: &ByName, epoch: Option<u64>, is_complete: bool, now: Instant) {
-        let roster = &mut self.roster;
+        let membership = &mut self.membership;
         for (name, known) in &self.known {
             if !known.follower.is_registered() {
-                roster.remove(name, named.contains_key(name));
+                membership.remove(name, named.contains_key(name));
             }
         }
         let connected = named.iter().map(|(name, readings)| {
             let known = self.known.get_mut(name);
-            let count = known.map(|it| it.group.connected(readings, roster.count(name)));
+            let count = known.map(|it| it.group.connected(readings, membership.count(name)));
             (name.clone(), count.unwrap_or(readings.len()))
         });
         let connected = connected.collect();
-        for follower in roster.update(&connected, epoch, now) {
-            let (leader, time) = (&self.leader, roster.expire_after);
+        for follower in membership.update(&connected, epoch, now) {
+            let (leader, time) = (&self.leader, membership.expire_after);
             tracing::warn!(%leader, %follower, "a follower has been lost for {time:?}, and is no longer monitored");
         }
         if is_complete {
-            roster.remove_lost(usize::MAX, Duration::ZERO, now);
+            membership.remove_lost(usize::MAX, Duration::ZERO, now);
         }
         self.known.retain(|name, known| {
-            if roster.count(name) == 0 && !roster.expected.contains(name) {
+            if membership.count(name) == 0 && !membership.expected.contains(name) {
                 tracing::info!(
                     follower = known.follower.name(),
                     "a follower is no longer counted"
@@ -198,7 +203,7 @@ impl PolledFollowers {
             self.add(name).ok()?;
         }
         let known = self.known.get(name)?;
-        let reading = merge(name, readings, self.roster.count(name));
+        let reading = merge(name, readings, self.membership.count(name));
         known
             .follower
             .describe_poll(self.timing, reading.remark.as_deref());
@@ -300,7 +305,7 @@ mod tests {
         let mut followers = PolledFollowers::new(monitor.clone(), "db1");
         let mut now = crate::clock::instant();
         followers.expect("a").unwrap();
-        followers.roster.min_followers = 2;
+        followers.membership.min_followers = 2;
         let mut lost_after = |readings| {
             now += Duration::from_secs(1);
             update(&mut followers, readings, now);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 const RECONNECT_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-pub(super) struct Roster {
+pub(super) struct Membership {
     pub(super) expected: BTreeSet<String>,
     pub(super) min_followers: usize,
     pub(super) expire_after: Duration,
@@ -25,7 +25,7 @@ struct Count {
     lost_at: Option<Instant>,
 }
 
-impl Roster {
+impl Membership {
     /// Adds the number of connected followers by name. Returns the names of the followers that have expired.
     pub(super) fn update(
         &mut self,
@@ -119,12 +119,12 @@ mod tests {
     /// The minute, the epoch, and the connected followers; then the lost ones, and those that expire.
     type Step = (u64, u64, &'static str, &'static str, &'static str);
 
-    fn roster(expected: &str, min_followers: usize) -> Roster {
-        Roster {
+    fn membership(expected: &str, min_followers: usize) -> Membership {
+        Membership {
             expected: expected.chars().map(String::from).collect(),
             min_followers,
             expire_after: Duration::from_secs(3_600),
-            ..Roster::default()
+            ..Membership::default()
         }
     }
 
@@ -137,25 +137,25 @@ mod tests {
     #[test]
     fn followers_are_counted() {
         #[rustfmt::skip]
-        let cases: [(&str, Roster, &[Step]); 10] = [
-            ("returns", roster("", 0), &[(0, 1, "ab", "", ""), (1, 1, "", "ab", ""), (2, 1, "b", "a", "")]),
-            ("expires", roster("", 0), &[(0, 1, "ab", "", ""), (9, 1, "a", "b", ""), (68, 1, "a", "b", ""), (69, 1, "a", "", "b")]),
-            ("is replaced", roster("", 0), &[(0, 1, "ab", "", ""), (1, 1, "a", "b", ""), (2, 1, "ac", "", ""), (3, 1, "ad", "", "")]),
-            ("one replaces one", roster("", 0), &[(0, 1, "ab", "", ""), (1, 1, "a", "b", ""), (2, 1, "c", "a", "")]),
-            ("one name", roster("", 0), &[(0, 1, "aa", "", ""), (1, 1, "a", "a", ""), (2, 1, "aa", "", ""), (3, 1, "", "aa", ""), (4, 1, "ab", "", "")]),
-            ("failover", roster("", 0), &[(0, 1, "abc", "", ""), (1, 2, "", "", ""), (2, 2, "bc", "", ""), (3, 2, "b", "c", "")]),
-            ("failover with one name", roster("", 0), &[(0, 1, "aa", "", ""), (1, 2, "a", "", "")]),
-            ("expected", roster("a", 0), &[(0, 1, "ab", "", ""), (1, 1, "c", "a", ""), (99, 1, "c", "a", "")]),
-            ("expected once", roster("a", 0), &[(0, 1, "aa", "", ""), (1, 1, "", "aa", ""), (99, 1, "", "a", "a")]),
-            ("minimum", roster("", 2), &[(0, 1, "abc", "", ""), (1, 1, "a", "bc", ""), (99, 1, "a", "c", "b"), (999, 1, "a", "c", "")]),
+        let cases: [(&str, Membership, &[Step]); 10] = [
+            ("returns", membership("", 0), &[(0, 1, "ab", "", ""), (1, 1, "", "ab", ""), (2, 1, "b", "a", "")]),
+            ("expires", membership("", 0), &[(0, 1, "ab", "", ""), (9, 1, "a", "b", ""), (68, 1, "a", "b", ""), (69, 1, "a", "", "b")]),
+            ("is replaced", membership("", 0), &[(0, 1, "ab", "", ""), (1, 1, "a", "b", ""), (2, 1, "ac", "", ""), (3, 1, "ad", "", "")]),
+            ("one replaces one", membership("", 0), &[(0, 1, "ab", "", ""), (1, 1, "a", "b", ""), (2, 1, "c", "a", "")]),
+            ("one name", membership("", 0), &[(0, 1, "aa", "", ""), (1, 1, "a", "a", ""), (2, 1, "aa", "", ""), (3, 1, "", "aa", ""), (4, 1, "ab", "", "")]),
+            ("failover", membership("", 0), &[(0, 1, "abc", "", ""), (1, 2, "", "", ""), (2, 2, "bc", "", ""), (3, 2, "b", "c", "")]),
+            ("failover with one name", membership("", 0), &[(0, 1, "aa", "", ""), (1, 2, "a", "", "")]),
+            ("expected", membership("a", 0), &[(0, 1, "ab", "", ""), (1, 1, "c", "a", ""), (99, 1, "c", "a", "")]),
+            ("expected once", membership("a", 0), &[(0, 1, "aa", "", ""), (1, 1, "", "aa", ""), (99, 1, "", "a", "a")]),
+            ("minimum", membership("", 2), &[(0, 1, "abc", "", ""), (1, 1, "a", "bc", ""), (99, 1, "a", "c", "b"), (999, 1, "a", "c", "")]),
         ];
         let origin = crate::clock::instant();
-        for (case, mut roster, steps) in cases {
+        for (case, mut membership, steps) in cases {
             for &(minute, epoch, letters, lost, expired) in steps {
                 let now = origin + Duration::from_secs(60 * minute);
-                let actual = roster.update(&connected(letters), Some(epoch), now);
+                let actual = membership.update(&connected(letters), Some(epoch), now);
                 assert_eq!(actual.concat(), expired, "{case}, minute {minute}");
-                let counts = roster.counts.iter();
+                let counts = membership.counts.iter();
                 let actual: String = counts.map(|(name, it)| name.repeat(it.lost)).collect();
                 assert_eq!(actual, lost, "{case}, minute {minute}");
             }
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_new_leader_awaits_the_followers_of_the_previous_one() {
-        let (mut roster, origin) = (roster("", 0), crate::clock::instant());
+        let (mut membership, origin) = (membership("", 0), crate::clock::instant());
         for (second, epoch, letters, is_reconnecting, is_standalone) in [
             (0, 1, "", false, true),
             (1, 2, "", false, true),
@@ -178,8 +178,11 @@ mod tests {
             (3_610, 4, "", false, true),
         ] {
             let now = origin + Duration::from_secs(second);
-            roster.update(&connected(letters), Some(epoch), now);
-            let actual = (roster.is_reconnecting(now), roster.is_standalone(now));
+            membership.update(&connected(letters), Some(epoch), now);
+            let actual = (
+                membership.is_reconnecting(now),
+                membership.is_standalone(now),
+            );
             assert_eq!(actual, (is_reconnecting, is_standalone), "at {second}");
         }
     }
