@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use health_core::CheckStatus;
 use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::shared::{ClusterState, Shared};
 
@@ -55,12 +56,12 @@ impl Extension for ClusterExtension {
         self.0.job_timeout()
     }
 
-    async fn drain(&self, limit: Duration) {
-        self.0.drain(limit).await;
+    async fn drain(&self) -> Result<(), String> {
+        self.0.drain().await
     }
 
     async fn stop(&self) {
-        self.0.drain(STOP_JOBS_WITHIN).await;
+        let _ = timeout(STOP_JOBS_WITHIN, self.0.drain()).await;
         self.0.leave().await;
     }
 }

@@ -157,6 +157,9 @@ impl Supervisor {
             }
         };
         drop(cancel);
+        if *self.shared.commands.borrow() >= ElectionCommand::Retire {
+            self.shared.lock().dropped_job = Some(self.name.clone());
+        }
         // A job that blocks its thread cannot be dropped.
         let _ = timeout(self.shared.timings.lease, task.join_next()).await;
         exit

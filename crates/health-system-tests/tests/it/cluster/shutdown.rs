@@ -11,11 +11,13 @@ use tokio::time::sleep;
 #[tokio::test(start_paused = true)]
 async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
     let secs = Duration::from_secs;
-    // The second round outlasts the deadline of the shutdown.
-    for (round, is_cluster_first, expected) in [
-        (secs(14), true, &["asked", "returned", "closed"][..]),
-        (secs(14), false, &["asked", "returned", "closed"]),
-        (secs(50), false, &["asked", "closed"]),
+    let returned = &["asked", "returned", "closed"][..];
+    // The last two rounds outlast the deadline of the shutdown, and the timeout of the job.
+    for (round, timeout, is_cluster_first, expected, exit_code) in [
+        (secs(14), secs(60), true, returned, 0),
+        (secs(14), secs(60), false, returned, 0),
+        (secs(50), secs(60), false, &["asked", "closed"], 124),
+        (secs(14), secs(2), false, &["asked", "closed"], 71),
     ] {
         let (health, store) = (Health::new(), MemoryStore::new());
         let install = || {
@@ -29,7 +31,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
         let events = Arc::new(Mutex::new(Vec::new()));
         let (of_job, of_pool) = (events.clone(), events.clone());
         let stopper = shutdown.clone();
-        let added = cluster.while_leader("billing", secs(60), move |mut job, _| {
+        let added = cluster.while_leader("billing", timeout, move |mut job, _| {
             let events = of_job.clone();
             stopper.request("a deployment");
             async move {
@@ -45,7 +47,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
         });
         shutdown.add_step(Phase::CloseResources, close).unwrap();
 
-        assert_eq!(shutdown.run().await.exit_code(), 0);
+        assert_eq!(shutdown.run().await.exit_code(), exit_code);
         assert_eq!(*events.lock().unwrap(), expected);
         let lease = store.get(keys::LEADER).await.unwrap().unwrap();
         let lease: serde_json::Value = serde_json::from_slice(&lease.value).unwrap();
