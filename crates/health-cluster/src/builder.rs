@@ -48,6 +48,7 @@ pub struct ClusterBuilder {
     interval: Option<Duration>,
     size: Option<usize>,
     requires_quorum: bool,
+    expected_jobs: Vec<String>,
 }
 
 /// Why a node cannot join.
@@ -107,6 +108,7 @@ impl Cluster {
             interval: None,
             size: None,
             requires_quorum: false,
+            expected_jobs: Vec::new(),
         }
     }
 }
@@ -156,6 +158,15 @@ impl ClusterBuilder {
     /// default. A leader notices the loss of its majority after 5 intervals, so writes still need the epoch.
     pub fn require_quorum(mut self) -> Self {
         self.requires_quorum = true;
+        self
+    }
+
+    /// Degrades the check `cluster` on this member for as long as the leader does not have the [job](Cluster::while_leader)
+    /// `name`. Use it in a process that relies on a job of other processes, such as a web server beside workers.
+    ///
+    /// Without this option, a member knows only the jobs that it has seen on a member within the last 15 minutes.
+    pub fn expect_job(mut self, name: impl Into<String>) -> Self {
+        self.expected_jobs.push(name.into());
         self
     }
 
@@ -281,6 +292,7 @@ impl ClusterBuilder {
             terms,
             commands,
             reporter,
+            expected_jobs: self.expected_jobs,
             events: health.subscribe(),
             heartbeats: Heartbeats::default(),
             transport: None,

@@ -66,8 +66,9 @@ impl Cluster {
     /// that work. The leader hands over to such a member. An unready member takes a lease that has been vacant for two
     /// lease periods, so the cluster always gets a leader.
     ///
-    /// The check `cluster` is degraded on all members while the leader lacks a job of a live member, and for at least
-    /// 20 leases after a job has hung or failed repeatedly.
+    /// The check `cluster` is degraded on all members while the leader lacks a job of a member, and for at least 20 leases
+    /// after a job has hung or failed repeatedly. When the last member with a job has gone, the others report the job for
+    /// 15 minutes, or for good if they [expect](crate::ClusterBuilder::expect_job) it.
     ///
     /// # Errors
     ///

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_core::{CheckStatus, Outcome, Reporter};
 
-use crate::leader::jobs;
+use crate::leader::jobs::{self, MissingJobs};
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
 
@@ -18,22 +18,21 @@ pub(super) struct ClusterCheck<'a> {
     /// The failure of the election since a leader was last known.
     failure: Option<StoreFailure>,
     leader_known_at: Duration,
-    /// Since when the leader lacks a job of another member.
-    job_missing_since: Option<Duration>,
+    missing_jobs: MissingJobs,
     /// The last message and epoch, and when they were last confirmed.
     reported: Option<(String, Option<u64>)>,
     reported_at: Duration,
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter, expected_jobs: Vec<String>) -> Self {
         let now = shared.clock.now();
         Self {
             shared,
             reporter,
             failure: None,
             leader_known_at: now,
-            job_missing_since: None,
+            missing_jobs: MissingJobs::new(expected_jobs),
             reported: None,
             reported_at: now,
         }
@@ -78,12 +77,8 @@ impl<'a> ClusterCheck<'a> {
                 .map(|it| &it.jobs)
                 .or((leader == me).then_some(&own_jobs))
         });
-        let missing = leader_jobs.and_then(|leader| jobs::missing(&members, leader));
-        let since = self.job_missing_since.unwrap_or(now);
-        self.job_missing_since = missing.is_some().then_some(since);
-        let timings = self.shared.timings;
-        let is_overdue = now > since + timings.lease + timings.interval * HANDOVER_INTERVALS;
-        let missing = missing.filter(|_| is_overdue);
+        let grace = self.shared.timings.lease + self.shared.timings.interval * HANDOVER_INTERVALS;
+        let missing = self.missing_jobs.observe(&members, leader_jobs, grace, now);
         jobs::failing(&members).into_iter().chain(missing).collect()
     }
 

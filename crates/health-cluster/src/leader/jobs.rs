@@ -14,6 +14,9 @@ const MAX_FAILURES: u32 = 4;
 const MAX_REPORTED: Duration = Duration::from_secs(3600);
 /// A failure is a repeated one within this time after the last.
 const REPEATED_WITHIN: Duration = Duration::from_secs(6 * 3600);
+/// A job is still needed for this long after its last member has gone. That outlasts the backoff of a crash loop, and
+/// ends the report of a job that a release has removed.
+const REMEMBERED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The jobs of a member by name, as it publishes them.
 pub(crate) type JobStates = BTreeMap<String, JobState>;
@@ -104,14 +107,69 @@ pub(crate) fn failing(members: &[(&str, &JobStates)]) -> Option<String> {
     })
 }
 
-/// Describes a job that one of the `members` has, and the leader lacks.
-pub(crate) fn missing(members: &[(&str, &JobStates)], leader: &JobStates) -> Option<String> {
-    members.iter().find_map(|(member, jobs)| {
-        let name = jobs.keys().find(|name| !leader.contains_key(*name))?;
-        Some(format!(
-            "the job `{name}` of `{member}` does not run, because the leader does not have it"
-        ))
-    })
+/// Finds the jobs that the leader should run, but does not have.
+#[derive(Debug)]
+pub(crate) struct MissingJobs {
+    /// The jobs that are needed even if no member has them.
+    expected: Vec<String>,
+    jobs: BTreeMap<String, Sighting>,
+}
+
+#[derive(Debug)]
+struct Sighting {
+    /// The member that last had the job, and when.
+    member: Option<(String, Duration)>,
+    /// When a leader last had the job, or else when the job became known.
+    led_at: Duration,
+}
+
+impl MissingJobs {
+    pub(crate) fn new(expected: Vec<String>) -> Self {
+        let jobs = BTreeMap::new();
+        Self { expected, jobs }
+    }
+
+    /// Describes a job that no leader has had for `grace`. `leader` is `None` while the leader's jobs are unknown.
+    pub(crate) fn observe(
+        &mut self,
+        members: &[(&str, &JobStates)],
+        leader: Option<&JobStates>,
+        grace: Duration,
+        now: Duration,
+    ) -> Option<String> {
+        let new = || Sighting {
+            member: None,
+            led_at: now,
+        };
+        for name in &self.expected {
+            self.jobs.entry(name.clone()).or_insert_with(new);
+        }
+        for (member, jobs) in members {
+            for name in jobs.keys() {
+                let job = self.jobs.entry(name.clone()).or_insert_with(new);
+                job.member = Some(((*member).to_owned(), now));
+            }
+        }
+        self.jobs.retain(|name, job| {
+            job.member.take_if(|(_, at)| now > *at + REMEMBERED_FOR);
+            job.member.is_some() || self.expected.contains(name)
+        });
+        let leader = leader?;
+        for (name, job) in &mut self.jobs {
+            if leader.contains_key(name) {
+                job.led_at = now;
+            }
+        }
+        let (name, job) = self.jobs.iter().find(|(_, job)| now > job.led_at + grace)?;
+        Some(match &job.member {
+            Some((member, at)) if *at == now => {
+                format!(
+                    "the job `{name}` of `{member}` does not run, because the leader does not have it"
+                )
+            }
+            _ => format!("the job `{name}` does not run, because no member has it"),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -140,6 +198,59 @@ mod tests {
             let state = job.state(secs(at));
             let actual = (backoff, state.problem.is_some(), state.unfit);
             assert_eq!(actual, expected, "{failures:?} at {at}");
+        }
+    }
+
+    #[test]
+    fn a_job_is_missing_if_no_leader_has_had_it_for_a_while() {
+        const ON_WORKER: &str =
+            "the job `a` of `worker` does not run, because the leader does not have it";
+        const NOWHERE: &str = "the job `a` does not run, because no member has it";
+        // Each step has the time, the jobs of a member, and those of the leader, if it is known. The grace is 10 s.
+        for (is_expected, steps, message) in [
+            (false, &[(5, "a", Some("")), (15, "a", Some(""))][..], None),
+            (
+                false,
+                &[(5, "a", Some("")), (16, "a", Some(""))],
+                Some(ON_WORKER),
+            ),
+            (false, &[(5, "a", Some("")), (16, "a", Some("a"))], None),
+            (false, &[(5, "a", Some("")), (16, "a", None)], None),
+            (
+                false,
+                &[(5, "a", Some("")), (9, "a", None), (16, "a", Some(""))],
+                Some(ON_WORKER),
+            ),
+            (
+                false,
+                &[(5, "a", Some("a")), (905, "", Some(""))],
+                Some(NOWHERE),
+            ),
+            (false, &[(5, "a", Some("a")), (906, "", Some(""))], None),
+            (
+                true,
+                &[(5, "a", Some("a")), (906, "", Some(""))],
+                Some(NOWHERE),
+            ),
+            (true, &[(5, "", Some("")), (15, "", Some(""))], None),
+            (
+                true,
+                &[(5, "", Some("")), (16, "", Some(""))],
+                Some(NOWHERE),
+            ),
+        ] {
+            let secs = Duration::from_secs;
+            let jobs = |names: &str| -> JobStates {
+                let names = names.chars();
+                names.map(|it| (it.into(), JobState::default())).collect()
+            };
+            let mut missing = MissingJobs::new(Vec::from_iter(is_expected.then(|| "a".to_owned())));
+            let mut actual = None;
+            for (at, of_member, of_leader) in steps {
+                let (members, leader) = ([("worker", &jobs(of_member))], of_leader.map(jobs));
+                actual = missing.observe(&members, leader.as_ref(), secs(10), secs(*at));
+            }
+            assert_eq!(actual.as_deref(), message, "{steps:?}");
         }
     }
 

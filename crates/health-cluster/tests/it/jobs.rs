@@ -107,6 +107,26 @@ async fn the_crash_of_the_last_member_with_a_job_degrades_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_whose_last_member_has_left_is_reported_for_a_while_or_for_good_if_it_is_expected() {
+    let store = MemoryStore::new();
+    let (_worker_node, worker) = join("worker", &store).await;
+    Journal::default().add_job(&worker, "billing");
+    let (web_node, _web) = join("web", &store).await;
+    let api_node = node("api");
+    let api = crate::builder(&api_node).expect_job("billing");
+    api.join(store.clone()).await.unwrap();
+    sleep(LEASE * 10).await;
+    assert!(api_node.check("cluster").unwrap().healthy());
+    worker.leave().await;
+    sleep(LEASE * 10).await;
+    let message = "the job `billing` does not run, because no member has it";
+    assert_degraded(&web_node, message);
+    sleep(Duration::from_secs(15 * 60)).await;
+    assert!(web_node.check("cluster").unwrap().healthy());
+    assert_degraded(&api_node, message);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_job_waits_for_the_startup_of_its_node() {
     let (health, journal) = (node("a"), Journal::default());
     let migration = health.reporter(health_core::ReporterSpec::new("migration").startup());
