@@ -219,7 +219,7 @@ impl ClusterBuilder {
                 .push(peers::serve(socket, tls, cluster.shared.clone()).boxed());
         }
         #[cfg(feature = "admin")]
-        reconciler::restore(&cluster.shared).await;
+        reconciler::restore(&cluster.shared, &cluster.health).await?;
         driver.heartbeats.exchange(&cluster.shared, true).await;
         incidents::observe(&cluster.shared);
         cluster

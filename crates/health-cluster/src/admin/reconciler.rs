@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::MaintenanceRequest;
+use health_core::integration::{MaintenanceRequest, forbid_restart};
+use health_core::{Error, Health, ReporterSpec};
 use tokio::time::{sleep, timeout};
 
 use super::desired::{DesiredState, Maintenance};
 use crate::shared::{ElectionCommand, Shared};
 use crate::store::{StoreError, keys};
 
+/// The check that keeps a node unready while it restores its maintenance.
+const JOIN_CHECK: &str = "cluster-join";
 /// How long a member that joins waits for the store.
 const JOIN_INTERVALS: u32 = 5;
 /// How often the leader and the members in maintenance read the record without an announcement. The sender of a
@@ -30,22 +33,20 @@ pub(super) struct Applied {
     step_down: Option<u64>,
 }
 
-/// Keeps a node that joins out of service, until it is dropped.
-struct Hold<'a>(&'a Shared);
+/// Removes the check [`JOIN_CHECK`] when it is dropped.
+struct Joining<'a>(&'a Health);
 
-impl Drop for Hold<'_> {
+impl Drop for Joining<'_> {
     fn drop(&mut self) {
-        if self.0.admin.applied().maintenance == Maintenance::default() {
-            set_node(self.0, None, None);
-        }
+        let _ = self.0.unregister(JOIN_CHECK);
     }
 }
 
 /// Applies the stored maintenance to a node that joins. The node is not ready until that is done, or the store has
 /// failed for some intervals.
-pub(crate) async fn restore(shared: &Shared) {
-    set_node(shared, Some("joining the cluster".to_owned()), None);
-    let _hold = Hold(shared);
+pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Error> {
+    let _reporter = health.reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
+    let _joining = Joining(health);
     let interval = shared.timings.interval;
     let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);
     let attempts = async {
@@ -54,6 +55,7 @@ pub(crate) async fn restore(shared: &Shared) {
         }
     };
     let _ = timeout(limit.max(interval), attempts).await;
+    Ok(())
 }
 
 /// Runs after each exchange of heartbeats, and usually does not call the store.
