@@ -41,6 +41,9 @@ fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::Array(items) if items.is_empty() => "-".to_owned(),
+        Value::Array(items) if items.iter().all(Value::is_string) => {
+            items.iter().map(cell).collect::<Vec<_>>().join(", ")
+        }
         Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
         Value::String(text) => one_line(text, usize::MAX),
         other => one_line(&other.to_string(), usize::MAX),
@@ -51,10 +54,10 @@ fn cell(value: &Value) -> String {
 mod tests {
     #[test]
     fn columns_are_ordered_and_aligned_without_control_characters() {
-        let rows = serde_json::json!([{"a": null, "member": "node-\u{1b}100"}, {"a": true, "member": "b"}]);
+        let rows = serde_json::json!([{"a": null, "member": "node-\u{1b}100"}, {"a": true, "member": "b"}, {"a": ["x", "y"], "member": "c"}]);
         assert_eq!(
             super::render(&rows),
-            "MEMBER    A\nnode-100  -\nb         yes\n"
+            "MEMBER    A\nnode-100  -\nb         yes\nc         x, y\n"
         );
     }
 }

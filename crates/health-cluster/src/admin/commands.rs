@@ -74,7 +74,7 @@ fn members(shared: &Shared) -> Value {
         json!({
             "member": it.id, "leader": state.leader.as_ref() == Some(&it.id), "status": it.status,
             "ready": it.ready, "version": it.version, "maintenance": it.maintenance, "failing": it.failing,
-            "seen": it.seen.map(|seen| seen.as_secs()),
+            "jobs": it.jobs.keys().collect::<Vec<_>>(), "seen": it.seen.map(|seen| seen.as_secs()),
         })
     });
     rows.collect()
