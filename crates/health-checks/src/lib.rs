@@ -1,4 +1,4 @@
-//! Ready-made health checks of the system, the network and the service itself.
+//! Ready-made health checks for the system, the network and the service itself.
 //!
 //! ```
 //! # #[cfg(all(feature = "system", feature = "http"))]
@@ -23,28 +23,29 @@
 //! # #[cfg(not(all(feature = "system", feature = "http")))] fn main() {}
 //! ```
 //!
-//! Each check converts into a [`Registration`](health_core::Registration), with defaults that suit a container as
-//! well as a laptop. Set the check's own options first, and then those that all checks have, such as `critical()`,
-//! `interval(…)`, `timeout(…)` and `tag(…)`.
+//! The defaults work in a container as well as on a laptop, so most checks need no options. If you do set some, set
+//! the check's own options first. The [common ones](health_core::CheckExt), such as `critical()` and `interval(…)`, come
+//! last because they turn the check into a [`Registration`](health_core::Registration).
 //!
 //! # Checks
 //!
-//! | feature | checks |
+//! Each family of checks is behind a feature, so that you only build the dependencies that you use.
+//!
+//! | feature | what it checks |
 //! |---|---|
-//! | always | [any number that the service has](gauge()) |
-//! | `system` (default) | [memory](system::MemoryCheck), [disk](system::DiskCheck), [load](system::CpuLoadCheck), [file descriptors](system::DescriptorCheck) |
-//! | `net` | [TCP](net::TcpCheck), [DNS](net::DnsCheck) |
-//! | `http` | [HTTP and HTTPS](http::HttpCheck), [certificates](http::CertificateCheck) |
-//! | `time` | [clock drift](time::NtpDriftCheck) against NTP servers |
-//! | `passive` | [error rate and response times](passive::RateCheck) that the service records |
-//! | `distributed` | round trips of [messages](distributed::PubSubCheck) and [values](distributed::KeyValueCheck) |
-//! | `testing` | in-memory doubles of a broker and a store |
+//! | (none) | [any number that the service already has](gauge()) |
+//! | `system` (default) | [memory](system::MemoryCheck), [disk](system::DiskCheck), [load](system::CpuLoadCheck) and [file descriptors](system::DescriptorCheck) |
+//! | `net` | [TCP ports](net::TcpCheck) and [DNS](net::DnsCheck) |
+//! | `http` | [HTTP endpoints](http::HttpCheck) and [certificates](http::CertificateCheck) |
+//! | `time` | [clock drift](time::NtpDriftCheck), measured against NTP servers |
+//! | `passive` | the [error rate and response times](passive::RateCheck) that the service records |
+//! | `distributed` | round trips through a [broker](distributed::PubSubCheck) or a [key-value store](distributed::KeyValueCheck); `testing` adds in-memory versions of both |
 //!
-//! Checks of servers are in separate crates: `health-postgres`, `health-mysql`, `health-redis`, `health-etcd`,
-//! `health-nats` and `health-sqlite`. To combine checks, as in "two of three replicas", use a group of `health-core`.
+//! Databases and brokers have separate crates: `health-postgres`, `health-mysql`, `health-redis`, `health-etcd`,
+//! `health-nats` and `health-sqlite`. To combine checks, as in "two of three replicas", use a [`Group`](health_core::Group).
 //!
-//! For anything else, write a closure with [`check_fn`](health_core::check_fn), or a [`gauge()`]. This one watches
-//! the age of a file, and is also unhealthy if the file is missing:
+//! For anything else, pass a closure to [`check_fn`](health_core::check_fn) or [`gauge()`]. This gauge watches the age
+//! of a backup, and also fails if the file is missing:
 //!
 //! ```
 //! use std::time::Duration;
@@ -58,27 +59,18 @@
 //!
 //! # Limits
 //!
-//! All checks name their limits in the same way:
+//! A check that measures something takes two limits. With `limits(degraded, unhealthy)`, it changes its status when the
+//! value reaches each of them. Where a low value is bad, `lower_limits` does the same for values below the limits. Pass
+//! the same value twice to skip the degraded status. NaN, or limits in the wrong order, cause an [`InvalidCheck`] error.
 //!
-//! - `limits(degraded, unhealthy)`: degraded from the first value up, unhealthy from the second.
-//! - `lower_limits(degraded, unhealthy)`, where a low value is bad: degraded below the first value, unhealthy below
-//!   the second.
-//! - The limits of a check's second quantity have a prefix, as in `inode_limits`. Every check, even a closure, has
-//!   [`latency_limits`](health_core::CheckExt::latency_limits) for the time of its runs.
-//!
-//! With two equal values a check goes straight from healthy to unhealthy. NaN and values in the wrong order are an
-//! [`InvalidCheck`].
+//! Limits on a second quantity have a prefix, as in `inode_limits`. You can also limit how long any check takes, even a
+//! closure, with [`latency_limits`](health_core::CheckExt::latency_limits).
 //!
 //! # Details
 //!
-//! The details of all checks follow one convention:
-//!
-//! - The unit is in the name: `_bytes`, `_ms`, `_seconds`, `days_`, `_percent` (0 to 100). A `_rate` is from 0 to 1.
-//!   A detail without a unit is a count or a word.
-//! - An unknown value has no detail.
-//! - `latency_ms` is how long the checked system took, if it responded.
-//!
-//! Percentages are rounded down, so that 99.99 % does not read as 100 %.
+//! Checks report their measurements as details, and leave out values that they do not know. The name of a detail includes
+//! its unit, such as `_bytes`, `_ms` or `_seconds`. A `_rate` ranges from 0 to 1. A `_percent` ranges from 0 to 100, and is
+//! rounded down so that 99.99 % does not look like 100 %. `latency_ms` is how long the checked system took to respond.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // With only some of the features, parts of the shared modules are unused.
 #![cfg_attr(

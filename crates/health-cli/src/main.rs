@@ -1,4 +1,4 @@
-//! The command `health`.
+//! The `health` command, which probes endpoints, watches nodes and operates clusters.
 
 mod admin;
 mod arguments;

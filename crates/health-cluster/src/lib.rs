@@ -1,14 +1,15 @@
-//! The replicas of a service choose a leader, know each other's health, and do not all become unready at once.
-//! They coordinate through a database that the service already has, or through Kubernetes Leases.
+//! Lets the replicas of a service elect a leader, share their health, and avoid becoming unready all at once.
 //!
-//! - **One replica does a job**, such as a scheduler or a nightly import: [`Cluster::while_leader`]. If it
-//!   crashes, another one takes over after a lease, 15 s by default; if it shuts down, within 500 ms of the job's return.
-//!   On Kubernetes Leases these times are about 17 s and 2 s.
-//! - **Every replica knows the others**: which are there, which are ready, and what fails:
-//!   [`Cluster::members`], and `/health/cluster` of `health-http`.
-//! - **A shared outage does not make all replicas unready.** If one replica loses its database, it becomes unready.
-//!   If all lose it, they stay ready: [`Cluster::budget`]. Envoy calls this a panic threshold.
-//! - **Replicas restart one after the other** after critical failures.
+//! The replicas, or *members*, coordinate through a *store*: a database that the service already has, or Kubernetes
+//! Leases. So there is no extra server to operate. The stores are in `health-postgres`, `health-etcd`, `health-sqlite`
+//! and `health-kubernetes`.
+//!
+//! - [`Cluster::while_leader`] runs a job, such as a nightly import, on one member. If that member crashes, another takes
+//!   over when its lease expires, after about 15 s. If it shuts down, another takes over within 500 ms of the job's
+//!   return. On Kubernetes Leases, these times are about 17 s and 2 s.
+//! - [`Cluster::members`] tells each member which others are running, whether they are ready, and which checks they fail.
+//! - [`Cluster::budget`] limits how many members a failing check can make unready. A member that loses its database
+//!   stops receiving traffic. If all of them lose it, they stay ready, because the traffic has nowhere better to go.
 //!
 //! ```
 //! use health_cluster::{Cluster, MemoryStore};
@@ -30,17 +31,17 @@
 //!
 //! # What a lease does not guarantee
 //!
-//! **A lease is not mutual exclusion.** A leader stops before its lease ends, by its own clock. But a request
-//! that it has sent may still arrive when another member leads, and work that blocks its thread cannot be
-//! stopped. So each leader has an [epoch](Cluster::epoch), and epochs only grow. Use it as a fencing token: write it
-//! along with the data, and refuse a write whose epoch is lower than the stored one:
+//! **A lease does not guarantee mutual exclusion.** A leader stops before its lease expires, but a request that it has
+//! already sent may arrive after another member has taken over. Work that blocks its thread cannot be stopped either.
+//! For this reason, each new leader gets a higher [epoch](Cluster::epoch). Use it as a fencing token: store it with the
+//! data, and reject writes with a lower one. The column must be a `bigint`, since epochs start at Unix time in milliseconds.
 //!
 //! ```sql
 //! UPDATE report SET total = $1, epoch = $2 WHERE id = $3 AND epoch <= $2
 //! ```
 //!
-//! A leader whose machine dies in a transaction keeps its locks, and the next leader waits for them. So let the
-//! database bound each transaction and each wait for a lock, below the job's timeout. In PostgreSQL:
+//! If the leader's machine dies during a transaction, its locks remain and block the next leader. So have the database
+//! time out transactions and lock waits sooner than the job's timeout. In PostgreSQL:
 //!
 //! ```sql
 //! BEGIN;
@@ -49,50 +50,46 @@
 //! SET LOCAL statement_timeout = '10s';
 //! ```
 //!
-//! The epoch's column must be a `bigint`: the first epoch is Unix time in milliseconds. So epochs keep growing after the
-//! store has lost its records. An epoch can still repeat or go back if no running member remembers the latest one,
-//! and either the clock was set back, or an older record returns by a restored backup or a failover. The fence then
-//! refuses all writes; delete the record `leader` to get a new epoch from the clock.
+//! If a job must never run twice and cannot be fenced, use a database transaction or lock instead. To elect a leader
+//! among servers that store their own data, use a consensus protocol such as Raft.
 //!
-//! If a job must never run twice, and cannot be fenced like this, use a transaction or a lock of the database.
-//!
-//! To choose a leader among servers that store data of their own, use a consensus protocol such as Raft.
+//! In rare cases an epoch can repeat or decrease: no running member remembers the latest one, and either the clock was
+//! set back or a restore or failover brought back an older record. If the fence then rejects every write, delete the
+//! `leader` record from the store to get a new epoch from the clock.
 //!
 //! # While the store is down
 //!
-//! The leader stops before its lease ends, and no other member takes over. The check `cluster` fails, so the nodes
-//! are degraded, but they stay ready. Members with a peer listener (feature `peers`) query each other.
+//! The leader stops its jobs before its lease expires, and no other member takes over until the store is back. The
+//! `cluster` check fails, which degrades the nodes but leaves them ready.
 //!
 //! # Restarts
 //!
-//! The cluster guards the `CriticalPolicy` of `health-shutdown`. At most the budget of the failing check restarts at a
-//! time; without a budget, one member. The next member may restart when the previous one has recovered or was replaced,
-//! or after 5 minutes. While the store is down, members restart in the order of their names, and a member that
-//! reaches none of its peers does not restart. A member whose critical check has never passed serves no traffic, and
-//! restarts without waiting for the others.
+//! If a `CriticalPolicy` of `health-shutdown` restarts failing nodes, the members take turns. Only one restarts at a
+//! time, or as many as the budget of the failing check allows. The next may restart once the previous one has recovered
+//! or been replaced, or after 5 minutes. A member whose critical check has never passed serves no traffic, so it does not
+//! wait. While the store is down, members restart in the order of their names, and only if they can reach a peer.
 //!
 //! # Metrics
 //!
 //! | metric | meaning |
 //! |---|---|
-//! | `health_cluster_members{status}` | members by status; `unknown` are silent or have never joined |
-//! | `health_cluster_ready_members` | members that are ready |
+//! | `health_cluster_members{status}` | the number of members by status; `unknown` ones are silent or have never joined |
+//! | `health_cluster_ready_members` | the number of members that are ready |
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
-//! | `health_cluster_epoch` | the epoch of the leader; 0 without one |
-//! | `health_cluster_incident_members{check}` | how many members an [`Incident`] names |
-//! | `health_cluster_config_rollbacks_total{document}` | versions of a shared document that have failed their watch |
-//! | `health_cluster_failing_ratio{check}` | the share of the running members that fail a check with a recovery action |
+//! | `health_cluster_epoch` | the leader's epoch, or 0 if there is no leader |
+//! | `health_cluster_incident_members{check}` | the number of members that an [`Incident`] affects |
+//! | `health_cluster_config_rollbacks_total{document}` | versions of a shared document that failed while they were watched |
+//! | `health_cluster_failing_ratio{check}` | the share of running members that fail a check that has a recovery action |
 //! | `health_cluster_recoveries_total{check}` | recovery actions that this member has run |
 //!
 //! # Features
 //!
-//! - `admin`: commands for the admin service of `health-http`, and `ClusterBuilder::audit_key`.
-//! - `config`: `Cluster::config`, documents that all members validate and share.
-//! - `dns`: `DnsSrv`, which reads the names of the members from SRV records.
-//! - `mdns`: `Mdns`, which finds them by multicast DNS.
-//! - `peers`: `ClusterBuilder::peers`, with which members query each other over mutual TLS while the store is down.
-//! - `recovery`: `Cluster::recover` and `Cluster::serve_agent`, which respond to errors, exhausted resources and slow
-//!   responses.
+//! - `admin` adds cluster commands to the admin service of `health-http`, and an audit log (`ClusterBuilder::audit_key`).
+//! - `config` adds `Cluster::config`, for configuration documents that all members validate and share.
+//! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
+//! - `peers` adds `ClusterBuilder::peers`, so that members can query each other over mutual TLS while the store is down.
+//! - `recovery` adds `Cluster::recover`, which runs recovery actions, and `Cluster::serve_agent`, which gives HAProxy a
+//!   weight for each member.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "admin")]

@@ -1,6 +1,10 @@
-//! Runs health checks in the background, and answers probes from their results.
+//! Runs health checks in the background, and answers probes from their latest results.
 //!
-//! `health-http` serves the answers, `health-checks` has ready-made checks.
+//! A hand-written endpoint usually runs its checks for each request. A database that hangs then hangs the probe, and a
+//! flood of probes floods the database. Here each check runs on a schedule, and a probe only reads the result.
+//!
+//! Start with [`Health`], which represents one *node*: one running process of your service. Serve it with `health-http`
+//! or `health-grpc`, and look in `health-checks` for ready-made checks.
 //!
 //! ```
 //! use std::time::Duration;
@@ -25,31 +29,30 @@
 //! # Ok(()) }
 //! ```
 //!
-//! # From a result to a probe
-//!
-//! | subject | its data | its status |
-//! |---|---|---|
-//! | one run of a [`Check`], or one update by a [`Reporter`] | [`Outcome`] | [`Status`]: healthy, degraded or unhealthy |
-//! | a check over time, with thresholds applied | [`CheckState`] | [`CheckStatus`]: also unknown, stopped, … |
-//! | the node, with all its checks | [`Report`] | [`NodeStatus`]: also starting or stopping |
-//! | a [`Probe`], such as readiness | [`Verdict`] | [`NodeStatus`], and whether it passes |
+//! A failing check only degrades the node, which stays ready. Mark a check as [`critical`](CheckExt::critical) if the
+//! node cannot serve without it. Checks do not affect liveness by default, because a restart rarely repairs a dependency.
 //!
 //! # Guarantees
 //!
-//! - Without evidence there is no health: a check that has not run, hangs, panics, or whose result is too
-//!   old is never healthy, even if the scheduler is dead.
-//! - A probe never runs a check and never waits for one. Its cost does not depend on the number of checks.
-//! - A check cannot harm the node: panics are caught (this needs `panic = "unwind"`), and a run that hangs is
-//!   abandoned at its timeout.
-//! - Each state of a check, of readiness and of liveness that lasts is logged by `tracing`, with its reason.
-//! - Messages, details, histories and events are bounded, and what was dropped is counted.
-//! - Credentials are removed before anything is stored, logged or served. This is best effort: see
-//!   [`HealthBuilder::secret_key`].
+//! - A check is never healthy if it has not run yet, hangs, panics, or has only an outdated result. Results expire even
+//!   if the scheduler has died.
+//! - A probe never runs a check or waits for one, so it costs the same with any number of checks.
+//! - A check cannot bring the node down. A run is abandoned at its timeout, and panics are caught (unless you build
+//!   with `panic = "abort"`).
+//! - Every lasting change of a check, of readiness or of liveness is logged through `tracing`, with its reason.
+//! - Messages, details, histories and events are limited in size, and anything that is dropped is counted.
+//! - [Recognizable credentials](HealthBuilder::secret_key) are masked before anything is stored, logged or served.
 //!
-//! A shutdown manager, a lag monitor or a cluster attaches itself to the node as an [`extension`].
+//! # From a result to a probe
 //!
-//! The feature `testing` adds a check whose result a test sets. The feature `deserialize` reads a [`CheckConfig`] from
-//! the service's configuration.
+//! Each run of a [`Check`], and each update from a [`Reporter`], produces an [`Outcome`]. The node applies the check's
+//! thresholds to these outcomes, and keeps the result as a [`CheckState`]. A [`Report`] contains the states of all checks,
+//! and a [`Verdict`] says whether one [`Probe`] passes. Other crates add their metrics and state as an [`extension`].
+//!
+//! # Features
+//!
+//! - `deserialize` lets you read a [`CheckConfig`] from the service's configuration.
+//! - `testing` adds a check whose result your tests control.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

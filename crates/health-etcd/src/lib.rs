@@ -1,11 +1,10 @@
-//! Health checks of etcd: a member answers, its cluster has a leader and a quorum, and there is no alarm.
+//! A health check for etcd, and a store for `health-cluster`.
 //!
-//! `EtcdStore`, behind the feature `cluster`, has the records that the members of a cluster share.
+//! [`EtcdCheck`] verifies that a member responds, that its cluster has a leader and a quorum, and that no alarm is active.
+//! It uses the service's client, or [connects by itself](ConnectionSource::connect), with TLS for `https://` endpoints.
+//! The `cluster` feature adds `EtcdStore`, through which the replicas of a service can elect a leader.
 //!
-//! Building `etcd-client` needs `protoc` and its standard imports (Debian: `protobuf-compiler` and
-//! `libprotobuf-dev`).
-//!
-//! `https://` endpoints use TLS: see [`ConnectionSource::connect`].
+//! To build this crate, you need `protoc` and its standard imports (on Debian, `protobuf-compiler` and `libprotobuf-dev`).
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod channel;

@@ -1,4 +1,6 @@
-//! Serves health over gRPC: `grpc.health.v1.Health` for [tonic](https://docs.rs/tonic) servers.
+//! Implements the standard gRPC health service, `grpc.health.v1.Health`, for [tonic](https://docs.rs/tonic) servers.
+//!
+//! The statuses follow the node's checks and its shutdown, so you never have to set them by hand.
 //!
 //! ```no_run
 //! use health_core::{CheckExt, Health, check_fn};
@@ -16,31 +18,29 @@
 //! # Ok(()) }
 //! ```
 //!
-//! | service | `SERVING` means |
+//! | service name | `SERVING` means that |
 //! |---|---|
-//! | `""`, `readiness` | traffic may be sent here; never while the node starts, stops or is in maintenance |
-//! | `liveness` | the process need not be restarted; also while the node starts or stops |
-//! | `startup` | the node has started once |
-//! | the name of a [group](health_core::Group) | the group is healthy or degraded; never while the node starts, stops or is in maintenance |
+//! | `""` or `readiness` | the node can take traffic |
+//! | `liveness` | the process does not need a restart, even if it is starting or stopping |
+//! | `startup` | the node has finished starting |
+//! | the name of a [group](health_core::Group) | the group is healthy or degraded, and the node is not starting, stopping or in maintenance |
 //!
-//! To give a gRPC service a status of its own, name a group after it, such as `shop.v1.Orders`. A group takes
-//! precedence over a probe of the same name.
+//! To give one of your gRPC services a separate status, name a group after it, such as `shop.v1.Orders`. If a group has
+//! the name of a probe, the group takes precedence.
 //!
-//! `Watch` sends the current status at once, and each change within 250 ms. A client that reads
-//! slowly gets the latest status. `List` has all services of the table. For an unknown service,
-//! `Check` answers `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.
+//! `List` returns all of these services. `Watch` sends the current status immediately, and each change within 250 ms. For
+//! an unknown service, `Check` fails with `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.
 //!
 //! # Shutdown
 //!
-//! With `health-shutdown`, call `shutdown.serve(|stop| server.serve_with_shutdown(address, stop))`.
-//! Clients that watch get
-//! `NOT_SERVING` when the shutdown begins. After the drain delay their streams end, because the server would wait
-//! for them. Without `health-shutdown`, call [`begin_shutdown`](health_core::Health::begin_shutdown) first, and
-//! [`close_streams`](health_core::Health::close_streams) when the server is to stop.
+//! With `health-shutdown`, run the server as `shutdown.serve(|stop| server.serve_with_shutdown(address, stop))`. Watching
+//! clients receive `NOT_SERVING` when the shutdown begins. Their streams end after the drain delay, because tonic would
+//! otherwise wait for them. Without that crate, call [`begin_shutdown`](health_core::Health::begin_shutdown) first, and
+//! [`close_streams`](health_core::Health::close_streams) when the server should stop.
 //!
 //! # Kubernetes
 //!
-//! The kubelet probes gRPC without TLS. If the service uses TLS, serve health on a port without TLS too:
+//! The kubelet sends gRPC probes without TLS. If your service uses TLS, also serve health on a plaintext port:
 //!
 //! ```no_run
 //! use health_core::Health;

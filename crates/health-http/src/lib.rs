@@ -1,8 +1,8 @@
-//! Serves health over HTTP to orchestrators, load balancers, Prometheus and people.
+//! Serves a node's health over HTTP, for orchestrators, load balancers, Prometheus and people.
 //!
-//! In an axum application, `app.with_health(&health)` adds it to the application's own port: see the module `axum`.
-//! For actix-web, see the module `actix`. For tonic and plain hyper, see [`DrainLayer`].
-//! On a dedicated port, with the feature `server`:
+//! The endpoints only read the latest results of the checks, so they respond even while a check hangs. In axum, add them
+//! with `app.with_health(&health)` from the `axum` module. In actix-web, use the middleware in the `actix` module. With
+//! any other framework, or with none, run a [`HealthServer`] on a dedicated port:
 //!
 //! ```
 //! use health_core::{CheckExt, Health, check_fn};
@@ -18,82 +18,56 @@
 //! # Ok(()) }
 //! ```
 //!
-//! | path (aliases) | answers | codes |
-//! |---|---|---|
-//! | `/health` | the full report | 200 healthy, degraded; 503 unhealthy, starting, stopping, maintenance |
-//! | `/health/ready` (`/ready`, `/readyz`, `/health/readiness`) | `{"ready","status","message"}` | 200 / 503 |
-//! | `/health/live` (`/live`, `/livez`, `/healthz`, `/health/liveness`) | `{"live","status","uptime"}`, and `message` on failure | 200 / 503 |
-//! | `/health/startup` (`/health/started`, `/startup`, `/startupz`) | `{"started","status","message"}` | 200 / 503 |
-//! | `/health/checks` | every check with its spec, `total`, `timestamp` | 200 |
-//! | `/health/checks/{name}` | one of them | 200 healthy, degraded; 503; 404 |
-//! | `/health/groups/{name}` | the report on a group | 200 healthy, degraded; 503; 404 |
-//! | `/health/summary` | the node in a few figures | 200 |
-//! | `/health/extensions/{name}` | the JSON of an [extension](health_core::extension), such as `shutdown` | 200 / 404 |
-//! | `/health/cluster` | the members of the cluster, if `health-cluster` has joined one | 200 / 404 |
-//! | `/health/history/{name}` | the past runs of a check | 200; 404 |
-//! | `/actuator/health`, `/actuator/health/…` | the paths of Spring Boot Actuator | 200 / 503 / 404 |
-//! | `/health/events` | server-sent events, one per transition, a `beat` at least every 5 s | 200 |
-//! | `/health/ui` | the page for people (feature `ui`) | 200 |
-//! | `/metrics` | metrics for Prometheus (feature `prometheus`) | 200 |
+//! A tonic or plain hyper server should also add [`DrainLayer`], which releases its connections during a shutdown.
 //!
-//! A [prefix](HealthServiceBuilder::prefix) comes before each of these paths. On a [`HealthServer`], each path below
-//! `/health` also exists without `/health`, and `/` is the report.
+//! # Endpoints
 //!
-//! GET and HEAD have the same headers. Other methods get 405, other paths 404, and a query of more than
-//! 4096 bytes 414. A [`HealthServer`] answers 400 to an HTTP/1.1 request without exactly one `Host`.
-//! In [maintenance](health_core::Health::begin_maintenance) `/health` and readiness are 503.
-//! Liveness stays 200 while the node drains, and is 503 when a shutdown has exceeded its deadline.
-//! `/health/events` ends at [`Health::close_streams`](health_core::Health::close_streams); on a
-//! [`HealthServer`] it ends when the server closes.
+//! | path (aliases) | response |
+//! |---|---|
+//! | `/health` | the full report; 200 if the node is healthy or degraded, and 503 if it is unhealthy, starting, stopping or in maintenance |
+//! | `/health/ready` (`/ready`, `/readyz`, `/health/readiness`) | 200 if the node can take traffic, otherwise 503 |
+//! | `/health/live` (`/live`, `/livez`, `/healthz`, `/health/liveness`) | 200 unless the process needs a restart; a shutdown fails it only after its deadline |
+//! | `/health/startup` (`/health/started`, `/startup`, `/startupz`) | 200 once the node has finished starting, otherwise 503 |
+//! | `/health/checks` | every check, with its options |
+//! | `/health/checks/{name}`, `/health/groups/{name}` | one check or group; 200 if it is healthy or degraded, otherwise 503 |
+//! | `/health/history/{name}` | the recent runs of a check |
+//! | `/health/summary` | a short summary of the node |
+//! | `/health/extensions/{name}` | the JSON of an [extension](health_core::extension), such as `shutdown` |
+//! | `/health/cluster` | the members of the cluster, if the node has joined one |
+//! | `/actuator/health`, `/actuator/health/…` | the report, groups and checks at the paths of Spring Boot Actuator |
+//! | `/health/events` | a server-sent event for each change of status, and a `beat` after 5 s without one |
+//! | `/health/ui` | a live status page, which loads nothing from other hosts |
+//! | `/metrics` | the node's [metrics](HealthCollector) and those of your [registries](HealthServiceBuilder::registry), for Prometheus |
 //!
-//! # The native JSON
-//!
-//! Durations (`uptime`, `latency`, `interval`, `timeout`) are whole nanoseconds, times are RFC 3339 in
-//! UTC, and `checks` is an object with sorted names. The `timestamp` of the report is the time of the request,
-//! that of a check is when its latest result came (`null` before the first). The JSON schema is
-//! `docs/native.schema.json`.
-//!
-//! # Other formats
-//!
-//! The report, groups, checks and probes are also available in the formats of other tools: by
-//! `?format=components`, `ietf`, `actuator`, `microprofile` or `kubernetes`, or by `Accept` with
-//! `application/health+json`, `application/vnd.spring-boot.actuator.v3+json` or `text/plain`. `?verbose`
-//! or `?exclude=NAME` on the path of a probe selects the text of Kubernetes' servers. All other requests
-//! get the [default format](HealthServiceBuilder::default_format), never 406. The status codes are the
-//! same in all formats.
-//!
-//! `docs/formats.md` says what each status becomes.
+//! The endpoints accept GET and HEAD, and you can move them all under a [prefix](HealthServiceBuilder::prefix). A
+//! [`HealthServer`] also serves the paths without the leading `/health`, with the report at `/`.
 //!
 //! # Access
 //!
-//! On the application's port, clients see the status only. [`details`](HealthServiceBuilder::details) shows everything,
-//! and a [`token`](HealthServiceBuilder::token) shows it to the clients that have the token. A [`HealthServer`] shows
-//! everything, unless it has a token or [`status_only`](HealthServiceBuilder::status_only). The errors behind failures are
-//! never served. Limits protect a [`HealthServer`] from hostile clients;
-//! `docs/limits.md` names the test of each.
+//! The application's port is often public, so clients see only the status there by default. Use
+//! [`details`](HealthServiceBuilder::details) to show everything to every client, or [`token`](HealthServiceBuilder::token)
+//! to show it only to clients that send a bearer token. A [`HealthServer`] shows everything unless you set a token or
+//! [`status_only`](HealthServiceBuilder::status_only). The error that caused a failure is logged, but never served.
 //!
-//! # The page
+//! A [`HealthServer`] also limits slow and hostile clients, as `docs/limits.md` in the repository describes.
 //!
-//! `/health/ui` shows the state of the node and since when it has it, the checks with their past runs
-//! and latencies, the worst first, the [sections](health_core::extension::Section) of the
-//! extensions, and the latest changes. It is one document of about 40 kB that connects to this node only. It
-//! updates itself. If the node does not respond for 12 s, the page says that it shows old data. Where a
-//! token is required, the page asks for it and keeps it for the tab.
+//! # Formats
 //!
-//! # Metrics
+//! Responses are JSON by default, with the schema in `docs/native.schema.json`. Durations are whole nanoseconds, and
+//! timestamps are RFC 3339 in UTC.
 //!
-//! `/metrics` is Prometheus' text format, version 0.0.4: the metrics of the node and its extensions (see
-//! [`HealthCollector`]), those of the server, and the [registries](HealthServiceBuilder::registry) of the application.
+//! For tools that expect another [`Format`], such as Spring Boot's, a client can select one with `?format=` or the `Accept`
+//! header. If you cannot change the client, change the [default format](HealthServiceBuilder::default_format). Status
+//! codes are the same in every format. `docs/formats.md` describes each of them.
 //!
 //! # Features
 //!
-//! | feature | adds | dependencies |
+//! | feature | what it adds | dependencies |
 //! |---|---|---|
-//! | (none) | everything else | `health-core`, `http`, `http-body`, `http-body-util`, `percent-encoding`, `subtle`, `tower-layer`, `tower-service` |
-//! | `actix` | the module `actix`: a middleware for actix-web applications | `actix-web` without its default features |
-//! | `admin` | the module `admin`: commands for operators; enables `server` | `tokio-rustls` |
-//! | `axum` | [`axum`](mod@axum): `with_health` for axum applications | `axum` without its default features |
-//! | `server` | [`HealthServer`]: a dedicated port or Unix socket, without a web framework | `hyper` (http1, server), `hyper-util`, `socket2` |
+//! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
+//! | `admin` | the `admin` module, with commands for operators; enables `server` | `ring`, `tokio-rustls` |
+//! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
+//! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -1,4 +1,4 @@
-//! Runs a [`health_cluster`] on the Kubernetes API, so that the pods of a service need no database to choose a leader.
+//! Runs a [`health_cluster`] on the Kubernetes API, so that the pods of a service can elect a leader without a database.
 //!
 //! ```no_run
 //! use health_cluster::Cluster;
@@ -13,23 +13,25 @@
 //! # Ok(()) }
 //! ```
 //!
-//! `kubectl get lease health.shop.leader` then shows the leader.
+//! You can then see the leader with `kubectl get lease health.shop.leader`.
 //!
 //! # Permissions
+//!
+//! The pods' service account needs these permissions. If one is missing, the error names its verb and resource.
 //!
 //! | resource | verbs | needed for |
 //! |---|---|---|
 //! | `leases` in `coordination.k8s.io` | get, list, create, patch, delete | every cluster |
-//! | `configmaps` | the same | shared configuration, and an audit key |
+//! | `configmaps` | get, list, create, patch, delete | shared configuration and the audit log |
 //! | `endpointslices` in `discovery.k8s.io` | list | [`EndpointSlices`] |
 //!
-//! The repository has a Role for each row in `docs/operations`. **A Role covers the whole namespace**, including the
-//! objects of other programs. A missing permission is reported with its verb and resource.
+//! The repository has a Role for each row in `docs/operations`. **A Role applies to the whole namespace**, so it also
+//! grants access to the objects of other programs there.
 //!
 //! # Features
 //!
-//! - `latest` (default): selects the latest API version of `k8s-openapi`, which needs exactly one. Disable it if the
-//!   service selects another one. This crate sends the same requests with each version.
+//! `k8s-openapi` requires a program to select exactly one API version. The default feature `latest` selects the newest,
+//! so disable it if your service selects another. This crate sends the same requests with every version.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod client;

@@ -1,4 +1,7 @@
-//! Replication lag: prediction by linear regression, levels, alerts, a write throttle and read routing.
+//! Measures replication lag in seconds, predicts it by linear regression, and helps a service to act on it.
+//!
+//! Databases often report lag in bytes or entries, which does not tell you how stale a replica is. This crate turns log
+//! positions into a time: the age of the oldest entry that a *follower* has not yet applied from its *leader*.
 //!
 //! ```
 //! use health_core::Health;
@@ -22,44 +25,13 @@
 //! # Ok(()) }
 //! ```
 //!
-//! The monitor adds a [check](#the-check), [metrics](#metrics) and a section of the page to its node. It logs
-//! alerts (at most 20 in 10 s), uses the node's redaction, and stops with the node. A node has one monitor.
-//!
-//! The example `lag_replay` replays a recorded trace.
-//!
-//! # The prediction
-//!
-//! A weighted linear regression fits a line to the samples `(t, lag)`, and extends it to the
-//! [horizon](LagOptions::horizon):
-//!
-//! ```text
-//! w         = seconds since the previous sample, at most 1; fades beyond a total of 60
-//! t̄, mean   = Σ w t / Σ w,  Σ w lag / Σ w
-//! slope     = Σ w (t − t̄)(lag − mean) / (Σ w (t − t̄)² + 0.25), at most 1 s/s
-//! predicted = mean + slope · (now + horizon − t̄), at least 0
-//! breach in = (critical − mean) / slope − (now − t̄)
-//! ```
-//!
-//! The line starts anew when the rate changes, which a CUSUM test of the residuals detects. So the prediction
-//! answers "if it goes on like this, when?", and is steady while the rate is.
-//!
-//! # How it works
-//!
-//! - **Lag** is the age of the oldest entry that is not applied yet. It follows from positions, and
-//!   from when the leader was at which position.
-//! - "Caught up" needs [`Evidence`] from the leader. Without it the lag is a lower bound.
-//! - **Level** and [`Condition`] are separate: a follower may be stalled at a normal lag.
-//! - A follower without samples has no data, which is unhealthy.
-//! - Status, level and prediction use an **estimate**, interpolated between samples. Routing and the throttle
-//!   use a **proof**: an upper bound, for which the leader's position dates from the start of its poll.
-//! - Memory is bounded: less than 2 KiB for a follower and 16 KiB for a leader, at any rate of samples.
-//!   A follower with unproven samples counts as both.
+//! A node has one [`LagMonitor`]. It adds a [check](#the-check), [metrics](#metrics) and a section of the status page to
+//! the node, logs its alerts, and stops when the node stops. Set its limits with [`LagOptions`], per follower if needed.
 //!
 //! # Sources
 //!
-//! A [`LagSource`] is polled into a monitor. Some are ready-made: those of a server are in its crate,
-//! such as `health-postgres`, behind the feature `lag`. While a source fails, hangs or panics, its
-//! followers have no data, never a lag of zero.
+//! Instead of pushing positions, you can have the monitor [poll](LagMonitor::poll) a [`LagSource`]. `health-postgres`,
+//! `health-mysql` and `health-redis` provide sources behind their `lag` feature.
 //!
 //! ```no_run
 //! use health_lag::{LagMonitor, LagSource};
@@ -73,62 +45,81 @@
 //! # Ok(()) }
 //! ```
 //!
+//! While a source fails, hangs or panics, its followers have no data, so an outage never looks like zero lag. Likewise, a
+//! follower only counts as caught up with [`Evidence`] from the leader. Without it, the reported lag is a lower bound.
+//!
 //! # Acting on lag
 //!
-//! - [`Throttle::ready`] paces a backfill.
-//! - [`LagMonitor::followers_within`] returns the followers that may serve a read.
-//! - [`Follower::wait_for`] waits until a follower has a write.
+//! - [`Throttle::ready`] slows down a bulk writer, such as a backfill, so that the followers keep up.
+//! - [`LagMonitor::followers_within`] returns the followers that are fresh enough to serve a read.
+//! - [`Follower::wait_for`] waits until a follower has applied a write, so that a client can read its own writes.
+//!
+//! Statuses and predictions use an estimate of the lag, interpolated between samples. The throttle and read routing use
+//! a proven upper bound instead, because an estimate that is too low would send reads to a stale follower.
+//!
+//! # The prediction
+//!
+//! The prediction answers one question: if the lag keeps changing at this rate, when does it become critical? A weighted
+//! linear regression fits a line to the samples `(t, lag)`, and extends it to the [horizon](LagOptions::horizon):
+//!
+//! ```text
+//! w         = seconds since the previous sample, at most 1; fades beyond a total of 60
+//! t̄, mean   = Σ w t / Σ w,  Σ w lag / Σ w
+//! slope     = Σ w (t − t̄)(lag − mean) / (Σ w (t − t̄)² + 0.25), at most 1 s/s
+//! predicted = mean + slope · (now + horizon − t̄), at least 0
+//! breach in = (critical − mean) / slope − (now − t̄)
+//! ```
+//!
+//! When a CUSUM test on the residuals detects that the rate has changed, the fit starts over. So the prediction holds
+//! steady while the rate does, and follows a change quickly. The `lag_replay` example shows this on a recorded trace.
 //!
 //! # The check
 //!
-//! One check, `lag`, reports the worst follower or source every second. Its details are the [`FollowerStatus`]
-//! of the worst follower. It can only degrade the node, unless [`LagMonitor::with_check`] makes it critical.
+//! The `lag` check runs every second, and reports the worst follower or source. It can only degrade the node, unless you
+//! make it critical with [`LagMonitor::with_check`]. Its details are the [`FollowerStatus`] of the worst follower.
 //!
-//! | check | a follower | a source |
+//! | the check is | if a follower | or if a source |
 //! |---|---|---|
-//! | unhealthy | critical lag or backlog, stalled, stopped, ahead of its leader, no data | has never responded, or fails for [`LagOptions::silence`] |
-//! | degraded | warning, predicted breach, reset, lag not known yet, missing in the last poll | its last poll failed, or the monitor refused a follower |
+//! | unhealthy | has a critical lag or backlog, has stalled or stopped, is ahead of its leader, or has no data | has never responded, or has failed for [`LagOptions::silence`] |
+//! | degraded | is at the warning level, is predicted to become critical, was reset, has an unknown lag, or was missing from the last poll | failed its last poll, or named a follower that the monitor refused |
 //!
-//! Otherwise the check is healthy, also without followers. [`Poller::expect`] and [`Poller::min_followers`]
-//! require followers. [`LagOptions`] can be set per follower.
-//!
-//! A lost follower counts until a new one replaces it, it expires, or the leader changes; see [`LagMonitor::poll`].
+//! The check is healthy if there are no followers at all. To require some, use [`Poller::expect`] or [`Poller::min_followers`].
 //!
 //! # Metrics
 //!
-//! | metric | kind | meaning |
-//! |---|---|---|
-//! | `health_lag_seconds{follower}` | gauge | the lag at the last sample, or its lower bound; absent while it is not known |
-//! | `health_lag_behind{follower}` | gauge | positions or entries not applied yet |
-//! | `health_lag_level{follower}` | gauge | 0 normal, 1 warning, 2 critical |
-//! | `health_lag_condition{follower,condition}` | gauge | 1 while it holds, else 0 |
-//! | `health_lag_last_sample_age_seconds{follower}` | gauge | how old the last sample is |
-//! | `health_lag_breach_predicted{follower}` | gauge | 1 while a breach is predicted, else 0 |
-//! | `health_lag_breach_in_seconds{follower}` | gauge | the time until the lag is critical, at the current rate; 0 if it is, absent if it will not be |
-//! | `health_lag_forecast_seconds{follower,bound}` | gauge | the lag at the [horizon](LagOptions::horizon), by default 60 s after the last sample: `likely`, and the `lower` and `upper` end of the interval that holds it in about 9 of 10 cases at a constant rate; absent while the lag is not known |
-//! | `health_lag_followers{level}` | gauge | `normal`, `warning`, `critical`, `unknown` |
-//! | `health_lag_max_seconds` | gauge | the maximum of the known lags |
-//! | `health_lag_followers_not_shown` | gauge | followers without series; the 1,000 least healthy have them |
-//! | `health_lag_samples_total` | counter | samples taken |
-//! | `health_lag_samples_refused_total` | counter | samples refused |
-//! | `health_lag_level_changes_total` | counter | how often a level changed |
-//! | `health_lag_alerts_total{kind,event}` | counter | alerts by `event`: `firing` or `resolved` |
-//! | `health_lag_alerts_dropped_total` | counter | alerts that the list dropped because it was full |
-//! | `health_lag_source_up{leader}` | gauge | 1 if the last poll of each source of the leader succeeded, else 0 |
+//! Names that end in `_total` are counters, and the others are gauges.
+//!
+//! | metric | meaning |
+//! |---|---|
+//! | `health_lag_seconds{follower}` | the lag at the last sample, or its lower bound; absent while it is unknown |
+//! | `health_lag_behind{follower}` | how many positions or entries are not applied yet |
+//! | `health_lag_level{follower}` | the [`Level`]: 0 is normal, 1 is warning and 2 is critical |
+//! | `health_lag_condition{follower,condition}` | 1 while the [`Condition`] holds, otherwise 0 |
+//! | `health_lag_last_sample_age_seconds{follower}` | the age of the last sample |
+//! | `health_lag_breach_predicted{follower}` | 1 while the lag is predicted to become critical, otherwise 0 |
+//! | `health_lag_breach_in_seconds{follower}` | the time until the lag is critical at the current rate; 0 if it already is, and absent if it never will be |
+//! | `health_lag_forecast_seconds{follower,bound}` | the [`Forecast`] for the horizon, with the bounds `lower`, `likely` and `upper`; absent while the lag is unknown |
+//! | `health_lag_followers{level}` | the number of followers that are `normal`, `warning`, `critical` or `unknown` |
+//! | `health_lag_max_seconds` | the highest known lag |
+//! | `health_lag_followers_not_shown` | the number of followers without series, since only the 1,000 least healthy get them |
+//! | `health_lag_samples_total` | samples that were taken |
+//! | `health_lag_samples_refused_total` | samples that were refused |
+//! | `health_lag_level_changes_total` | changes of a follower's level |
+//! | `health_lag_alerts_total{kind,event}` | alerts, where `event` is `firing` or `resolved` |
+//! | `health_lag_alerts_dropped_total` | alerts that were dropped from the list because it was full |
+//! | `health_lag_source_up{leader}` | 1 if the last poll of each of the leader's sources succeeded, otherwise 0 |
 //!
 //! # Features
 //!
-//! | feature | brings | crates it adds on Linux |
-//! |---|---|---|
-//! | (none) | everything that is not listed below | none besides those of `health-core` |
-//! | `deserialize` | `LagOptions` and `PollConfig` from the service's configuration | 1: `humantime` |
-//! | `openraft` | [followers of a Raft leader](openraft::OpenraftLeader) | 44: `openraft`, … |
+//! - `deserialize` lets you read `LagOptions` and `PollConfig` from the service's configuration.
+//! - `openraft` adds a source for the [followers of a Raft leader](openraft::OpenraftLeader).
 //!
-//! # Known limits
+//! # Limits
 //!
-//! - After the process was suspended, followers have no data until their next sample.
-//! - If a source reads the position of the leader before that of the follower, the follower may seem to
-//!   be ahead.
+//! - At any sample rate, the monitor needs less than 2 KiB per follower and 16 KiB per leader. A follower with unproven
+//!   samples needs both.
+//! - After the process has been suspended, followers have no data until their next sample.
+//! - A custom source should read the follower's position before the leader's. Otherwise the follower may appear to be ahead.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod act;

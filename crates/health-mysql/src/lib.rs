@@ -1,6 +1,7 @@
-//! MySQL and MariaDB: a health check of a server, and the lag of its replicas.
+//! A health check and replication lag sources for MySQL and MariaDB.
 //!
-//! Both use a pool of the service, or a connection of their own:
+//! Pass the service's pool to [`MysqlCheck`], so that the check sees what your queries see. Or pass a URL to give it a
+//! dedicated connection, which uses TLS as the URL specifies (see `ConnectionSource::connect`).
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "mysql_async"))]
@@ -14,10 +15,8 @@
 //! # }
 //! ```
 //!
-//! For any other client see [`ConnectionSource::new`].
-//! A URL selects TLS as in the `mysql` client: see `ConnectionSource::connect`.
-//!
-//! The sources of replication lag are in the module `lag`, behind the feature `lag`.
+//! You can adapt any other client with [`ConnectionSource::new`]. The `lag` feature adds the `lag` module, which has
+//! the sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;

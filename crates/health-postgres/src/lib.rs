@@ -1,6 +1,7 @@
-//! PostgreSQL: a health check of a server, the lag of its replicas, and the store of a cluster.
+//! A health check, replication lag sources and a cluster store for PostgreSQL.
 //!
-//! Checks and lag sources use the service's pool or client, or a dedicated connection:
+//! Pass the service's pool or client to [`PostgresCheck`], so that the check sees what your queries see. Or pass a URL to
+//! give it a dedicated connection, which keeps working while the pool is exhausted.
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "deadpool"))]
@@ -15,14 +16,12 @@
 //! # }
 //! ```
 //!
-//! The `connect` constructors also take several hosts: `postgres://user@db1:5432,db2:5432/shop`.
-//! `sqlx` cannot parse such a URL.
+//! You can adapt any other client, such as diesel, with [`ConnectionSource::new`]. A dedicated connection
+//! [uses TLS as its URL specifies](ConnectionSource::connect). Unlike `sqlx`, it also accepts a URL with several hosts,
+//! such as `postgres://user@db1:5432,db2:5432/shop`.
 //!
-//! They use TLS as the URL says: see [`ConnectionSource::connect`]. For any other client, such as diesel, see
-//! [`ConnectionSource::new`].
-//!
-//! The sources of replication lag are in the module `lag`, behind the feature `lag`. The store of a
-//! cluster is `PostgresStore`, behind the feature `cluster`.
+//! The `lag` feature adds the `lag` module, which has the sources for `health-lag`. The `cluster` feature adds
+//! `PostgresStore`, through which the replicas of a service can elect a leader with `health-cluster`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

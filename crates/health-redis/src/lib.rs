@@ -1,6 +1,7 @@
-//! Redis: a health check of a server, and the lag of its replicas.
+//! A health check and replication lag sources for Redis.
 //!
-//! Both use a connection or a pool of the service, or a connection of their own:
+//! Pass the service's connection or pool to [`RedisCheck`], so that the check sees what your commands see. Or pass a URL
+//! to give it a [dedicated connection](ConnectionSource::connect), which uses TLS for `rediss://`.
 //!
 //! ```
 //! # #[cfg(feature = "deadpool")]
@@ -14,13 +15,8 @@
 //! # }
 //! ```
 //!
-//! [`RedisKeyValue`] and [`RedisPubSub`] are for `KeyValueCheck` and `PubSubCheck` of `health-checks`.
-//! The sources of replication lag are in the module `lag`, behind the feature `lag`.
-//!
-//! A `rediss://` URL uses TLS: see [`ConnectionSource::connect`].
-//!
-//! Dedicated connections resolve names on a separate thread, one at a time, so a name server that hangs
-//! delays neither the runtime nor its shutdown.
+//! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or `PubSubCheck` of
+//! `health-checks`. The `lag` feature adds the `lag` module, which has the sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;

@@ -1,5 +1,7 @@
-//! Graceful shutdown: readiness fails, requests are finished, queues are flushed and pools closed, in order
-//! and within a deadline.
+//! Shuts a service down gracefully: in a fixed order, within a deadline, and without dropping requests.
+//!
+//! A server that closes its port as soon as it gets SIGTERM loses requests, because load balancers keep sending them for
+//! a few seconds. This crate fails readiness first, and stops the server only after they have had time to notice.
 //!
 //! ```no_run
 //! use axum::{Router, routing::get};
@@ -17,56 +19,53 @@
 //! }
 //! ```
 //!
-//! [`serve`](Shutdown::serve) starts the node. On SIGTERM readiness fails at once. The server keeps running for the
-//! [drain delay](ShutdownBuilder::drain_delay), 5 s, so that load balancers notice. Then `stop` completes, and the
-//! server finishes its requests. If all this takes longer than the [deadline](ShutdownBuilder::deadline), 25 s, a
-//! watchdog ends the process with exit code 124, even if every thread of the runtime is blocked.
+//! [`serve`](Shutdown::serve) starts the node. After SIGTERM, the server keeps running for the
+//! [drain delay](ShutdownBuilder::drain_delay), 5 s by default. Then `stop` completes, and the server finishes its
+//! requests. If the shutdown misses its [deadline](ShutdownBuilder::deadline), 25 s by default, a watchdog thread ends the
+//! process, even if every thread of the runtime is blocked.
 //!
-//! # Steps
-//!
-//! A service with several parts [adds](Shutdown::add_step) a [`Step`] for each to a [`Phase`]. Each step has a
-//! deadline. A step that fails, panics or hangs does not keep the others from running, and the report says how each
-//! ended.
+//! To flush a queue or close a pool, [add](Shutdown::add_step) a [`Step`] to the matching [`Phase`]. A step that fails,
+//! panics or hangs does not prevent the others from running, and the [`ShutdownReport`] says how each one ended.
 //!
 //! # Triggers
 //!
-//! A shutdown begins with a [signal](Signals), a [request](Shutdown::request), a failed
-//! [worker](Shutdown::spawn_worker) or [startup task](Shutdown::spawn_startup), and optionally with a
-//! [panic](ShutdownBuilder::on_panic) or a [critical check](CriticalPolicy) that keeps failing.
+//! A shutdown begins on a [signal](Signals), on [request](Shutdown::request), or when a [worker](Shutdown::spawn_worker)
+//! or [startup task](Shutdown::spawn_startup) fails. You can also have it begin after a [panic](ShutdownBuilder::on_panic),
+//! or when a [critical check keeps failing](CriticalPolicy).
+//!
+//! A test can run the service exactly as `main` does, and call [`Shutdown::request`] instead of sending a signal. See
+//! [`Shutdown`] for how the watchdog spares the test binary.
 //!
 //! # Exit codes
 //!
+//! Return the report from `main`, and the exit code tells the orchestrator what happened:
+//!
 //! | code | meaning |
 //! |---|---|
-//! | 0 | every step succeeded |
-//! | 70 | a failed start, worker or critical check began the shutdown |
-//! | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
-//! | 124 | the deadline passed, also while the process exited after a clean shutdown |
-//! | 130, 131 | a SIGINT (Ctrl-C) or SIGQUIT during the shutdown ended the process |
-//!
-//! # Tests
-//!
-//! A test starts and stops a service exactly as `main` does, with [`Shutdown::request`] in place of the signal. The
-//! watchdog spares the test binary: see [`Shutdown`].
+//! | 0 | Every step succeeded. |
+//! | 70 | The shutdown began because a startup task, a worker or a critical check failed. |
+//! | 71 | A step failed, panicked or was aborted, or the shutdown began because of a panic. |
+//! | 124 | The deadline passed before the process had exited. |
+//! | 130, 131 | A SIGINT (Ctrl-C) or SIGQUIT interrupted the shutdown. |
 //!
 //! # Metrics
 //!
-//! The node gets the extension `shutdown`, with the report as its JSON, and these metrics:
+//! The shutdown adds these metrics to the node. Once it has begun, its report is also at `/health/extensions/shutdown`.
 //!
 //! | metric | type | meaning |
 //! |---|---|---|
-//! | `health_shutdown_phase{phase}` | gauge | 1 for the current phase, 0 for the others |
-//! | `health_shutdown_elapsed_seconds` | gauge | time since the shutdown began; 0 before |
-//! | `health_shutdown_steps_left` | gauge | steps that have not ended |
+//! | `health_shutdown_phase{phase}` | gauge | 1 for the current phase, and 0 for the others |
+//! | `health_shutdown_elapsed_seconds` | gauge | the time since the shutdown began, or 0 if it has not |
+//! | `health_shutdown_steps_left` | gauge | the number of steps that have not finished |
 //! | `health_shutdown_critical_failures_total` | counter | confirmed failures of critical checks and workers |
-//! | `health_shutdown_dry_runs_total` | counter | critical failures that were only logged, in a dry run |
-//! | `health_shutdown_vetoes_total` | counter | vetoes of guards |
+//! | `health_shutdown_dry_runs_total` | counter | critical failures that a dry run only logged |
+//! | `health_shutdown_vetoes_total` | counter | how often a guard vetoed a shutdown |
 //!
 //! # Features
 //!
-//! - `actix`: `Shutdown::serve_actix`, for actix-web
-//! - `deserialize`: `ShutdownConfig`, for options from the service's configuration
-//! - `systemd`: `ShutdownBuilder::systemd`
+//! - `actix` adds `Shutdown::serve_actix`, which runs an actix-web server.
+//! - `deserialize` adds `ShutdownConfig`, which reads the options from the service's configuration.
+//! - `systemd` adds `ShutdownBuilder::systemd`, which tells systemd when the service is ready, alive and stopping.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "actix")]

@@ -1,4 +1,4 @@
-//! SQLite: a health check of a database file, and the store of a cluster on one machine.
+//! A health check for SQLite database files, and a store for `health-cluster`.
 //!
 //! ```
 //! # fn register(health: &health_core::Health) -> Result<(), health_core::Error> {
@@ -9,11 +9,10 @@
 //! # }
 //! ```
 //!
-//! The store is `SqliteStore`, behind the feature `cluster`.
+//! The `cluster` feature adds `SqliteStore`, through which processes on one machine can elect a leader.
 //!
-//! Files are read and written on threads of `sqlx`, one for each connection, so a disk that hangs
-//! does not block the runtime. SQLite itself is compiled with this crate. If the service also uses
-//! `rusqlite`, both must depend on the same version of `libsqlite3-sys`.
+//! Each connection accesses its file on a separate thread, so a disk that hangs does not block the runtime. This crate
+//! bundles SQLite. If your service also uses `rusqlite`, both must depend on the same version of `libsqlite3-sys`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

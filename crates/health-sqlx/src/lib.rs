@@ -1,7 +1,6 @@
-//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql` and
-//! `health-postgres`.
+//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql` and `health-postgres`.
 //!
-//! A service uses those crates. This one is separate from `health-checks` so that only they build `sqlx`.
+//! Depend on one of those crates instead. This code is separate from `health-checks` so that only they build `sqlx`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(clippy::duplicate_mod, reason = "one source for two versions of sqlx")]
 
