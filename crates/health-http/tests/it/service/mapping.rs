@@ -76,7 +76,7 @@ async fn node() -> (Health, Vec<Reporter>) {
 async fn checks_are_as_documented() {
     let (health, _parts) = node().await;
     let service = HealthService::builder(&health).details().build();
-    let rows = rows("A check or reporter:");
+    let rows = rows("a check or a reporter:");
     assert_eq!(rows.len(), 12);
     for row in rows {
         let [
@@ -187,7 +187,7 @@ async fn assert_becomes(service: &HealthService, path: &str, native: &str, cells
 
 #[tokio::test(start_paused = true)]
 async fn nodes_are_as_documented() {
-    let rows = rows("The node, a group, a probe:");
+    let rows = rows("the node, a group or a probe:");
     assert_eq!(rows.len(), 7);
     // The last two are of probes.
     for row in &rows[..5] {
@@ -214,7 +214,7 @@ async fn nodes_are_as_documented() {
 
 #[tokio::test(start_paused = true)]
 async fn passing_probes_of_an_unhealthy_node_are_as_documented() {
-    let rows = rows("The node, a group, a probe:");
+    let rows = rows("the node, a group or a probe:");
     let row = rows.last().unwrap();
     assert_eq!(row[0], "starting or stopping, of a probe that passes");
     for (position, status, paths) in [
