@@ -116,10 +116,10 @@
 //!
 //! # Limits
 //!
-//! - At any sample rate, the monitor needs less than 2 KiB per follower and 16 KiB per leader. A follower with unproven
-//!   samples needs both.
+//! - At any sample rate, the monitor needs less than 2 KiB per follower and 16 KiB per leader. A follower with
+//!   [unproven](Sample::unproven) samples needs both.
+//! - The monitor logs at most 20 alerts in 10 s.
 //! - After the process has been suspended, followers have no data until their next sample.
-//! - A custom source should read the follower's position before the leader's. Otherwise the follower may appear to be ahead.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod act;
