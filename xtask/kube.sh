@@ -59,6 +59,10 @@ shield() {
     hostname kube; ip link set lo up
     ip link add cni0 address 02:00:00:00:00:01 type bridge; ip addr add 10.88.0.1/24 dev cni0; ip link set cni0 up
     ip route add default dev cni0
+    # When a Service gets its first endpoint, kube-proxy removes its REJECT rule some milliseconds before it adds the
+    # DNAT rule. A SYN in between would leave a conntrack entry without NAT, so that for two minutes a connection from
+    # the same source port would fail with "No route to host". A rejected packet leaves no entry.
+    iptables -A OUTPUT -d 10.96.0.0/24 -j REJECT
 }
 
 control_plane() {
