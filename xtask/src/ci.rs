@@ -52,7 +52,7 @@ const STEPS: &[Step] = &[
     step("fmt", "the code is formatted", lint::format),
     Step {
         needs: &[&debian::GIT],
-        ..step("tidy", "the repository's own rules hold", tidy::run)
+        ..step("tidy", "layers and links are right", tidy::run)
     },
     step("typos", "words are spelt right", lint::spelling),
     step(

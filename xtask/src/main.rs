@@ -8,7 +8,6 @@
 mod ci;
 mod clock;
 mod debian;
-mod fix;
 mod fuzz;
 mod http;
 mod kubernetes;
@@ -31,9 +30,7 @@ use xshell::cmd;
 enum Task {
     /// Run the steps that a change must pass
     Ci(ci::Options),
-    /// Format, apply clippy's suggestions, correct spelling
-    Fix,
-    /// Check the rules of the repository: layers, links, comments
+    /// Check the layers of the crates and the links in the documents
     Tidy,
     /// Run the benchmarks; arguments are passed to health-bench
     #[command(disable_help_flag = true)]
@@ -63,7 +60,6 @@ fn run(task: Task) -> Result<()> {
     let sh = &workspace::shell()?;
     match task {
         Task::Ci(options) => ci::run(sh, &options),
-        Task::Fix => fix::run(sh),
         Task::Tidy => tidy::run(sh),
         Task::Bench { arguments } => {
             Ok(cmd!(sh, "cargo run --release -p health-bench -- {arguments...}").run()?)

@@ -1,27 +1,18 @@
-//! `cargo xtask tidy`: checks the rules of the repository, and prints all violations. Each rule is a function
-//! in its own module.
+//! `cargo xtask tidy`: checks the layers of the crates and the links in the documents, and prints all violations.
 
-mod changelog;
 mod layers;
 mod links;
 mod markdown;
-mod members;
-mod opening;
-mod paths;
-mod tree;
-mod violation;
-mod words;
 
 use anyhow::{Result, ensure};
-use xshell::Shell;
+use xshell::{Shell, cmd};
 
-use crate::workspace::{self, Workspace};
-use tree::Tree;
-use violation::Violation;
+use crate::workspace;
 
 /// Checks the work tree.
 pub(crate) fn run(sh: &Shell) -> Result<()> {
-    let violations = check(&tree::read(sh)?, &workspace::load(sh)?);
+    let mut violations = layers::check(&workspace::load(sh)?.packages);
+    violations.extend(links::check(&read_files(sh)?));
     for violation in &violations {
         eprintln!("{violation}");
     }
@@ -31,43 +22,13 @@ pub(crate) fn run(sh: &Shell) -> Result<()> {
     Ok(())
 }
 
-fn check(tree: &Tree, workspace: &Workspace) -> Vec<Violation> {
-    let rules = [
-        changelog::check(tree, workspace),
-        layers::check(tree, workspace),
-        links::check(tree),
-        members::check(tree, workspace),
-        opening::check(tree),
-        paths::check(tree),
-        words::check(tree),
-    ];
-    let mut violations: Vec<_> = rules.into_iter().flatten().collect();
-    violations.sort();
-    violations.dedup();
-    violations
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn all_violations_are_sorted() {
-        let tree = Tree::from_files(&[("src/util.rs", "fn nothing() {}"), ("README.md", "[x](y)")]);
-        let workspace = Workspace {
-            target: "target".into(),
-            packages: Vec::new(),
-        };
-        let shown: Vec<_> = check(&tree, &workspace)
-            .iter()
-            .map(|violation| violation.path().to_owned())
-            .collect();
-        let expected = [
-            "CHANGELOG.md",
-            "README.md",
-            "docs/ARCHITECTURE.md",
-            "src/util.rs",
-        ];
-        assert_eq!(shown, expected);
-    }
+/// Reads the files of the repository, including new ones. Ignored files are left out.
+fn read_files(sh: &Shell) -> Result<links::Files> {
+    let paths = cmd!(sh, "git ls-files -z --cached --others --exclude-standard").read()?;
+    // Git also lists deleted files and nested repositories, which cannot be read.
+    let files = paths.split_terminator('\0').filter_map(|path| {
+        let text = String::from_utf8(sh.read_binary_file(path).ok()?);
+        Some((path.to_owned(), text.unwrap_or_default()))
+    });
+    Ok(files.collect())
 }

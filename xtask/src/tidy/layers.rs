@@ -1,8 +1,6 @@
 //! Rule: a crate of the workspace depends only on crates of lower layers.
 
-use super::tree::Tree;
-use super::violation::Violation;
-use crate::workspace::{Dependency, Package, Workspace};
+use crate::workspace::{Dependency, Package};
 
 /// The crates that do one job each.
 const JOBS: [&str; 6] = [
@@ -32,32 +30,24 @@ fn layer(name: &str) -> usize {
     }
 }
 
-pub(super) fn check(tree: &Tree, workspace: &Workspace) -> Vec<Violation> {
-    let ours = |name: &str| {
-        workspace
-            .packages
-            .iter()
-            .any(|package| package.name == name)
-    };
+/// Describes each dependency that breaks the rule.
+pub(super) fn check(packages: &[Package]) -> Vec<String> {
+    let is_ours = |name: &str| packages.iter().any(|package| package.name == name);
     let mut violations = Vec::new();
-    for package in &workspace.packages {
-        for dependency in package.dependencies.iter().filter(|d| ours(&d.name)) {
-            let Some(remedy) = refusal(package, dependency) else {
-                continue;
-            };
-            let manifest = format!("{}/Cargo.toml", package.folder);
-            let line = line_of(tree.text(&manifest).unwrap_or_default(), &dependency.name);
-            let message = format!(
-                "{} must not depend on {} ({}); {remedy}",
-                package.name, dependency.name, dependency.kind
-            );
-            violations.push(Violation::new(&manifest, line, message));
+    for package in packages {
+        for dependency in package.dependencies.iter().filter(|it| is_ours(&it.name)) {
+            if let Some(remedy) = refusal(package, dependency) {
+                violations.push(format!(
+                    "{}/Cargo.toml: {} must not depend on {} ({}); {remedy}",
+                    package.folder, package.name, dependency.name, dependency.kind
+                ));
+            }
         }
     }
     violations
 }
 
-/// Why `package` must not depend on `on`, and the remedy.
+/// Why `package` must not have `dependency`, and the remedy.
 fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
     let on = dependency.name.as_str();
     if package.folder == "xtask" {
@@ -74,15 +64,6 @@ fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
         (name, on) => layer(on) < layer(name),
     };
     (!allowed).then_some("a crate depends on lower layers only; see docs/ARCHITECTURE.md")
-}
-
-/// The line of a manifest that names the dependency, or 1.
-fn line_of(manifest: &str, dependency: &str) -> usize {
-    let names = |line: &str| {
-        let rest = line.trim_start().strip_prefix(dependency);
-        rest.is_some_and(|rest| rest.starts_with(['.', ' ', '=']))
-    };
-    manifest.lines().position(names).map_or(1, |at| at + 1)
 }
 
 #[cfg(test)]
@@ -104,20 +85,9 @@ mod tests {
         }
     }
 
-    fn checked(packages: Vec<Package>) -> Vec<String> {
-        let manifest = "[dependencies]\nserde = \"1\"\nhealth-lag.workspace = true\n";
-        let workspace = Workspace {
-            target: "target".into(),
-            packages,
-        };
-        let tree = Tree::from_files(&[("crates/health-http/Cargo.toml", manifest)]);
-        let violations = check(&tree, &workspace);
-        violations.iter().map(ToString::to_string).collect()
-    }
-
     #[test]
     fn lower_layers_are_allowed() {
-        let violations = checked(vec![
+        let violations = check(&[
             package("health-core", "crates/health-core", &[("serde", "normal")]),
             package(
                 "health-http",
@@ -148,7 +118,7 @@ mod tests {
 
     #[test]
     fn other_dependencies_are_violations() {
-        let violations = checked(vec![
+        let violations = check(&[
             package(
                 "health-core",
                 "crates/health-core",
@@ -170,11 +140,11 @@ mod tests {
             package("xtask", "xtask", &[("health-core", "normal")]),
         ]);
         let starts = [
-            "crates/health-core/Cargo.toml:1: health-core must not depend on health-http (build);",
-            "crates/health-http/Cargo.toml:3: health-http must not depend on health-lag (dev);",
-            "crates/health-redis/Cargo.toml:1: health-redis must not depend on health-postgres (normal);",
-            "crates/health-redis/Cargo.toml:1: health-redis must not depend on health-testkit (normal);",
-            "xtask/Cargo.toml:1: xtask must not depend on health-core (normal);",
+            "crates/health-core/Cargo.toml: health-core must not depend on health-http (build);",
+            "crates/health-http/Cargo.toml: health-http must not depend on health-lag (dev);",
+            "crates/health-redis/Cargo.toml: health-redis must not depend on health-postgres (normal);",
+            "crates/health-redis/Cargo.toml: health-redis must not depend on health-testkit (normal);",
+            "xtask/Cargo.toml: xtask must not depend on health-core (normal);",
         ];
         assert_eq!(violations.len(), starts.len());
         for (violation, start) in violations.iter().zip(starts) {

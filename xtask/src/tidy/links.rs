@@ -1,28 +1,46 @@
-//! Rule: a relative link in a Markdown file leads to a file of this repository.
-//! External links and fragments are not checked.
+//! Rule: a relative link in a Markdown file leads to a file or folder of this repository, and its anchor to a heading.
+//! External links are not checked.
+
+use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::markdown;
-use super::tree::Tree;
-use super::violation::Violation;
 
-pub(super) fn check(tree: &Tree) -> Vec<Violation> {
+/// The text of each file, by its path from the root.
+pub(super) type Files = BTreeMap<String, String>;
+
+/// Describes each link that breaks the rule.
+pub(super) fn check(files: &Files) -> Vec<String> {
     let mut violations = Vec::new();
-    for (path, text) in tree.ending(".md") {
+    for (path, text) in files.iter().filter(|(path, _)| is_markdown(path)) {
         for (line, link) in markdown::links(text) {
-            let target = link.split('#').next().unwrap_or_default();
-            if target.is_empty() || target.contains(':') {
-                continue;
-            }
-            let found = resolve(path, target).is_some_and(|file| tree.exists(&file));
-            if !found {
-                let message = format!(
-                    "the target of the link `{link}` does not exist; correct or remove the link"
-                );
-                violations.push(Violation::new(path, line, message));
+            if !link.contains(':') && !has_target(files, path, link) {
+                violations.push(format!(
+                    "{path}:{line}: the target of the link `{link}` does not exist"
+                ));
             }
         }
     }
     violations
+}
+
+fn is_markdown(path: &str) -> bool {
+    Path::new(path).extension().is_some_and(|it| it == "md")
+}
+
+fn has_target(files: &Files, from: &str, link: &str) -> bool {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = match file {
+        "" => Some(from.to_owned()),
+        file => resolve(from, file),
+    };
+    target.is_some_and(|target| match files.get(&target) {
+        Some(text) if is_markdown(&target) && !anchor.is_empty() => {
+            markdown::anchors(text).any(|it| it == anchor)
+        }
+        Some(_) => true,
+        None => files.keys().any(|it| Path::new(it).starts_with(&target)),
+    })
 }
 
 /// Resolves a relative `link` in the file `from` to a path from the root; `None` if it is outside the root.
@@ -60,10 +78,29 @@ mod tests {
 
     #[test]
     fn only_dead_relative_links_are_violations() {
-        let readme = "[a](docs/a.md#part) [b](#here) [c](https://example.com/x)\n[d](docs/gone.md)";
-        let tree = Tree::from_files(&[("README.md", readme), ("docs/a.md", "")]);
-        let shown: Vec<_> = check(&tree).iter().map(ToString::to_string).collect();
-        let expected = "README.md:2: the target of the link `docs/gone.md` does not exist; correct or remove the link";
-        assert_eq!(shown, [expected]);
+        for (link, is_dead) in [
+            ("docs/a.md", false),
+            ("docs/a.md#part", false),
+            ("#here", false),
+            ("docs/", false),
+            ("src/lib.rs#L3", false),
+            ("https://example.com/x#y", false),
+            ("docs/gone.md", true),
+            ("docs/a.md#here", true),
+            ("#part", true),
+            ("doc", true),
+            ("../docs/a.md", true),
+        ] {
+            let readme = format!("# Here\n[a]({link})");
+            let files = [
+                ("README.md", readme.as_str()),
+                ("docs/a.md", "## Part"),
+                ("src/lib.rs", "[not](markdown)"),
+            ];
+            let files = files.map(|(path, text)| (path.to_owned(), text.to_owned()));
+            let expected = format!("README.md:2: the target of the link `{link}` does not exist");
+            let expected = Vec::from_iter(is_dead.then_some(expected));
+            assert_eq!(check(&files.into()), expected, "{link}");
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! Finds links and code spans in Markdown, with their line numbers. Fenced blocks are skipped.
+//! Finds links and headings in Markdown. Fenced blocks are skipped.
 
-/// The targets of links and images: inline, by reference, and of HTML's `src` and `href`.
+/// The targets of links and images, with their line numbers: inline, by reference, and of HTML's `src` and `href`.
 pub(super) fn links(text: &str) -> Vec<(usize, &str)> {
     let mut found = Vec::new();
     for (number, line) in prose(text) {
@@ -22,14 +22,14 @@ pub(super) fn links(text: &str) -> Vec<(usize, &str)> {
         .collect()
 }
 
-/// The texts between single backticks.
-pub(super) fn code_spans(text: &str) -> Vec<(usize, &str)> {
-    prose(text)
-        .flat_map(|(number, line)| {
-            let inside = line.split('`').skip(1).step_by(2);
-            inside.map(move |span| (number, span))
-        })
-        .collect()
+/// The anchors that GitHub gives to the headings.
+pub(super) fn anchors(text: &str) -> impl Iterator<Item = String> {
+    prose(text).filter_map(|(_, line)| {
+        let title = line.strip_prefix('#')?.trim_start_matches('#').trim();
+        let mut anchor = title.to_lowercase().replace(' ', "-");
+        anchor.retain(|it| it.is_alphanumeric() || it == '-' || it == '_');
+        Some(anchor)
+    })
 }
 
 /// The lines outside fenced blocks, numbered from 1.
@@ -60,8 +60,9 @@ mod tests {
     }
 
     #[test]
-    fn code_spans_are_found_outside_fences() {
-        let text = "a `b/c.rs` and `d`\n```sh\n`e`\n```\n`f/`";
-        assert_eq!(code_spans(text), [(1, "b/c.rs"), (1, "d"), (5, "f/")]);
+    fn headings_outside_fences_have_anchors() {
+        let text = "# Details, page and `run_now`\ntext\n```sh\n# comment\n```\n### health-core";
+        let found: Vec<_> = anchors(text).collect();
+        assert_eq!(found, ["details-page-and-run_now", "health-core"]);
     }
 }
