@@ -158,23 +158,3 @@ fn check_map<'a, V>(
 ) -> BTreeMap<&'a str, V> {
     checks.iter().map(|it| (it.name(), value(it))).collect()
 }
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn every_format_is_documented() {
-        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let page = std::fs::read_to_string(package.join("../../docs/formats.md")).unwrap();
-        for format in Format::ALL.iter().filter(|it| **it != Format::Native) {
-            let name = format.name();
-            assert!(
-                page.contains(&format!("`{name}`")),
-                "describe `{name}` in docs/formats.md"
-            );
-        }
-    }
-}

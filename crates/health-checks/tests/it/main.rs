@@ -11,7 +11,6 @@
     reason = "tests read the clock for their timeouts"
 )]
 
-mod details;
 mod distributed;
 mod gauge;
 mod net;

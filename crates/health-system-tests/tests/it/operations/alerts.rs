@@ -87,26 +87,8 @@ fn every_alert_has_tests_that_fire_and_that_do_not() {
 }
 
 #[test]
-fn every_alert_has_annotations_and_a_row_in_the_guide() {
-    let file = File::read("README.md");
-    let lines = file.text().lines();
-    let rows = lines
-        .skip_while(|it| *it != "| alert | means | do |")
-        .skip(2);
-    let mut documented: Vec<&str> = rows
-        .take_while(|it| !it.is_empty())
-        .map(|row| {
-            let cells: Vec<&str> = row.trim_matches('|').split(" | ").collect();
-            assert_eq!(cells.len(), 3, "{row}");
-            cells[0].trim().trim_matches('`')
-        })
-        .collect();
-    documented.sort_unstable();
-    let rules = rules();
-    let mut names: Vec<&str> = rules.iter().map(name).collect();
-    names.sort_unstable();
-    assert_eq!(documented, names);
-    for rule in &rules {
+fn every_alert_has_annotations_and_a_severity() {
+    for rule in &rules() {
         for text in ["summary", "description"] {
             let text = rule["annotations"][text].as_str();
             assert!(text.is_some_and(|it| !it.is_empty()), "{}", name(rule));

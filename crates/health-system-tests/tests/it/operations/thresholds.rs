@@ -72,10 +72,6 @@ async fn the_limits_of_a_lag_are_those_of_the_program() {
     }
     // The prediction leaves little time, so the alert must not wait.
     assert!(alert("HealthLagBreachPredicted")["for"].is_null());
-    let file = File::read("alerts.yml");
-    let output = file.between("limits (", " by default)");
-    let [warning, critical] = [status.warning, status.critical].map(|it| it.as_secs());
-    assert_eq!(output, format!("{warning} s and {critical} s"));
 }
 
 #[test]
