@@ -5,13 +5,9 @@ global:
   scrape_interval: 15s
   evaluation_interval: 15s
 
+# Prometheus only evaluates these rules. To be notified, add your own `alerting` section.
 rule_files:
   - alerts.yml
-
-alerting:
-  alertmanagers:
-    - static_configs:
-        - targets: ["127.0.0.1:9093"]
 
 scrape_configs:
   # The metrics of each node. The alerts use the name of this job.

@@ -18,7 +18,7 @@ pub(crate) struct Need {
 pub(crate) const PYTHON: Need = Need {
     package: "python3-venv",
     probe: &["python3", "-c", "import ensurepip, venv"],
-    purpose: "the ready-made tools (typos, cargo-hack, cargo-deny, cargo-fuzz, envoy)",
+    purpose: "the ready-made tools (typos, cargo-hack, cargo-deny, cargo-fuzz)",
 };
 
 /// Git, which lists the files of the repository.
@@ -76,9 +76,7 @@ pub(crate) const PEERS: &[&Need] = &[
     &server("chrony", &["chronyd", "--version"]),
     &server("nginx-light", &["nginx", "-v"]),
     &server("haproxy", &["haproxy", "-v"]),
-    &server("varnish", &["varnishd", "-V"]),
     &server("prometheus", &["promtool", "--version"]),
-    &server("prometheus-alertmanager", &["amtool", "--version"]),
     &server(
         "prometheus-blackbox-exporter",
         &["prometheus-blackbox-exporter", "--version"],
@@ -88,7 +86,6 @@ pub(crate) const PEERS: &[&Need] = &[
     &server("dnsmasq-base", &["dnsmasq", "--version"]),
     &server("iproute2", &["ip", "-Version"]),
     &server("faketime", &["faketime", "--version"]),
-    &server("openssl", &["openssl", "version"]),
     &browser("chromium", &["chromium", "--version"]),
     &browser("chromium-driver", &["chromedriver", "--version"]),
 ];

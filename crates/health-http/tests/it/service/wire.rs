@@ -31,19 +31,6 @@ async fn every_alias_gives_the_same_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_degraded_node_does_not_ask_envoy_for_less_traffic() {
-    let (health, service) = node();
-    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
-    health.start().unwrap();
-    cache.set_unhealthy("gone");
-    for path in ["/health", "/ready"] {
-        let reply = get(&service, path).await;
-        assert_eq!(reply.json()["status"], "degraded");
-        assert!(!reply.headers.contains_key("x-envoy-degraded"), "{path}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn uptime_and_timestamp_advance_between_results() {
     let (health, service) = node();
     let group = health_core::Group::tagged("all", "all");

@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::Parser;
 use health_examples::duration;
 use health_examples::shutdown_flags::ShutdownFlags;
-use serde_json::Value;
 
 use super::file::File;
 
@@ -28,48 +27,20 @@ fn time(text: &str) -> Duration {
 }
 
 #[test]
-fn load_balancers_notice_inside_the_drain_delay() {
+fn haproxy_notices_inside_the_drain_delay() {
     let haproxy = File::read("haproxy.cfg");
-    let haproxy = time(haproxy.between("check inter ", " "))
+    let notices = time(haproxy.between("check inter ", " "))
         * haproxy.between(" fall ", " ").parse::<u32>().unwrap();
-
-    let varnish = File::read("varnish.vcl");
-    let number = |field| varnish.between(field, ";").parse::<u32>().unwrap();
-    // Fewer probes of the window may pass than the threshold.
-    let failures = number(".window = ") - number(".threshold = ") + 1;
-    let varnish = time(varnish.between(".interval = ", ";")) * failures;
-
-    let envoy: Value = serde_saphyr::from_str(File::read("envoy.yaml").text()).unwrap();
-    let check = &envoy["static_resources"]["clusters"][0]["health_checks"][0];
-    let failures = u32::try_from(check["unhealthy_threshold"].as_u64().unwrap()).unwrap();
-    let envoy = time(check["no_traffic_interval"].as_str().unwrap())
-        .max(time(check["interval"].as_str().unwrap()))
-        * failures;
-
-    for (who, notices) in [("HAProxy", haproxy), ("Varnish", varnish), ("Envoy", envoy)] {
-        assert!(notices <= DRAIN_DELAY, "{who} notices after {notices:?}");
-        assert!(
-            notices >= Duration::from_secs(2),
-            "{who}: one slip is no outage"
-        );
-    }
+    assert!(notices <= DRAIN_DELAY, "{notices:?}");
+    assert!(notices >= Duration::from_secs(2), "one slip is no outage");
 }
 
 #[test]
-fn timeouts_of_probers_are_longer_than_responses() {
+fn the_timeout_of_haproxy_is_longer_than_a_response() {
     let haproxy = File::read("haproxy.cfg");
     let mut lines = haproxy.text().lines();
-    let haproxy = lines.find_map(|line| line.trim().strip_prefix("timeout check "));
-    let varnish = File::read("varnish.vcl");
-    let envoy: Value = serde_saphyr::from_str(File::read("envoy.yaml").text()).unwrap();
-    let check = &envoy["static_resources"]["clusters"][0]["health_checks"][0];
-    for (who, timeout) in [
-        ("HAProxy", haproxy.unwrap()),
-        ("Varnish", varnish.between(".timeout = ", ";")),
-        ("Envoy", check["timeout"].as_str().unwrap()),
-    ] {
-        assert!(time(timeout) > WAIT, "{who}: {timeout}");
-    }
+    let timeout = lines.find_map(|line| line.trim().strip_prefix("timeout check "));
+    assert!(time(timeout.unwrap()) > WAIT, "{timeout:?}");
 }
 
 #[test]

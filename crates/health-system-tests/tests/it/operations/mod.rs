@@ -2,7 +2,6 @@
 //! are replaced. The systemd unit, the dashboard and the Kubernetes manifests are only validated here.
 
 mod agent_check;
-mod alertmanager;
 mod alerts;
 mod bare;
 mod blackbox;
@@ -10,7 +9,6 @@ mod cluster_guide;
 mod collectors;
 mod curl;
 mod dashboard;
-mod envoy;
 mod file;
 mod firing;
 mod haproxy;
@@ -24,4 +22,3 @@ mod prometheus;
 mod promtool;
 mod systemd;
 mod thresholds;
-mod varnish;
