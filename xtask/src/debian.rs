@@ -1,7 +1,15 @@
 //! Installs the Debian packages that CI needs. Without root or `apt-get` it prints the command instead.
 
-use anyhow::{Error, Result, anyhow, ensure};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Error, Result, anyhow, bail, ensure};
 use xshell::{Shell, cmd};
+
+use crate::clock;
+
+/// How long a call of `apt-get` waits for another installation.
+const LOCK_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A program or file that must be installed.
 #[derive(Debug)]
@@ -117,16 +125,52 @@ pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
     for need in &missing {
         println!("installing {} for {}", need.package, need.purpose);
     }
-    cmd!(sh, "apt-get update").run()?;
-    cmd!(sh, "apt-get install --yes --no-install-recommends")
-        .args(missing.iter().map(|need| need.package))
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        // Prevents the packages from starting their servers. Tests start their own.
-        .env("RUNLEVEL", "1")
-        .run()?;
+    apt_get(sh, &["update"])?;
+    let mut install = vec!["install", "--yes", "--no-install-recommends"];
+    install.extend(missing.iter().map(|need| need.package));
+    apt_get(sh, &install)?;
     let missing = find_missing(sh, needs);
     ensure!(missing.is_empty(), absent(&missing));
     Ok(())
+}
+
+/// Runs `apt-get`, and retries while another process holds one of its locks.
+///
+/// The option `DPkg::Lock::Timeout` is not enough: it covers neither the package lists nor the download cache.
+fn apt_get(sh: &Shell, arguments: &[&str]) -> Result<()> {
+    let apt = || {
+        cmd!(sh, "apt-get -qq {arguments...}")
+            .env("DEBIAN_FRONTEND", "noninteractive")
+            // Prevents the packages from starting their servers. Tests start their own.
+            .env("RUNLEVEL", "1")
+            // All failures have the same exit code, so only the English message identifies a held lock.
+            .env("LC_ALL", "C")
+    };
+    println!("$ {}", apt());
+    let mut announced = String::new();
+    let output = clock::retry(LOCK_TIMEOUT, || {
+        let output = Command::from(apt()).stdout(Stdio::inherit()).output()?;
+        let Some(lock) = held_lock(&String::from_utf8_lossy(&output.stderr)) else {
+            return Ok(output);
+        };
+        if announced != lock {
+            let limit = clock::display(LOCK_TIMEOUT);
+            println!("waiting up to {limit} for the lock {lock}");
+            announced.clone_from(&lock);
+        }
+        bail!("apt-get could not get the lock {lock}")
+    })?;
+    eprint!("{}", String::from_utf8_lossy(&output.stderr));
+    let status = output.status;
+    ensure!(status.success(), "`{}` failed ({status})", apt());
+    Ok(())
+}
+
+/// The lock and its holder, if `apt-get` reports that another process holds it.
+fn held_lock(stderr: &str) -> Option<String> {
+    let mut lines = stderr.lines();
+    let lock = lines.find_map(|line| line.strip_prefix("E: Could not get lock "));
+    lock.map(str::to_owned)
 }
 
 fn find_missing<'a>(sh: &Shell, needs: &[&'a Need]) -> Vec<&'a Need> {
@@ -174,6 +218,25 @@ mod tests {
             .collect();
         assert_eq!(missing, ["nosuch"]);
         assert!(ensure(sh, &[&PRESENT]).is_ok());
+    }
+
+    #[test]
+    fn only_a_held_lock_is_waited_for() {
+        for (stderr, expected) in [
+            (
+                "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt)\n\
+                 E: Unable to lock directory /var/lib/apt/lists/\n",
+                Some("/var/lib/apt/lists/lock. It is held by process 7 (apt)"),
+            ),
+            (
+                "E: Could not open lock file /var/lib/dpkg/lock-frontend - open (13: Permission denied)\n",
+                None,
+            ),
+            ("E: Unable to locate package nosuch\n", None),
+            ("", None),
+        ] {
+            assert_eq!(held_lock(stderr).as_deref(), expected, "{stderr}");
+        }
     }
 
     #[test]
