@@ -24,7 +24,6 @@ tests:
             exp_annotations:
               summary: "a is down: Prometheus cannot scrape it"
               description: "The targets page of Prometheus shows the error. If /live does not answer on the machine itself either, read the log of the node and restart it."
-      - { alertname: HealthScrapeAbsent, eval_time: 5m, exp_alerts: [] }
 
   - name: a maintenance raises no alert until it seems forgotten
     interval: 1m
@@ -38,7 +37,6 @@ tests:
       - series: health_node_status{job="health", instance="a:80", status="maintenance"}
         values: 1x250
     alert_rule_test:
-      - { alertname: HealthNodeUnhealthy, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthNodeNotReady, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthProbeFailing, eval_time: 10m, exp_alerts: [] }
       - { alertname: HealthNodeLongMaintenance, eval_time: 239m, exp_alerts: [] }
@@ -56,14 +54,14 @@ tests:
       - series: up{job="another", instance="a"}
         values: 1x20
     alert_rule_test:
-      - { alertname: HealthScrapeAbsent, eval_time: 4m, exp_alerts: [] }
-      - alertname: HealthScrapeAbsent
+      - { alertname: HealthMetricsAbsent, eval_time: 4m, exp_alerts: [] }
+      - alertname: HealthMetricsAbsent
         eval_time: 6m
         exp_alerts:
           - exp_labels: { severity: critical, job: health }
             exp_annotations:
-              summary: "Prometheus has no target in the job `health`"
-              description: "No alert on a node can fire. Check the scrape configuration and the service discovery of Prometheus."
+              summary: "Prometheus gets no health metrics from any node"
+              description: "The alerts that need them cannot fire. Check the service discovery, and the port and path of the target. If the application serves /metrics itself, add the health metrics there."
 
   - name: a target without health metrics
     interval: 30s
@@ -89,10 +87,10 @@ tests:
       - alertname: HealthMetricsAbsent
         eval_time: 6m
         exp_alerts:
-          - exp_labels: { severity: warning, job: health, instance: a }
+          - exp_labels: { severity: critical, job: health, instance: a }
             exp_annotations:
-              summary: "a exports no health metrics"
-              description: "It answers scrapes, but without `health_node_info`. Check the port and the path of the target. If the application serves /metrics itself, register HealthCollector there."
+              summary: "Prometheus gets no health metrics from a"
+              description: "The alerts that need them cannot fire. Check the service discovery, and the port and path of the target. If the application serves /metrics itself, add the health metrics there."
 
   - name: a node that is not ready, and one that shuts down
     interval: 30s
@@ -120,52 +118,7 @@ tests:
           - exp_labels: { severity: warning, instance: a, probe: ready }
             exp_annotations:
               summary: "a is not ready and gets no traffic"
-              description: "It is not shutting down. /health on the node lists the failing checks: repair what they check. A restart does not help."
-
-  - name: nodes that are unhealthy, degraded or starting
-    interval: 30s
-    input_series:
-      - series: health_node_status{instance="a", status="unhealthy"}
-        values: 1x10 0x40
-      - series: health_node_status{instance="b", status="degraded"}
-        values: 1x50
-      - series: health_node_status{instance="c", status="starting"}
-        values: 1x50
-      # Each status ends just before its alert would fire.
-      - series: health_node_status{instance="d", status="unhealthy"}
-        values: 1x3 0x46
-      - series: health_node_status{instance="d", status="degraded"}
-        values: 1x29 0x20
-      - series: health_node_status{instance="d", status="starting"}
-        values: 1x19 0x30
-      - series: health_node_status{instance="d", status="healthy"}
-        values: 0x3 1x46
-    alert_rule_test:
-      - { alertname: HealthNodeUnhealthy, eval_time: 1m, exp_alerts: [] }
-      - alertname: HealthNodeUnhealthy
-        eval_time: 3m
-        exp_alerts:
-          - exp_labels: { severity: critical, instance: a, status: unhealthy }
-            exp_annotations:
-              summary: "a is unhealthy"
-              description: "A critical check fails or has no current result. /health on the node names it: repair what it checks."
-      - { alertname: HealthNodeUnhealthy, eval_time: 7m, exp_alerts: [] }
-      - { alertname: HealthNodeDegraded, eval_time: 14m, exp_alerts: [] }
-      - alertname: HealthNodeDegraded
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: b, status: degraded }
-            exp_annotations:
-              summary: "b is degraded"
-              description: "It still serves requests. /health on the node lists the checks that are failing or near their limit."
-      - { alertname: HealthNodeSlowStart, eval_time: 9m45s, exp_alerts: [] }
-      - alertname: HealthNodeSlowStart
-        eval_time: 11m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: c, status: starting }
-            exp_annotations:
-              summary: "c is still starting after 10 min"
-              description: "A startup check fails, or a critical check has no result yet. /health on the node names it."
+              description: "It is neither shutting down nor in maintenance. /health on the node shows why: a critical check fails, the start has not finished, or the runtime is stalled."
 
   - name: a fast and a slow restart loop, and single restarts
     interval: 1m
@@ -220,26 +173,22 @@ tests:
       - alertname: HealthCriticalCheckFailing
         eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: critical, instance: a, check: db, impact: critical, status: unhealthy }
+          - exp_labels: { severity: critical, instance: a, check: db, impact: critical }
             exp_annotations:
-              summary: "critical check db is unhealthy on a"
+              summary: "critical check db fails on a"
               description: "This makes the node unhealthy. /health/checks/db on the node shows the reason: repair what the check tests."
-      - { alertname: HealthCheckFailing, eval_time: 5m, exp_alerts: [] }
-      - alertname: HealthCheckFailing
-        eval_time: 6m
+      - { alertname: HealthCheckNotHealthy, eval_time: 9m45s, exp_alerts: [] }
+      - alertname: HealthCheckNotHealthy
+        eval_time: 11m
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: cache, impact: non_critical, status: unhealthy }
+          - exp_labels: { severity: warning, instance: a, check: cache, impact: non_critical }
             exp_annotations:
-              summary: "check cache is unhealthy on a"
-              description: "The node is degraded, but still serves requests. /health/checks/cache on the node shows the reason."
-      - { alertname: HealthCheckDegraded, eval_time: 14m, exp_alerts: [] }
-      - alertname: HealthCheckDegraded
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: disk, impact: non_critical, status: degraded }
+              summary: "check cache has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/cache on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: disk, impact: non_critical }
             exp_annotations:
-              summary: "check disk is degraded on a"
-              description: "It has not failed yet. /health/checks/disk on the node shows what is near its limit: act before the limit is reached."
+              summary: "check disk has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/disk on the node shows the reason."
 
   - name: checks with each status
     interval: 30s
@@ -268,64 +217,90 @@ tests:
         values: 1x20
       - series: health_check_status{instance="a", check="n6", impact="non_critical", status="disabled"}
         values: 1x20
+      - series: health_check_status{instance="a", check="c7", impact="critical", status="starting"}
+        values: 1x20
+      - series: health_check_status{instance="a", check="n7", impact="non_critical", status="starting"}
+        values: 1x20
     alert_rule_test:
       - { alertname: HealthCriticalCheckFailing, eval_time: 45s, exp_alerts: [] }
       - alertname: HealthCriticalCheckFailing
         eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: critical, instance: a, check: c1, impact: critical, status: stopped }
+          - exp_labels: { severity: critical, instance: a, check: c1, impact: critical }
             exp_annotations:
-              summary: "critical check c1 is stopped on a"
+              summary: "critical check c1 fails on a"
               description: "This makes the node unhealthy. /health/checks/c1 on the node shows the reason: repair what the check tests."
-          - exp_labels: { severity: critical, instance: a, check: c2, impact: critical, status: panicked }
+          - exp_labels: { severity: critical, instance: a, check: c2, impact: critical }
             exp_annotations:
-              summary: "critical check c2 is panicked on a"
+              summary: "critical check c2 fails on a"
               description: "This makes the node unhealthy. /health/checks/c2 on the node shows the reason: repair what the check tests."
-          - exp_labels: { severity: critical, instance: a, check: c3, impact: critical, status: unknown }
+          - exp_labels: { severity: critical, instance: a, check: c3, impact: critical }
             exp_annotations:
-              summary: "critical check c3 is unknown on a"
+              summary: "critical check c3 fails on a"
               description: "This makes the node unhealthy. /health/checks/c3 on the node shows the reason: repair what the check tests."
-      - { alertname: HealthCheckFailing, eval_time: 4m45s, exp_alerts: [] }
-      - alertname: HealthCheckFailing
-        eval_time: 6m
+      - { alertname: HealthCheckNotHealthy, eval_time: 9m45s, exp_alerts: [] }
+      - alertname: HealthCheckNotHealthy
+        eval_time: 10m
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: n1, impact: non_critical, status: stopped }
+          - exp_labels: { severity: warning, instance: a, check: c5, impact: critical }
             exp_annotations:
-              summary: "check n1 is stopped on a"
-              description: "The node is degraded, but still serves requests. /health/checks/n1 on the node shows the reason."
-          - exp_labels: { severity: warning, instance: a, check: n2, impact: non_critical, status: panicked }
+              summary: "check c5 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/c5 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: c7, impact: critical }
             exp_annotations:
-              summary: "check n2 is panicked on a"
-              description: "The node is degraded, but still serves requests. /health/checks/n2 on the node shows the reason."
+              summary: "check c7 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/c7 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: n1, impact: non_critical }
+            exp_annotations:
+              summary: "check n1 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/n1 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: n2, impact: non_critical }
+            exp_annotations:
+              summary: "check n2 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/n2 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: n3, impact: non_critical }
+            exp_annotations:
+              summary: "check n3 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/n3 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: n5, impact: non_critical }
+            exp_annotations:
+              summary: "check n5 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/n5 on the node shows the reason."
+          - exp_labels: { severity: warning, instance: a, check: n7, impact: non_critical }
+            exp_annotations:
+              summary: "check n7 has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/n7 on the node shows the reason."
 
-  - name: checks whose result is too old or missing
+  - name: checks that change from one bad status to another, and one that recovers
     interval: 30s
     input_series:
-      - series: health_check_status{instance="a", check="db", impact="critical", status="healthy"}
-        values: 1 stale
       - series: health_check_status{instance="a", check="db", impact="critical", status="unknown"}
-        values: _ 1x20
-      - series: health_check_status{instance="a", check="queue", impact="non_critical", status="starting"}
-        values: _ 1x20
-      - series: health_check_status{instance="a", check="cache", impact="critical", status="unknown"}
-        values: _ 1 1 stale
-      - series: health_check_status{instance="a", check="cache", impact="critical", status="healthy"}
-        values: 1 stale _ 1x20
-      - series: health_check_status{instance="a", check="off", impact="critical", status="disabled"}
-        values: 1x20
+        values: 1 stale
+      - series: health_check_status{instance="a", check="db", impact="critical", status="unhealthy"}
+        values: _ 1x30
+      - series: health_check_status{instance="a", check="cache", impact="non_critical", status="degraded"}
+        values: 1x10 stale
+      - series: health_check_status{instance="a", check="cache", impact="non_critical", status="unhealthy"}
+        values: _x11 1x20
+      - series: health_check_status{instance="a", check="disk", impact="non_critical", status="degraded"}
+        values: 1x18 stale
+      - series: health_check_status{instance="a", check="disk", impact="non_critical", status="healthy"}
+        values: _x19 1x12
     alert_rule_test:
-      - { alertname: HealthCheckStale, eval_time: 5m, exp_alerts: [] }
-      - alertname: HealthCheckStale
-        eval_time: 6m
+      - alertname: HealthCriticalCheckFailing
+        eval_time: 1m
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: db, impact: critical, status: unknown }
+          - exp_labels: { severity: critical, instance: a, check: db, impact: critical }
             exp_annotations:
-              summary: "check db has no current result on a"
-              description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
-          - exp_labels: { severity: warning, instance: a, check: queue, impact: non_critical, status: starting }
+              summary: "critical check db fails on a"
+              description: "This makes the node unhealthy. /health/checks/db on the node shows the reason: repair what the check tests."
+      - alertname: HealthCheckNotHealthy
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, check: cache, impact: non_critical }
             exp_annotations:
-              summary: "check queue has no current result on a"
-              description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
+              summary: "check cache has not been healthy for 10 min on a"
+              description: "It fails, is near its limit, or has no current result. /health/checks/cache on the node shows the reason."
 
   - name: a check that flaps, one that keeps failing, and one that keeps passing
     interval: 1m
@@ -340,15 +315,15 @@ tests:
       - series: health_check_consecutive_failures{instance="a", check="net"}
         values: 0 0 0 1 0 0 0 0 1 0 0 0 0 1 0 0 0 0 1 0 0 0 0 1 0 0 0 0 1 0 0 0
     alert_rule_test:
-      - { alertname: HealthCheckFlapping, eval_time: 4m, exp_alerts: [] }
-      - alertname: HealthCheckFlapping
+      - { alertname: HealthCheckUnstable, eval_time: 4m, exp_alerts: [] }
+      - alertname: HealthCheckUnstable
         eval_time: 15m
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, check: db }
             exp_annotations:
-              summary: "check db is flapping on a"
-              description: "It keeps failing and recovering. /health/history/db on the node has its results: find the cause, or raise the thresholds of the check."
-      - { alertname: HealthCheckFlapping, eval_time: 30m, exp_alerts: [] }
+              summary: "check db keeps flapping, timing out or panicking on a"
+              description: "/health/history/db on the node has its results. If the dependency is only slow, raise the timeout of the check."
+      - { alertname: HealthCheckUnstable, eval_time: 30m, exp_alerts: [] }
 
   - name: checks that time out or panic, and counters that are reset
     interval: 1m
@@ -370,25 +345,23 @@ tests:
         values: 9x5 0x35
       - series: health_check_runs_total{instance="b", check="cache", outcome="panic"}
         values: 0x40
+      # Three panics; the single one of `cache` raises no alert.
+      - series: health_check_runs_total{instance="a", check="queue", outcome="panic"}
+        values: 7 8x4 9x5 10x20
     alert_rule_test:
-      - { alertname: HealthCheckTimingOut, eval_time: 10m, exp_alerts: [] }
-      - alertname: HealthCheckTimingOut
+      - { alertname: HealthCheckUnstable, eval_time: 10m, exp_alerts: [] }
+      - alertname: HealthCheckUnstable
         eval_time: 13m
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: db, outcome: timeout }
+          - exp_labels: { severity: warning, instance: a, check: db }
             exp_annotations:
-              summary: "check db keeps timing out on a"
-              description: "What it checks is slow or hangs. If it is only slow, raise the timeout of the check."
-      - { alertname: HealthCheckTimingOut, eval_time: 22m, exp_alerts: [] }
-      - { alertname: HealthCheckPanics, eval_time: 2m, exp_alerts: [] }
-      - alertname: HealthCheckPanics
-        eval_time: 13m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a, check: cache, outcome: panic }
+              summary: "check db keeps flapping, timing out or panicking on a"
+              description: "/health/history/db on the node has its results. If the dependency is only slow, raise the timeout of the check."
+          - exp_labels: { severity: warning, instance: a, check: queue }
             exp_annotations:
-              summary: "check cache panicked on a"
-              description: "This is a bug in the code of the check. The log of the node has the panic message."
-      - { alertname: HealthCheckPanics, eval_time: 20m, exp_alerts: [] }
+              summary: "check queue keeps flapping, timing out or panicking on a"
+              description: "/health/history/queue on the node has its results. If the dependency is only slow, raise the timeout of the check."
+      - { alertname: HealthCheckUnstable, eval_time: 22m, exp_alerts: [] }
 
   - name: the levels of a lag, with and without samples
     interval: 15s
@@ -414,14 +387,6 @@ tests:
       - series: health_lag_condition{instance="a", follower="r4", condition="no_data"}
         values: 1x60
     alert_rule_test:
-      - { alertname: HealthLagWarning, eval_time: 2m, exp_alerts: [] }
-      - alertname: HealthLagWarning
-        eval_time: 2m30s
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a, follower: r1 }
-            exp_annotations:
-              summary: "replication lag of r1 is high, measured by a"
-              description: "Look for a long transaction, a bulk load or a slow disk. /health/ui shows the lag and its forecast."
       - { alertname: HealthLagCritical, eval_time: 3m15s, exp_alerts: [] }
       - alertname: HealthLagCritical
         eval_time: 3m30s
@@ -430,9 +395,7 @@ tests:
             exp_annotations:
               summary: "replication lag of r1 is critical, measured by a"
               description: "Send no more reads to this follower. /health/ui shows the lag and its forecast."
-      - { alertname: HealthLagWarning, eval_time: 4m, exp_alerts: [] }
       - { alertname: HealthLagCritical, eval_time: 6m, exp_alerts: [] }
-      - { alertname: HealthLagWarning, eval_time: 10m, exp_alerts: [] }
 
   - name: a breach that is predicted, and then does not happen
     interval: 15s
@@ -467,33 +430,23 @@ tests:
       - series: health_lag_condition{instance="a", follower="r4", condition="stalled"}
         values: 0 0 1 0x20
     alert_rule_test:
-      - { alertname: HealthLagStalled, eval_time: 45s, exp_alerts: [] }
-      - alertname: HealthLagStalled
+      - { alertname: HealthReplicationBroken, eval_time: 45s, exp_alerts: [] }
+      - alertname: HealthReplicationBroken
         eval_time: 1m
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, follower: r1, condition: stalled }
             exp_annotations:
-              summary: "replication to r1 has stalled, measured by a"
-              description: "The follower is behind and applies nothing: replay is paused, blocked by a query, or has ended. Read the log of its database."
-      - { alertname: HealthLagStalled, eval_time: 4m, exp_alerts: [] }
-      - { alertname: HealthLagNoData, eval_time: 45s, exp_alerts: [] }
-      - alertname: HealthLagNoData
-        eval_time: 1m
-        exp_alerts:
+              summary: "a reports stalled for the follower r1"
+              description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
           - exp_labels: { severity: critical, instance: a, follower: r2, condition: no_data }
             exp_annotations:
-              summary: "replication lag of r2 is unknown: a gets no samples"
-              description: "Check whether the follower and its leader run, and whether a can reach them."
-      - { alertname: HealthLagNoData, eval_time: 4m, exp_alerts: [] }
-      - { alertname: HealthLagFollowerAhead, eval_time: 45s, exp_alerts: [] }
-      - alertname: HealthLagFollowerAhead
-        eval_time: 1m
-        exp_alerts:
+              summary: "a reports no_data for the follower r2"
+              description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
           - exp_labels: { severity: critical, instance: a, follower: r3, condition: follower_ahead }
             exp_annotations:
-              summary: "r3 has entries that its leader does not have, measured by a"
-              description: "Their histories differ: the leader was restored from older data, or there are two leaders. Promote no node until you know which data are right."
-      - { alertname: HealthLagFollowerAhead, eval_time: 4m, exp_alerts: [] }
+              summary: "a reports follower_ahead for the follower r3"
+              description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
+      - { alertname: HealthReplicationBroken, eval_time: 4m, exp_alerts: [] }
 
   - name: a lag source that fails for minutes, and one that fails once
     interval: 15s
@@ -512,88 +465,6 @@ tests:
               summary: "a cannot read the replication lag of db1"
               description: "Check whether the server runs and can be reached. The check `lag` has the error."
       - { alertname: HealthLagSourceDown, eval_time: 4m, exp_alerts: [] }
-
-  - name: samples that are refused continually, once, and every 4 min
-    interval: 30s
-    input_series:
-      - series: health_lag_samples_refused_total{instance="a"}
-        values: 0x4 1+1x20 21x40
-      - series: health_lag_samples_refused_total{instance="b"}
-        values: 0x4 1x60
-      # The node restarts.
-      - series: health_lag_samples_refused_total{instance="c"}
-        values: 9x4 0x60
-      # One every 4 min.
-      - series: health_lag_samples_refused_total{instance="d"}
-        values: 0x15 1x7 2x7 3x7 4x7 5x20
-    alert_rule_test:
-      - { alertname: HealthLagSamplesRefused, eval_time: 7m15s, exp_alerts: [] }
-      - alertname: HealthLagSamplesRefused
-        eval_time: 11m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a }
-            exp_annotations:
-              summary: "a refuses samples of replication lag"
-              description: "The service pushes a lag that is negative or not a finite number."
-      - alertname: HealthLagSamplesRefused
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: d }
-            exp_annotations:
-              summary: "d refuses samples of replication lag"
-              description: "The service pushes a lag that is negative or not a finite number."
-      - { alertname: HealthLagSamplesRefused, eval_time: 30m, exp_alerts: [] }
-
-  - name: lists of alerts that drop many or few of them
-    interval: 1m
-    input_series:
-      - series: health_lag_alerts_dropped_total{instance="a"}
-        values: 0 0 0+50x10 500x20
-      - series: health_lag_alerts_dropped_total{instance="b"}
-        values: 0+2x40
-      # In 5 min, c drops 150 alerts, and d 75.
-      - series: health_lag_alerts_dropped_total{instance="c"}
-        values: 0 0 0+30x10 300x20
-      - series: health_lag_alerts_dropped_total{instance="d"}
-        values: 0+15x40
-    alert_rule_test:
-      - { alertname: HealthLagAlertsDropped, eval_time: 1m, exp_alerts: [] }
-      - alertname: HealthLagAlertsDropped
-        eval_time: 8m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a }
-            exp_annotations:
-              summary: "a raises more lag alerts than its list can hold"
-              description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
-          - exp_labels: { severity: warning, instance: c }
-            exp_annotations:
-              summary: "c raises more lag alerts than its list can hold"
-              description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
-      - { alertname: HealthLagAlertsDropped, eval_time: 25m, exp_alerts: [] }
-
-  - name: followers without series
-    interval: 1m
-    input_series:
-      - series: health_lag_followers_not_shown{instance="a"}
-        values: 0 0 7x8 0x10
-      - series: health_lag_followers_not_shown{instance="b"}
-        values: 0x20
-      - series: health_lag_followers_not_shown{instance="c"}
-        values: 0 0 1x8 0x10
-    alert_rule_test:
-      - { alertname: HealthLagFollowersNotShown, eval_time: 6m45s, exp_alerts: [] }
-      - alertname: HealthLagFollowersNotShown
-        eval_time: 8m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a }
-            exp_annotations:
-              summary: "followers without metrics on a: 7"
-              description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
-          - exp_labels: { severity: warning, instance: c }
-            exp_annotations:
-              summary: "followers without metrics on c: 1"
-              description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
-      - { alertname: HealthLagFollowersNotShown, eval_time: 15m, exp_alerts: [] }
 
   # Scraped every 15 s. The process ends at the deadline of 25 s, so the last scrape before that sees at least 10 s.
   - name: shutdowns that reach their deadline, and one that ends before
@@ -628,86 +499,6 @@ tests:
               description: "If the exit code is 124, it reached its deadline. The shutdown report in the log of the node names the steps that hang."
       - { alertname: HealthShutdownSlow, eval_time: 6m, exp_alerts: [] }
 
-  - name: containers with the exit codes 124 and 0
-    interval: 1m
-    input_series:
-      - series: kube_pod_container_status_restarts_total{namespace="shop", pod="p", container="node"}
-        values: 0 0 0 1x40
-      - series: kube_pod_container_status_last_terminated_exitcode{namespace="shop", pod="p", container="node"}
-        values: _ _ _ 124x40
-      - series: kube_pod_container_status_restarts_total{namespace="shop", pod="q", container="node"}
-        values: 0 0 0 1x40
-      - series: kube_pod_container_status_last_terminated_exitcode{namespace="shop", pod="q", container="node"}
-        values: _ _ _ 0x40
-    alert_rule_test:
-      - { alertname: HealthShutdownOverrun, eval_time: 2m, exp_alerts: [] }
-      - alertname: HealthShutdownOverrun
-        eval_time: 12m
-        exp_alerts:
-          - exp_labels: { severity: warning, namespace: shop, pod: p, container: node }
-            exp_annotations:
-              summary: "node in shop/p reached the deadline of its shutdown"
-              description: "Its log has a report of the steps that hang: kubectl logs --previous -n shop p -c node"
-      # The exit code stays for as long as the pod exists, but the alert ends 15 min after the restart.
-      - { alertname: HealthShutdownOverrun, eval_time: 30m, exp_alerts: [] }
-
-  - name: a systemd unit that fails and is then started by hand
-    interval: 15s
-    input_series:
-      - series: node_systemd_unit_state{instance="a", name="health.service", state="failed", type="notify"}
-        values: 0 0 1x4 0x10
-      - series: node_systemd_unit_state{instance="a", name="another.service", state="failed", type="simple"}
-        values: 1x20
-      - series: node_systemd_unit_state{instance="b", name="health.service", state="active", type="notify"}
-        values: 1x20
-      - series: node_systemd_unit_state{instance="b", name="health.service", state="failed", type="notify"}
-        values: 0x20
-    alert_rule_test:
-      - { alertname: HealthUnitFailed, eval_time: 0m, exp_alerts: [] }
-      - alertname: HealthUnitFailed
-        eval_time: 1m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a, name: health.service, state: failed, type: notify }
-            exp_annotations:
-              summary: "health.service failed on a and was not restarted"
-              description: "`systemctl status health.service` shows the exit code. 124: the shutdown reached its deadline. 70: a critical check failed."
-      - { alertname: HealthUnitFailed, eval_time: 3m, exp_alerts: [] }
-
-  - name: critical failures and vetoes, and counters that are reset
-    interval: 30s
-    input_series:
-      - series: health_shutdown_critical_failures_total{instance="c"}
-        values: 0 0 1x40
-      - series: health_shutdown_vetoes_total{instance="c"}
-        values: 0 0 1x40
-      - series: health_shutdown_critical_failures_total{instance="d"}
-        values: 0x40
-      - series: health_shutdown_vetoes_total{instance="d"}
-        values: 0x40
-      - series: health_shutdown_critical_failures_total{instance="e"}
-        values: 2x4 0x36
-      - series: health_shutdown_vetoes_total{instance="e"}
-        values: 2x4 0x36
-    alert_rule_test:
-      - { alertname: HealthCriticalFailureConfirmed, eval_time: 30s, exp_alerts: [] }
-      - alertname: HealthCriticalFailureConfirmed
-        eval_time: 10m
-        exp_alerts:
-          - exp_labels: { severity: critical, instance: c }
-            exp_annotations:
-              summary: "a critical check on c has failed for so long that the node should shut down"
-              description: "It shuts down with exit code 70, unless it is in dry-run mode or a guard vetoes. /health on the node names the check: repair what it checks."
-      - { alertname: HealthCriticalFailureConfirmed, eval_time: 12m, exp_alerts: [] }
-      - { alertname: HealthShutdownVetoed, eval_time: 30s, exp_alerts: [] }
-      - alertname: HealthShutdownVetoed
-        eval_time: 10m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: c }
-            exp_annotations:
-              summary: "c has a critical failure, but a guard prevents its shutdown"
-              description: "Too many other nodes are down or restarting. If several nodes fail, repair what they depend on. Do not restart them."
-      - { alertname: HealthShutdownVetoed, eval_time: 12m, exp_alerts: [] }
-
   - name: probes of the blackbox exporter that fail
     interval: 30s
     input_series:
@@ -725,8 +516,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: health-ready, instance: "http://a/ready" }
             exp_annotations:
-              summary: "http://a/ready fails the probe of the blackbox exporter"
-              description: "If HealthNodeNotReady fires too, follow that alert. Otherwise check the proxy, the network and the firewall between the exporter and the node."
+              summary: "the blackbox exporter cannot confirm that http://a/ready is ready"
+              description: "If HealthNodeNotReady fires too, follow that alert. Otherwise check that the exporter runs, and the proxy, network and firewall between it and the node."
       - { alertname: HealthProbeFailing, eval_time: 6m, exp_alerts: [] }
 
   - name: a blackbox exporter that is down, and one that recovers before the alert
@@ -735,54 +526,19 @@ tests:
       - series: up{job="health-ready", instance="http://a/ready"}
         values: 1 0x12 1x10
       - series: up{job="health-ready", instance="http://b/ready"}
-        values: 1 0x9 1x13
+        values: 1 0x3 1x19
       - series: up{job="another", instance="c"}
         values: 0x23
     alert_rule_test:
-      - { alertname: HealthProberDown, eval_time: 5m15s, exp_alerts: [] }
-      - alertname: HealthProberDown
-        eval_time: 5m30s
+      - { alertname: HealthProbeFailing, eval_time: 2m15s, exp_alerts: [] }
+      - alertname: HealthProbeFailing
+        eval_time: 2m30s
         exp_alerts:
           - exp_labels: { severity: warning, job: health-ready, instance: "http://a/ready" }
             exp_annotations:
-              summary: "http://a/ready is not probed: the blackbox exporter fails"
-              description: "Start the blackbox exporter, and check that its configuration has the module `health_ready`."
-      - { alertname: HealthProberDown, eval_time: 9m, exp_alerts: [] }
-
-  - name: floods of connections, and single bursts
-    interval: 30s
-    input_series:
-      # 2 connections a second.
-      - series: health_http_connections_evicted_total{instance="a"}
-        values: 0+60x20 1200x20
-      # 0.8 connections a second.
-      - series: health_http_connections_evicted_total{instance="c"}
-        values: 0+24x40
-      # One burst of 900.
-      - series: health_http_connections_evicted_total{instance="d"}
-        values: 0x4 900x35
-      # Bursts of 400 every 4 min.
-      - series: health_http_connections_evicted_total{instance="e"}
-        values: 0x27 400x7 800x7 1200x7 1600x7
-      # The node restarts.
-      - series: health_http_connections_evicted_total{instance="g"}
-        values: 9000x5 0x34
-    alert_rule_test:
-      - { alertname: HealthEndpointFlooded, eval_time: 5m15s, exp_alerts: [] }
-      - alertname: HealthEndpointFlooded
-        eval_time: 9m30s
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: a }
-            exp_annotations:
-              summary: "a closes connections to its health port to make room for new ones"
-              description: "`ss -tn` on its machine shows which clients hold connections. Restrict access to the port, or raise the connection limit."
-      - alertname: HealthEndpointFlooded
-        eval_time: 25m
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: e }
-            exp_annotations:
-              summary: "e closes connections to its health port to make room for new ones"
-              description: "`ss -tn` on its machine shows which clients hold connections. Restrict access to the port, or raise the connection limit."
+              summary: "the blackbox exporter cannot confirm that http://a/ready is ready"
+              description: "If HealthNodeNotReady fires too, follow that alert. Otherwise check that the exporter runs, and the proxy, network and firewall between it and the node."
+      - { alertname: HealthProbeFailing, eval_time: 9m, exp_alerts: [] }
 
   - name: one member has diverged, and later two
     interval: 15s
@@ -792,15 +548,21 @@ tests:
       - series: health_cluster_incident_members{instance="a", job="health", check="cache"}
         values: 1x40
     alert_rule_test:
-      - { alertname: HealthClusterFault, eval_time: 1m45s, exp_alerts: [] }
-      - alertname: HealthClusterFault
+      - { alertname: HealthClusterIncident, eval_time: 1m45s, exp_alerts: [] }
+      - alertname: HealthClusterIncident
         eval_time: 2m45s
         exp_alerts:
           - exp_labels: { severity: critical, job: health, check: "cluster:digest" }
             exp_annotations:
               summary: "the cluster health has the incident cluster:digest"
-              description: "Members have different state (digest), see no majority (quorum), or follow different leaders (split-brain). /health/cluster names them."
-      - { alertname: HealthClusterIncident, eval_time: 8m, exp_alerts: [] }
+              description: "/health/cluster on any member explains it and names the affected members. If a check fails on several of them, look for a shared cause, such as a database or the network."
+      - alertname: HealthClusterIncident
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: health, check: "cluster:digest" }
+            exp_annotations:
+              summary: "the cluster health has the incident cluster:digest"
+              description: "/health/cluster on any member explains it and names the affected members. If a check fails on several of them, look for a shared cause, such as a database or the network."
 
   - name: a check that fails on several members, and a cluster without a leader
     interval: 15s
@@ -831,8 +593,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: health, check: db }
             exp_annotations:
-              summary: "check db fails on 2 members of health"
-              description: "Look for a shared cause, such as a database or the network. /health/cluster on any member lists the affected ones."
+              summary: "the cluster health has the incident db"
+              description: "/health/cluster on any member explains it and names the affected members. If a check fails on several of them, look for a shared cause, such as a database or the network."
       - { alertname: HealthClusterIncident, eval_time: 8m, exp_alerts: [] }
       - { alertname: HealthClusterWithoutLeader, eval_time: 2m, exp_alerts: [] }
       - alertname: HealthClusterWithoutLeader

@@ -13,21 +13,13 @@ groups:
           description: "The targets page of Prometheus shows the error. If /live does not answer on the machine itself either, read the log of the node and restart it."
 
       # Without a target there is no series `up`, and HealthNodeDown cannot fire.
-      - alert: HealthScrapeAbsent
-        expr: absent(up{job="health"})
+      - alert: HealthMetricsAbsent
+        expr: absent(up{job="health"}) or (up{job="health"} == 1 unless on (instance) health_node_info)
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Prometheus has no target in the job `health`"
-          description: "No alert on a node can fire. Check the scrape configuration and the service discovery of Prometheus."
-
-      - alert: HealthMetricsAbsent
-        expr: up{job="health"} == 1 unless on (instance) health_node_info
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} exports no health metrics"
-          description: "It answers scrapes, but without `health_node_info`. Check the port and the path of the target. If the application serves /metrics itself, register HealthCollector there."
+          summary: 'Prometheus gets no health metrics from {{ or $labels.instance "any node" }}'
+          description: "The alerts that need them cannot fire. Check the service discovery, and the port and path of the target. If the application serves /metrics itself, add the health metrics there."
 
       - alert: HealthNodeNotReady
         expr: health_probe_passing{probe="ready"} == 0 unless on (instance) (health_node_status{status="stopping"} == 1 or health_readiness_override{kind="maintenance"} == 1)
@@ -35,7 +27,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not ready and gets no traffic"
-          description: "It is not shutting down. /health on the node lists the failing checks: repair what they check. A restart does not help."
+          description: "It is neither shutting down nor in maintenance. /health on the node shows why: a critical check fails, the start has not finished, or the runtime is stalled."
 
       - alert: HealthNodeLongMaintenance
         expr: health_readiness_override{kind="maintenance"} == 1
@@ -44,30 +36,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been in maintenance for 4 h"
           description: "It gets no traffic. /ready on the node shows the reason. If the work is done, end the maintenance or remove the maintenance file."
-
-      - alert: HealthNodeUnhealthy
-        expr: health_node_status{status="unhealthy"} == 1
-        for: 2m
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.instance }} is unhealthy"
-          description: "A critical check fails or has no current result. /health on the node names it: repair what it checks."
-
-      - alert: HealthNodeDegraded
-        expr: health_node_status{status="degraded"} == 1
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} is degraded"
-          description: "It still serves requests. /health on the node lists the checks that are failing or near their limit."
-
-      - alert: HealthNodeSlowStart
-        expr: health_node_status{status="starting"} == 1
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} is still starting after 10 min"
-          description: "A startup check fails, or a critical check has no result yet. /health on the node names it."
 
       - alert: HealthNodeRestarts
         expr: changes(health_node_start_time_seconds[30m]) > 2
@@ -78,65 +46,43 @@ groups:
 
   - name: health-check
     rules:
+      # Each status is a separate series. `max` keeps `for` counting when one bad status turns into another.
       - alert: HealthCriticalCheckFailing
-        expr: health_check_status{impact="critical", status=~"unhealthy|stopped|panicked|unknown"} == 1
+        expr: max without (status) (health_check_status{impact="critical", status=~"unhealthy|stopped|panicked|unknown"}) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "critical check {{ $labels.check }} is {{ $labels.status }} on {{ $labels.instance }}"
+          summary: "critical check {{ $labels.check }} fails on {{ $labels.instance }}"
           description: "This makes the node unhealthy. /health/checks/{{ $labels.check }} on the node shows the reason: repair what the check tests."
 
-      - alert: HealthCheckFailing
-        expr: health_check_status{impact="non_critical", status=~"unhealthy|stopped|panicked"} == 1
-        for: 5m
+      # This includes the checks `lag` and `cluster`, and so a lag above its warning limit and a failing job of the leader.
+      - alert: HealthCheckNotHealthy
+        expr: |
+          max without (status) (
+            health_check_status{impact="non_critical", status=~"degraded|unhealthy|stopped|panicked|unknown|starting"}
+              or health_check_status{impact="critical", status=~"degraded|starting"}
+          ) == 1
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "check {{ $labels.check }} is {{ $labels.status }} on {{ $labels.instance }}"
-          description: "The node is degraded, but still serves requests. /health/checks/{{ $labels.check }} on the node shows the reason."
-
-      - alert: HealthCheckDegraded
-        expr: health_check_status{status="degraded"} == 1
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: "check {{ $labels.check }} is degraded on {{ $labels.instance }}"
-          description: "It has not failed yet. /health/checks/{{ $labels.check }} on the node shows what is near its limit: act before the limit is reached."
-
-      - alert: HealthCheckStale
-        expr: health_check_status{status=~"unknown|starting"} == 1
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "check {{ $labels.check }} has no current result on {{ $labels.instance }}"
-          description: "The check hangs, or its reporter is silent. Read the log of the node, and check whether its runtime is blocked."
+          summary: "check {{ $labels.check }} has not been healthy for 10 min on {{ $labels.instance }}"
+          description: "It fails, is near its limit, or has no current result. /health/checks/{{ $labels.check }} on the node shows the reason."
 
       # Counts results, not changes of the status: thresholds can hide flapping from the status.
-      - alert: HealthCheckFlapping
-        expr: resets(health_check_consecutive_failures[15m]) > 3
-        labels: { severity: warning }
-        annotations:
-          summary: "check {{ $labels.check }} is flapping on {{ $labels.instance }}"
-          description: "It keeps failing and recovering. /health/history/{{ $labels.check }} on the node has its results: find the cause, or raise the thresholds of the check."
-
       # Not `> 2`: increase() extrapolates, so it can return slightly more than 2 for 2 timeouts.
-      - alert: HealthCheckTimingOut
-        expr: increase(health_check_runs_total{outcome="timeout"}[15m]) >= 3
+      - alert: HealthCheckUnstable
+        expr: |
+          resets(health_check_consecutive_failures[15m]) > 3
+            or sum without (outcome) (increase(health_check_runs_total{outcome=~"timeout|panic"}[15m])) >= 3
         labels: { severity: warning }
         annotations:
-          summary: "check {{ $labels.check }} keeps timing out on {{ $labels.instance }}"
-          description: "What it checks is slow or hangs. If it is only slow, raise the timeout of the check."
-
-      - alert: HealthCheckPanics
-        expr: increase(health_check_runs_total{outcome="panic"}[15m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "check {{ $labels.check }} panicked on {{ $labels.instance }}"
-          description: "This is a bug in the code of the check. The log of the node has the panic message."
+          summary: "check {{ $labels.check }} keeps flapping, timing out or panicking on {{ $labels.instance }}"
+          description: "/health/history/{{ $labels.check }} on the node has its results. If the dependency is only slow, raise the timeout of the check."
 
   - name: health-lag
     rules:
       # The nodes compare each lag with its limits (5 s and 30 s by default), and export the level.
-      # Without samples the level is out of date. HealthLagNoData fires instead.
+      # Without samples the level is out of date. HealthReplicationBroken fires instead.
       - alert: HealthLagCritical
         expr: |
           health_lag_level == 2
@@ -147,16 +93,6 @@ groups:
           summary: "replication lag of {{ $labels.follower }} is critical, measured by {{ $labels.instance }}"
           description: "Send no more reads to this follower. /health/ui shows the lag and its forecast."
 
-      - alert: HealthLagWarning
-        expr: |
-          health_lag_level == 1
-            unless on (instance, follower) health_lag_condition{condition="no_data"} == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "replication lag of {{ $labels.follower }} is high, measured by {{ $labels.instance }}"
-          description: "Look for a long transaction, a bulk load or a slow disk. /health/ui shows the lag and its forecast."
-
       # No `for`: a breach is predicted only a minute ahead.
       - alert: HealthLagBreachPredicted
         expr: health_lag_breach_predicted == 1
@@ -165,23 +101,15 @@ groups:
           summary: "replication lag of {{ $labels.follower }} will be critical within a minute, predicted by {{ $labels.instance }}"
           description: "The follower applies changes more slowly than the leader writes them. Reduce the writes to the leader or the reads from this follower."
 
-      - alert: HealthLagStalled
-        expr: health_lag_condition{condition="stalled"} == 1
+      - alert: HealthReplicationBroken
+        expr: health_lag_condition{condition=~"stalled|no_data|follower_ahead"} == 1
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "replication to {{ $labels.follower }} has stalled, measured by {{ $labels.instance }}"
-          description: "The follower is behind and applies nothing: replay is paused, blocked by a query, or has ended. Read the log of its database."
+          summary: "{{ $labels.instance }} reports {{ $labels.condition }} for the follower {{ $labels.follower }}"
+          description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
 
-      - alert: HealthLagNoData
-        expr: health_lag_condition{condition="no_data"} == 1
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: "replication lag of {{ $labels.follower }} is unknown: {{ $labels.instance }} gets no samples"
-          description: "Check whether the follower and its leader run, and whether {{ $labels.instance }} can reach them."
-
-      # A source that has never responded has no followers, so HealthLagNoData cannot fire.
+      # A source that has never responded has no followers, so HealthReplicationBroken cannot fire.
       - alert: HealthLagSourceDown
         expr: health_lag_source_up == 0
         for: 30s
@@ -189,38 +117,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read the replication lag of {{ $labels.leader }}"
           description: "Check whether the server runs and can be reached. The check `lag` has the error."
-
-      - alert: HealthLagFollowerAhead
-        expr: health_lag_condition{condition="follower_ahead"} == 1
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.follower }} has entries that its leader does not have, measured by {{ $labels.instance }}"
-          description: "Their histories differ: the leader was restored from older data, or there are two leaders. Promote no node until you know which data are right."
-
-      - alert: HealthLagSamplesRefused
-        expr: increase(health_lag_samples_refused_total[5m]) > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} refuses samples of replication lag"
-          description: "The service pushes a lag that is negative or not a finite number."
-
-      # A full list drops its oldest alert for each new one, so some drops are normal.
-      - alert: HealthLagAlertsDropped
-        expr: increase(health_lag_alerts_dropped_total[5m]) > 100
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} raises more lag alerts than its list can hold"
-          description: "The lag of a follower moves around a limit, or many followers lag at once. The list drops its oldest alerts; `health_lag_alerts_total` counts all of them."
-
-      - alert: HealthLagFollowersNotShown
-        expr: health_lag_followers_not_shown > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "followers without metrics on {{ $labels.instance }}: {{ $value }}"
-          description: "No alert on their lag can fire. Only the 1,000 least healthy followers have series; the check `lag` covers all."
 
   - name: health-shutdown
     rules:
@@ -233,58 +129,22 @@ groups:
           summary: "the shutdown of {{ $labels.instance }} took {{ $value | humanizeDuration }} or longer"
           description: "If the exit code is 124, it reached its deadline. The shutdown report in the log of the node names the steps that hang."
 
-      # Needs kube-state-metrics. Does not see pods that were deleted, only containers that were restarted in their pod.
-      - alert: HealthShutdownOverrun
-        expr: |
-          increase(kube_pod_container_status_restarts_total[15m]) > 0
-            and on (namespace, pod, container) kube_pod_container_status_last_terminated_exitcode == 124
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.container }} in {{ $labels.namespace }}/{{ $labels.pod }} reached the deadline of its shutdown"
-          description: "Its log has a report of the steps that hang: kubectl logs --previous -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }}"
-
-      # Needs node_exporter with --collector.systemd, and the unit health.service.
-      - alert: HealthUnitFailed
-        expr: node_systemd_unit_state{name="health.service", state="failed"} == 1
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.name }} failed on {{ $labels.instance }} and was not restarted"
-          description: "`systemctl status {{ $labels.name }}` shows the exit code. 124: the shutdown reached its deadline. 70: a critical check failed."
-
-      - alert: HealthCriticalFailureConfirmed
-        expr: increase(health_shutdown_critical_failures_total[10m]) > 0
-        labels: { severity: critical }
-        annotations:
-          summary: "a critical check on {{ $labels.instance }} has failed for so long that the node should shut down"
-          description: "It shuts down with exit code 70, unless it is in dry-run mode or a guard vetoes. /health on the node names the check: repair what it checks."
-
-      - alert: HealthShutdownVetoed
-        expr: increase(health_shutdown_vetoes_total[10m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} has a critical failure, but a guard prevents its shutdown"
-          description: "Too many other nodes are down or restarting. If several nodes fail, repair what they depend on. Do not restart them."
-
   - name: health-cluster
     rules:
       # Each member exports the metrics of the whole cluster. `max` makes one alert of them.
       # The labels `job`, `namespace` and `app` identify a cluster; each may be absent.
+      # The incidents `cluster:…` may name a single member: one that has diverged, or one that sees no other.
       - alert: HealthClusterIncident
-        expr: max by (job, namespace, app, check) (health_cluster_incident_members{check!~"cluster:digest|cluster:quorum|cluster:split-brain"}) >= 2
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "check {{ $labels.check }} fails on {{ $value }} members of {{ $labels.job }}"
-          description: "Look for a shared cause, such as a database or the network. /health/cluster on any member lists the affected ones."
-
-      # These incidents may name a single member: one that has diverged, or one that sees no other.
-      - alert: HealthClusterFault
-        expr: max by (job, namespace, app, check) (health_cluster_incident_members{check=~"cluster:digest|cluster:quorum|cluster:split-brain"}) >= 1
+        expr: |
+          max by (job, namespace, app, check) (
+            health_cluster_incident_members >= 2
+              or health_cluster_incident_members{check=~"cluster:digest|cluster:quorum|cluster:split-brain"} >= 1
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "the cluster {{ $labels.job }} has the incident {{ $labels.check }}"
-          description: "Members have different state (digest), see no majority (quorum), or follow different leaders (split-brain). /health/cluster names them."
+          description: "/health/cluster on any member explains it and names the affected members. If a check fails on several of them, look for a shared cause, such as a database or the network."
 
       - alert: HealthClusterWithoutLeader
         expr: max by (job, namespace, app) (health_cluster_epoch) == 0
@@ -297,31 +157,15 @@ groups:
   - name: health-endpoint
     rules:
       # The instance of a probe is a URL. Its host and port identify a node in maintenance.
+      # Without the exporter there is no series `probe_success`, so `up` is tested too.
       - alert: HealthProbeFailing
-        expr: >-
+        expr: |
           max without (address) (
             label_replace(probe_success{job="health-ready"} == 0, "address", "$1", "instance", "(?:https?://)?([^/]+).*")
             unless on (address) label_replace(health_readiness_override{kind="maintenance"} == 1, "address", "$1", "instance", "(.*)")
-          )
+          ) or up{job="health-ready"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} fails the probe of the blackbox exporter"
-          description: "If HealthNodeNotReady fires too, follow that alert. Otherwise check the proxy, the network and the firewall between the exporter and the node."
-
-      # Without the exporter there is no series `probe_success`, and HealthProbeFailing cannot fire.
-      - alert: HealthProberDown
-        expr: up{job="health-ready"} == 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} is not probed: the blackbox exporter fails"
-          description: "Start the blackbox exporter, and check that its configuration has the module `health_ready`."
-
-      - alert: HealthEndpointFlooded
-        expr: rate(health_http_connections_evicted_total[5m]) > 1
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} closes connections to its health port to make room for new ones"
-          description: "`ss -tn` on its machine shows which clients hold connections. Restrict access to the port, or raise the connection limit."
+          summary: "the blackbox exporter cannot confirm that {{ $labels.instance }} is ready"
+          description: "If HealthNodeNotReady fires too, follow that alert. Otherwise check that the exporter runs, and the proxy, network and firewall between it and the node."

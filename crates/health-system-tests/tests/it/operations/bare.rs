@@ -29,7 +29,7 @@ fn an_empty_node_is_healthy() {
     for rule in alerts::rules() {
         let name = alerts::name(&rule);
         // There is no blackbox exporter.
-        if name != "HealthProberDown" {
+        if name != "HealthProbeFailing" {
             prometheus.wait(name, |it| it.fires(name, None) == Some(false));
         }
         let expression = rule["expr"].as_str().unwrap();

@@ -113,8 +113,9 @@ fn prometheus_alerts_for_what_the_exporter_sees() {
 
     // Without the exporter there are no probe results.
     drop(exporter);
-    let down = "HealthProberDown";
-    prometheus.wait(down, |it| it.fires(down, None) == Some(true));
+    prometheus.wait("of the other node too", |it| {
+        it.fires(failing, None) == Some(true) && it.query(&other).is_some()
+    });
 }
 
 #[test]

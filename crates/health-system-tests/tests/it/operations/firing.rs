@@ -100,7 +100,7 @@ fn every_alert_has_its_series_and_labels() {
         // The alert has the labels of the first selector.
         if let Some(first) = selectors.first()
             && let Some((before, _)) = expression.split_once(first)
-            && (before.is_empty() || before.ends_with('('))
+            && (before.is_empty() || before.trim_end().ends_with('('))
         {
             let first = any_status(first);
             prometheus.wait(&first, |it| {
@@ -162,17 +162,14 @@ fn an_alert_fires_and_resolves() {
     prometheus.wait("the alert on the check", |it| {
         it.fires(critical, Some("db")) == Some(true)
     });
-    for alert in ["HealthNodeUnhealthy", "HealthNodeNotReady"] {
-        prometheus.wait(alert, |it| it.fires(alert, None) == Some(true));
-    }
+    let unready = "HealthNodeNotReady";
+    prometheus.wait(unready, |it| it.fires(unready, None) == Some(true));
 
     directory.write("db");
     prometheus.wait("its end", |it| {
         it.fires(critical, Some("db")) == Some(false)
     });
-    for alert in ["HealthNodeUnhealthy", "HealthNodeNotReady"] {
-        prometheus.wait(alert, |it| it.fires(alert, None) == Some(false));
-    }
+    prometheus.wait(unready, |it| it.fires(unready, None) == Some(false));
 
     drop(node);
     prometheus.wait("a node that is gone", |it| {
@@ -187,8 +184,9 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
     let mut prometheus = Prometheus::of(&stopped, &directory);
     let alerts = [
         "HealthLagBreachPredicted",
-        "HealthLagWarning",
-        "HealthLagStalled",
+        "HealthReplicationBroken",
+        // The check `lag`.
+        "HealthCheckNotHealthy",
     ];
     for alert in alerts {
         prometheus.wait(alert, |it| it.fires(alert, None) == Some(true));

@@ -34,7 +34,7 @@ impl Prometheus {
     /// Starts Prometheus with a configuration that has this many targets in the job `health`.
     pub(super) fn start(config: File, targets: usize, directory: &Directory) -> Self {
         let mut alerts = File::read("alerts.yml");
-        for time in ["30s", "1m", "2m", "5m", "10m", "15m"] {
+        for time in ["30s", "1m", "2m", "5m", "10m"] {
             alerts = alerts.with(&format!("for: {time}\n"), "for: 1s\n");
         }
         alerts.put(directory);

@@ -62,7 +62,6 @@ async fn the_limits_of_a_lag_are_those_of_the_program() {
     // The alerts use the levels of the program, and have no limits of their own.
     for (name, begins) in [
         ("HealthLagCritical", "health_lag_level == 2"),
-        ("HealthLagWarning", "health_lag_level == 1"),
         (
             "HealthLagBreachPredicted",
             "health_lag_breach_predicted == 1",
@@ -89,13 +88,4 @@ fn a_shutdown_that_overruns_was_reported_as_slow() {
     );
     let panel = steps("Duration of the shutdown");
     assert_eq!(panel, [slow, deadline].map(seconds));
-}
-
-#[test]
-fn a_shutdown_that_overran_has_its_own_exit_code() {
-    // The tests of `graceful` check the code, and the unit uses it.
-    assert!(expression("HealthShutdownOverrun").ends_with("exitcode == 124"));
-    let unit = File::read("health.service");
-    assert!(unit.text().contains("RestartForceExitStatus=70 124\n"));
-    assert!(expression("HealthUnitFailed").contains(r#"name="health.service""#));
 }
