@@ -20,9 +20,6 @@ use crate::{fuzz, tidy, workspace};
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// List the steps
-    #[arg(long, exclusive = true)]
-    list: bool,
     /// Run only these steps
     #[arg(value_parser = PossibleValuesParser::new(STEPS.iter().map(|step| step.name)))]
     steps: Vec<String>,
@@ -31,102 +28,38 @@ pub(crate) struct Options {
 /// A step of CI.
 struct Step {
     name: &'static str,
-    about: &'static str,
+    /// The Debian packages that it needs.
     needs: &'static [&'static Need],
-    /// The programs that its tests start.
-    peers: &'static [&'static Need],
     run: fn(&Shell) -> Result<()>,
-    /// Whether it runs beside the later steps, with the CPU time that they leave.
-    is_background: bool,
 }
 
-impl Step {
-    const fn in_background(mut self) -> Self {
-        self.is_background = true;
-        self
-    }
+const fn step(
+    name: &'static str,
+    needs: &'static [&'static Need],
+    run: fn(&Shell) -> Result<()>,
+) -> Step {
+    Step { name, needs, run }
 }
 
 /// Fast steps come first.
 const STEPS: &[Step] = &[
-    step("fmt", "the code is formatted", lint::format),
-    Step {
-        needs: &[&debian::GIT],
-        ..step("tidy", "layers and links are right", tidy::run)
-    },
-    step("typos", "words are spelt right", lint::spelling),
-    step(
-        "deny",
-        "licences, sources and versions of dependencies",
-        lint::deny,
-    ),
-    building("clippy", "no warning with all features", lint::clippy),
-    with_peers(
-        "build",
-        "the tests build, and their tools are installed",
-        test::build,
-    ),
-    building(
-        "doctest",
-        "the examples in the documentation",
-        test::doctest,
-    ),
-    building(
-        "features",
-        "no warning with each feature alone",
-        lint::features,
-    )
-    .in_background(),
-    building(
-        "docs",
-        "the documentation builds without a warning",
-        lint::docs,
-    )
-    .in_background(),
-    step("fuzz", "the fuzz targets build", fuzz::check).in_background(),
-    with_peers("test", "unit and integration tests", test::test),
-    building(
-        "examples",
-        "the examples start, answer, and end on SIGTERM",
-        smoke::run,
-    ),
-    step(
-        "readme",
-        "the programs in the README, each in a project of its own",
-        readme::run,
-    ),
+    step("fmt", &[], lint::format),
+    step("tidy", &[&debian::GIT], tidy::run),
+    step("typos", &[], lint::spelling),
+    step("deny", &[], lint::deny),
+    step("clippy", debian::BUILD, lint::clippy),
+    step("build", debian::BUILD, test::build),
+    step("doctest", debian::BUILD, test::doctest),
+    step("features", debian::BUILD, lint::features),
+    step("docs", debian::BUILD, lint::docs),
+    step("fuzz", &[], fuzz::check),
+    step("test", debian::BUILD, test::test),
+    step("examples", debian::BUILD, smoke::run),
+    step("readme", &[], readme::run),
 ];
 
-const fn step(name: &'static str, about: &'static str, run: fn(&Shell) -> Result<()>) -> Step {
-    Step {
-        name,
-        about,
-        needs: &[],
-        peers: &[],
-        run,
-        is_background: false,
-    }
-}
-
-/// A step that builds the whole workspace.
-const fn building(name: &'static str, about: &'static str, run: fn(&Shell) -> Result<()>) -> Step {
-    Step {
-        needs: debian::BUILD,
-        ..step(name, about, run)
-    }
-}
-
-/// A step that also needs the servers and clients that tests start.
-const fn with_peers(
-    name: &'static str,
-    about: &'static str,
-    run: fn(&Shell) -> Result<()>,
-) -> Step {
-    Step {
-        peers: debian::PEERS,
-        ..building(name, about, run)
-    }
-}
+/// The steps that run beside the later ones, with the CPU time that those leave.
+const BACKGROUND: [&str; 3] = ["features", "docs", "fuzz"];
 
 /// The steps with these names, in the order of CI. Without names, all steps.
 fn select(names: &[String]) -> Vec<&'static Step> {
@@ -136,12 +69,6 @@ fn select(names: &[String]) -> Vec<&'static Step> {
 
 /// Runs the steps, and prints how long each took.
 pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
-    if options.list {
-        for step in STEPS {
-            println!("{:<12} {}", step.name, step.about);
-        }
-        return Ok(());
-    }
     let steps = select(&options.steps);
     let watch = Stopwatch::start();
     if steps.len() == STEPS.len() {
@@ -159,14 +86,12 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
 
 /// The tests mostly wait for servers and timers. The background steps run meanwhile, in a process of low priority.
 fn run_all(sh: &Shell) -> Result<()> {
+    let is_foreground = |step: &&Step| !BACKGROUND.contains(&step.name);
     let mut steps = STEPS.iter().peekable();
-    while let Some(step) = steps.next_if(|step| !step.is_background) {
+    while let Some(step) = steps.next_if(is_foreground) {
         run_step(sh, step)?;
     }
-    let (background, foreground): (Vec<&Step>, Vec<&Step>) =
-        steps.partition(|step| step.is_background);
-    let names = background.iter().map(|step| step.name);
-    let command = cmd!(sh, "nice -n 19 cargo xtask ci {names...}");
+    let command = cmd!(sh, "nice -n 19 cargo xtask ci {BACKGROUND...}");
     let log = workspace::target(sh)?.join("background.log");
     println!("\n$ {command} > {} 2>&1 &", log.display());
     let file = File::create(&log)?;
@@ -174,7 +99,9 @@ fn run_all(sh: &Shell) -> Result<()> {
         .stdout(file.try_clone()?)
         .stderr(file)
         .spawn()?;
-    let result = foreground.iter().try_for_each(|step| run_step(sh, step));
+    let result = steps
+        .filter(is_foreground)
+        .try_for_each(|step| run_step(sh, step));
     // Waits after a failure too, so that no build outlives CI.
     println!("\nwaiting for the background steps");
     let status = job.wait()?;
@@ -185,11 +112,10 @@ fn run_all(sh: &Shell) -> Result<()> {
 }
 
 fn run_step(sh: &Shell, step: &Step) -> Result<()> {
-    let Step { name, about, .. } = step;
-    println!("\n== {name}: {about}");
+    let name = step.name;
+    println!("\n== {name}");
     let watch = Stopwatch::start();
-    let result =
-        debian::ensure(sh, &[step.needs, step.peers].concat()).and_then(|()| (step.run)(sh));
+    let result = debian::ensure(sh, step.needs).and_then(|()| (step.run)(sh));
     let word = if result.is_ok() { "ok" } else { "failed" };
     let time = clock::display(watch.elapsed());
     println!("-- {name}: {word} after {time}");

@@ -16,103 +16,61 @@ const LOCK_TIMEOUT: Duration = Duration::from_mins(10);
 pub(crate) struct Need {
     /// Its Debian package.
     package: &'static str,
-    /// A command that succeeds if it is installed.
-    probe: &'static [&'static str],
-    /// What needs it.
-    purpose: &'static str,
+    /// A shell command that succeeds if it is installed.
+    probe: &'static str,
+}
+
+const fn need(package: &'static str, probe: &'static str) -> Need {
+    Need { package, probe }
 }
 
 /// Python with `venv`, in which the ready-made tools are installed.
-pub(crate) const PYTHON: Need = Need {
-    package: "python3-venv",
-    probe: &["python3", "-c", "import ensurepip, venv"],
-    purpose: "the ready-made tools (typos, cargo-hack, cargo-deny, cargo-fuzz)",
-};
+pub(crate) const PYTHON: Need = need("python3-venv", "python3 -c 'import ensurepip, venv'");
 
 /// Git, which lists the files of the repository.
-pub(crate) const GIT: Need = Need {
-    package: "git",
-    probe: &["git", "--version"],
-    purpose: "listing the files of the repository",
-};
+pub(crate) const GIT: Need = need("git", "git --version");
 
 /// A C++ compiler, which builds libFuzzer.
-pub(crate) const CPP: Need = Need {
-    package: "g++",
-    probe: &["c++", "--version"],
-    purpose: "building the fuzz targets",
-};
+pub(crate) const CPP: Need = need("g++", "c++ --version");
 
-/// For a build with all features: the client of etcd generates code from protobuf files.
+/// For a build with all features: the client of etcd generates code from protobuf files, and diesel links libpq.
 pub(crate) const BUILD: &[&Need] = &[
-    &Need {
-        package: "protobuf-compiler",
-        probe: &["protoc", "--version"],
-        purpose: "building the etcd checks",
-    },
-    &Need {
-        package: "libprotobuf-dev",
-        probe: &[
-            "test",
-            "-e",
-            "/usr/include/google/protobuf/descriptor.proto",
-        ],
-        purpose: "building the etcd checks",
-    },
-    &Need {
-        package: "libpq-dev",
-        probe: &["test", "-e", "/usr/include/postgresql/libpq-fe.h"],
-        purpose: "linking the test of diesel",
-    },
+    &need("protobuf-compiler", "protoc --version"),
+    &need(
+        "libprotobuf-dev",
+        "ls /usr/include/google/protobuf/descriptor.proto",
+    ),
+    &need("libpq-dev", "ls /usr/include/postgresql/libpq-fe.h"),
 ];
 
 /// The PostgreSQL server.
-pub(crate) const POSTGRES: Need = server(
-    "postgresql",
-    &["sh", "-c", "ls /usr/lib/postgresql/*/bin/postgres"],
-);
+pub(crate) const POSTGRES: Need = need("postgresql", "ls /usr/lib/postgresql/*/bin/postgres");
 
 /// The servers and clients that tests start.
 pub(crate) const PEERS: &[&Need] = &[
     &POSTGRES,
-    &server("openssl", &["openssl", "version"]),
-    &server("pgbouncer", &["pgbouncer", "--version"]),
-    &server("redis-server", &["redis-server", "--version"]),
-    &server("mariadb-server", &["mariadbd", "--version"]),
-    &server("etcd-server", &["etcd", "--version"]),
-    &server("nats-server", &["nats-server", "--version"]),
-    &server("chrony", &["chronyd", "--version"]),
-    &server("nginx-light", &["nginx", "-v"]),
-    &server("haproxy", &["haproxy", "-v"]),
-    &server("prometheus", &["promtool", "--version"]),
-    &server(
+    &need("openssl", "openssl version"),
+    &need("pgbouncer", "pgbouncer --version"),
+    &need("redis-server", "redis-server --version"),
+    &need("mariadb-server", "mariadbd --version"),
+    &need("etcd-server", "etcd --version"),
+    &need("nats-server", "nats-server --version"),
+    &need("chrony", "chronyd --version"),
+    &need("nginx-light", "nginx -v"),
+    &need("haproxy", "haproxy -v"),
+    &need("prometheus", "promtool --version"),
+    &need(
         "prometheus-blackbox-exporter",
-        &["prometheus-blackbox-exporter", "--version"],
+        "prometheus-blackbox-exporter --version",
     ),
-    &server("curl", &["curl", "--version"]),
-    &server("systemd", &["systemd-analyze", "--version"]),
-    &server("dnsmasq-base", &["dnsmasq", "--version"]),
-    &server("iproute2", &["ip", "-Version"]),
-    &server("faketime", &["faketime", "--version"]),
-    &browser("chromium", &["chromium", "--version"]),
-    &browser("chromium-driver", &["chromedriver", "--version"]),
+    &need("curl", "curl --version"),
+    &need("systemd", "systemd-analyze --version"),
+    &need("dnsmasq-base", "dnsmasq --version"),
+    &need("iproute2", "ip -Version"),
+    &need("faketime", "faketime --version"),
+    &need("chromium", "chromium --version"),
+    &need("chromium-driver", "chromedriver --version"),
 ];
-
-const fn browser(package: &'static str, probe: &'static [&'static str]) -> Need {
-    Need {
-        package,
-        probe,
-        purpose: "the tests of the page for people",
-    }
-}
-
-const fn server(package: &'static str, probe: &'static [&'static str]) -> Need {
-    Need {
-        package,
-        probe,
-        purpose: "the tests against real servers and clients",
-    }
-}
 
 /// Installs those of `needs` that are missing.
 pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
@@ -122,13 +80,9 @@ pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
     }
     let has_apt = cmd!(sh, "apt-get --version").output().is_ok();
     ensure!(has_apt && is_root(sh), absent(&missing));
-    for need in &missing {
-        println!("installing {} for {}", need.package, need.purpose);
-    }
     apt_get(sh, &["update"])?;
-    let mut install = vec!["install", "--yes", "--no-install-recommends"];
-    install.extend(missing.iter().map(|need| need.package));
-    apt_get(sh, &install)?;
+    let install = ["install", "--yes", "--no-install-recommends"];
+    apt_get(sh, &[&install[..], &missing].concat())?;
     let missing = find_missing(sh, needs);
     ensure!(missing.is_empty(), absent(&missing));
     Ok(())
@@ -173,51 +127,33 @@ fn held_lock(stderr: &str) -> Option<String> {
     lock.map(str::to_owned)
 }
 
-fn find_missing<'a>(sh: &Shell, needs: &[&'a Need]) -> Vec<&'a Need> {
-    let is_missing = |need: &&Need| sh.cmd("env").args(need.probe).output().is_err();
-    needs.iter().copied().filter(is_missing).collect()
+/// The packages of `needs` that are not installed.
+fn find_missing(sh: &Shell, needs: &[&Need]) -> Vec<&'static str> {
+    let missing = needs
+        .iter()
+        .filter(|Need { probe, .. }| cmd!(sh, "sh -c {probe}").output().is_err());
+    missing.map(|need| need.package).collect()
 }
 
 fn is_root(sh: &Shell) -> bool {
     cmd!(sh, "id -u").read().is_ok_and(|user| user == "0")
 }
 
-fn absent(needs: &[&Need]) -> Error {
-    let describe = |need: &&Need| {
-        (
-            format!("{}, for {}", need.package, need.purpose),
-            need.package,
-        )
-    };
-    let (what, packages): (Vec<_>, Vec<_>) = needs.iter().map(describe).unzip();
-    let (what, packages) = (what.join("; "), packages.join(" "));
-    anyhow!("missing: {what}; run: apt-get install {packages}")
+fn absent(packages: &[&str]) -> Error {
+    let packages = packages.join(" ");
+    anyhow!("packages are missing; run: apt-get install {packages}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ABSENT: Need = Need {
-        package: "nosuch",
-        probe: &["no-such-program-here"],
-        purpose: "a test",
-    };
-    const PRESENT: Need = Need {
-        package: "dash",
-        probe: &["sh", "-c", "exit 0"],
-        purpose: "a test",
-    };
-
     #[test]
     fn only_absent_packages_are_missing() {
         let sh = &Shell::new().unwrap();
-        let missing: Vec<_> = find_missing(sh, &[&PRESENT, &ABSENT])
-            .iter()
-            .map(|need| need.package)
-            .collect();
-        assert_eq!(missing, ["nosuch"]);
-        assert!(ensure(sh, &[&PRESENT]).is_ok());
+        let (present, absent) = (need("dash", "true"), need("nosuch", "no-such-program"));
+        assert_eq!(find_missing(sh, &[&present, &absent]), ["nosuch"]);
+        assert!(ensure(sh, &[&present]).is_ok());
     }
 
     #[test]
@@ -242,8 +178,8 @@ mod tests {
     #[test]
     fn the_failure_names_the_command() {
         assert_eq!(
-            absent(&[&ABSENT, &PRESENT]).to_string(),
-            "missing: nosuch, for a test; dash, for a test; run: apt-get install nosuch dash"
+            absent(&["nosuch", "dash"]).to_string(),
+            "packages are missing; run: apt-get install nosuch dash"
         );
     }
 }

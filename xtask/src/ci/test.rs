@@ -7,11 +7,12 @@ use anyhow::Result;
 use xshell::{Shell, cmd};
 
 use super::api_server;
-use crate::tools;
+use crate::{debian, tools};
 
 const TEST: [&str; 4] = ["test", "--workspace", "--tests", "--all-features"];
 
 pub(super) fn build(sh: &Shell) -> Result<()> {
+    debian::ensure(sh, debian::PEERS)?;
     for tool in tools::FOR_TESTS {
         tool.ensure(sh)?;
     }
