@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{CheckExt, Outcome, ReporterSpec, check_fn};
+use health_core::{CheckExt, Outcome, check_fn};
 use hyper::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
 
