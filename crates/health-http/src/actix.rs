@@ -39,9 +39,6 @@ pub struct HealthMiddleware {
 impl HealthMiddleware {
     /// Creates the middleware. Pass `&health` for `/health` and the probes, with the status only. Pass a
     /// [`HealthService::builder`] to set a prefix, a token, or to show the details.
-    ///
-    /// With details, call this before `HttpServer::new` and clone the result, so that all workers share the request
-    /// counters. Otherwise a warning is logged.
     pub fn new(endpoints: impl Into<HealthService>) -> Self {
         Self {
             service: endpoints.into(),
@@ -76,13 +73,6 @@ where
     type Future = Ready<Result<Self::Transform, ()>>;
 
     fn new_transform(&self, inner: S) -> Self::Future {
-        // This runs on a worker thread.
-        #[cfg(feature = "prometheus")]
-        if self.service.has_metrics_of_this_thread() {
-            tracing::warn!(
-                "each worker counts its requests separately; call `HealthMiddleware::new` before `HttpServer::new`"
-            );
-        }
         let endpoints = self.clone();
         ready(Ok(HealthMiddlewareService { endpoints, inner }))
     }

@@ -60,6 +60,11 @@
 //! header. If you cannot change the client, change the [default format](HealthServiceBuilder::default_format). Status
 //! codes are the same in every format. `docs/formats.md` describes each of them.
 //!
+//! # Metrics
+//!
+//! The [`metrics`](mod@crate::metrics) module lists the metrics of a node. It returns them as plain data, and passes
+//! them to the `metrics` crate or to OpenTelemetry.
+//!
 //! # Features
 //!
 //! | feature | what it adds | dependencies |
@@ -67,6 +72,7 @@
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
 //! | `admin` | the `admin` module, with commands for operators; enables `server` | `ring`, `tokio-rustls` |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
+//! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |
 //! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |
 //! | `ui` (default) | the page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
@@ -83,8 +89,7 @@ mod clock;
 mod drain;
 mod events;
 mod formats;
-#[cfg(feature = "prometheus")]
-mod metrics;
+pub mod metrics;
 #[cfg(feature = "ui")]
 mod page;
 mod request;
@@ -97,7 +102,7 @@ pub use body::Body;
 pub use drain::{Drain, DrainLayer};
 pub use formats::Format;
 #[cfg(feature = "prometheus")]
-pub use metrics::HealthCollector;
+pub use metrics::prometheus::HealthCollector;
 #[cfg(feature = "server")]
 pub use server::health_server::{HealthServer, HealthServerBuilder};
 pub use service::{HealthService, HealthServiceBuilder, MAX_TOKEN, Token, TokenError};

@@ -1,120 +1,141 @@
-//! Metrics for Prometheus: a report becomes metric families, which `/metrics` serves as text.
+//! The metrics of a node, as plain data and for the metrics library that the application uses.
+//!
+//! [`collect`] returns all of them. `/metrics` and `HealthCollector` (feature `prometheus`), `publish` (feature
+//! `metrics`) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and labels.
+//!
+//! | metric | type | value |
+//! |---|---|---|
+//! | `health_node_info{node_id,version}` | gauge | 1 |
+//! | `health_node_status{status}` | gauge | 1 for the current status of the node, 0 for the others |
+//! | `health_node_score` | gauge | the weighted mean of the scores of the checks, 0 to 1 |
+//! | `health_node_score_status{status}` | gauge | 1 for the [rating](Report::score_status) of the score, 0 for the others |
+//! | `health_readiness_override{kind}` | gauge | 1 while `stopping`, `maintenance`, `stalled` or `kept_ready` decides readiness, else 0 |
+//! | `health_node_start_time_seconds` | gauge | when the node started, in seconds since 1970 |
+//! | `health_probe_passing{probe}` | gauge | 1 if the probe passes, else 0 |
+//! | `health_check_status{check,impact,status}` | gauge | 1; only the current status of the check has a series |
+//! | `health_check_consecutive_failures{check}` | gauge | unhealthy results in a row, up to the latest |
+//! | `health_check_duration_seconds{check}` | gauge | how long the latest run took; absent before the first |
+//! | `health_check_runs_total{check,outcome}` | counter | results by `healthy`, `degraded`, `unhealthy`, `timeout`, `panic` |
+//! | `health_http_requests_total{code,route}` | counter | requests to the health endpoints of the node |
+//! | `health_http_connections` | gauge | open connections; this and the following metrics need a `HealthServer` |
+//! | `health_http_connections_accepted_total` | counter | connections accepted |
+//! | `health_http_connections_evicted_total` | counter | connections closed to make room for newer ones |
+//! | `health_http_connections_timed_out_total{bound}` | counter | connections closed at a time limit |
+//! | `health_http_accept_failures_total` | counter | failures to accept a connection |
+//!
+//! The status of a check that is switched off is `disabled`. A check that is unregistered has no series, and the
+//! counters of a check that is replaced start at 0. Each [extension](health_core::extension), such as a shutdown
+//! manager, a lag monitor or a cluster, adds the metrics that its crate lists.
 
+#[cfg(feature = "metrics")]
+mod facade;
+#[cfg(feature = "prometheus")]
+pub(crate) mod prometheus;
+mod state;
 mod validation;
 
-use std::collections::{HashMap, HashSet};
-use std::sync::Mutex;
-#[cfg(feature = "server")]
-use std::sync::{Arc, OnceLock};
-use std::time::SystemTime;
+use std::collections::HashSet;
+use std::time::{Duration, SystemTime};
+use std::{io, thread};
 
-use health_core::extension::{Metric, MetricKind, MetricSample};
-use health_core::integration::extension_metrics;
+use health_core::extension::{Metric, MetricSample};
+use health_core::integration::{WeakHealth, extension_metrics};
 use health_core::model::ReadinessOverride;
 use health_core::{Health, NodeStatus, Probe, Report, Status};
-use http::{Response, StatusCode};
-use prometheus::core::{Collector, Desc};
-use prometheus::proto::{self, Counter, Gauge, LabelPair, MetricFamily, MetricType};
-use prometheus::{Error, IntCounterVec, Opts, Registry, TEXT_FORMAT, TextEncoder};
+use tokio::runtime::Handle;
 
-use crate::body::Body;
-use crate::response;
-#[cfg(feature = "server")]
-use crate::server::Shared;
+#[cfg(feature = "metrics")]
+pub use facade::publish;
+pub(crate) use state::MetricsState;
 use validation::validate;
 
-/// Collects the metrics of one [`Health`] and of all its [extensions](health_core::extension), for an
-/// application that has its own registry. `/metrics` of this crate serves them without it.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the current metrics of the node, its health endpoints and its extensions. It runs no check.
 ///
-/// | metric | type | value |
-/// |---|---|---|
-/// | `health_node_info{node_id,version}` | gauge | 1 |
-/// | `health_node_status{status}` | gauge | 1 for the current status of the node, 0 for the others |
-/// | `health_node_score` | gauge | the weighted mean of the scores of the checks, 0 to 1 |
-/// | `health_node_score_status{status}` | gauge | 1 for the [rating](Report::score_status) of the score, 0 for the others |
-/// | `health_readiness_override{kind}` | gauge | 1 while `stopping`, `maintenance`, `stalled` or `kept_ready` decides readiness, else 0 |
-/// | `health_node_start_time_seconds` | gauge | when the node started, in seconds since 1970 |
-/// | `health_probe_passing{probe}` | gauge | 1 if the probe passes, else 0 |
-/// | `health_check_status{check,impact,status}` | gauge | 1; only the current status of the check has a series |
-/// | `health_check_consecutive_failures{check}` | gauge | unhealthy results in a row, up to the latest |
-/// | `health_check_duration_seconds{check}` | gauge | how long the latest run took; absent before the first |
-/// | `health_check_runs_total{check,outcome}` | counter | results by `healthy`, `degraded`, `unhealthy`, `timeout`, `panic` |
-///
-/// The status of a check that is switched off is `disabled`. A check that is unregistered has no
-/// series in the next scrape, and the counters of a check that is replaced start at 0.
-///
-/// Extensions are read at each scrape, so they may be attached later. An invalid or duplicate series of an
-/// extension is left out, with one warning.
+/// Each name occurs once. A metric that has no series at the moment is included without samples. An invalid or
+/// duplicate series of an extension is left out, with one warning.
 ///
 /// # Examples
 ///
 /// ```
-/// use health_core::Health;
-/// use health_http::HealthCollector;
-///
-/// let registry = prometheus::Registry::new();
-/// registry.register(Box::new(HealthCollector::new(&Health::new())?))?;
-/// # Ok::<(), prometheus::Error>(())
+/// let metrics = health_http::metrics::collect(&health_core::Health::new());
+/// let score = metrics.iter().find(|it| it.name == "health_node_score").unwrap();
+/// assert_eq!(score.samples.len(), 1);
 /// ```
-#[derive(Debug)]
-pub struct HealthCollector {
-    health: Health,
-    descriptions: Vec<Desc>,
-    /// The invalid metrics that were logged.
-    warned: Mutex<HashSet<&'static str>>,
+pub fn collect(health: &Health) -> Vec<Metric> {
+    let mut metrics = built_in_metrics(health);
+    let (valid, rejected) = validate(extension_metrics(health), |name| {
+        name.starts_with("health_http_") || metrics.iter().any(|it| it.name == name)
+    });
+    for name in rejected {
+        MetricsState::of(health).warn_once(name);
+    }
+    metrics.extend(valid);
+    metrics
 }
 
-impl HealthCollector {
-    /// Reads from `health`.
-    ///
-    /// # Errors
-    ///
-    /// The `prometheus` crate refuses the name of a built-in metric.
-    pub fn new(health: &Health) -> Result<Self, Error> {
-        // A registry uses descriptions only to detect conflicts of names, so they need no labels.
-        let describe =
-            |it: Metric| Desc::new(it.name.into(), it.help.into(), Vec::new(), HashMap::new());
-        Ok(Self {
-            health: health.clone(),
-            descriptions: built_in_metrics(health)
-                .map(describe)
-                .collect::<Result<_, _>>()?,
-            warned: Mutex::default(),
-        })
-    }
-
-    fn valid_extension_metrics(&self) -> Vec<Metric> {
-        let (valid, rejected) = validate(extension_metrics(&self.health), |name| {
-            name.starts_with("health_http_")
-                || self.descriptions.iter().any(|it| it.fq_name == name)
-        });
-        for metric in rejected {
-            if self.warned.lock().is_ok_and(|mut it| it.insert(metric)) {
-                tracing::warn!(metric, "an invalid or duplicate series is left out");
+/// Calls `register` once for each metric, with a function that reads the metric's current samples. This suits a
+/// library whose instruments are created first and read by callbacks later, such as OpenTelemetry.
+///
+/// The present metrics are registered before this returns. A dedicated thread registers those of a later extension
+/// within a second, and exits after the node is dropped. Each read costs one [`collect`].
+///
+/// # Errors
+///
+/// Fails if the thread cannot be started.
+pub fn observe(
+    health: &Health,
+    mut register: impl FnMut(&Metric, Box<dyn Fn() -> Vec<MetricSample> + Send + Sync>) + Send + 'static,
+) -> io::Result<()> {
+    let (node, mut known) = (WeakHealth::new(health), HashSet::new());
+    update_periodically(health, move || {
+        for metric in collect_weak(&node) {
+            if known.insert(metric.name) {
+                let (node, name) = (node.clone(), metric.name);
+                let read = move || {
+                    let current = collect_weak(&node).into_iter().find(|it| it.name == name);
+                    current.map(|it| it.samples).unwrap_or_default()
+                };
+                register(&metric, Box::new(read));
             }
         }
-        valid
-    }
+    })
 }
 
-impl Collector for HealthCollector {
-    fn desc(&self) -> Vec<&Desc> {
-        self.descriptions.iter().collect()
-    }
-
-    fn collect(&self) -> Vec<MetricFamily> {
-        built_in_metrics(&self.health)
-            .chain(self.valid_extension_metrics())
-            .filter(|metric| !metric.samples.is_empty())
-            .map(family)
-            .collect()
-    }
+/// A node that was dropped has no metrics.
+fn collect_weak(node: &WeakHealth) -> Vec<Metric> {
+    node.upgrade().as_ref().map(collect).unwrap_or_default()
 }
 
-fn built_in_metrics(health: &Health) -> impl Iterator<Item = Metric> {
+/// Calls `update` now, then periodically, and a last time after the node is dropped.
+///
+/// It uses a thread, because a task would leave stale values behind while the runtime is blocked.
+fn update_periodically(
+    health: &Health,
+    mut update: impl FnMut() + Send + 'static,
+) -> io::Result<()> {
+    update();
+    let (node, runtime) = (WeakHealth::new(health), Handle::try_current());
+    let run = move || {
+        // The node must be read with the clock of its runtime, which a test may have paused.
+        let _context = runtime.as_ref().map(Handle::enter);
+        while node.upgrade().is_some() {
+            update();
+            thread::sleep(UPDATE_INTERVAL);
+        }
+        update();
+    };
+    let builder = thread::Builder::new().name("health-metrics".to_owned());
+    builder.spawn(run).map(drop)
+}
+
+fn built_in_metrics(health: &Health) -> Vec<Metric> {
     let report = health.report();
-    let node = node_metrics(health, &report);
-    node.into_iter().chain(check_metrics(&report))
+    let mut metrics = node_metrics(health, &report);
+    metrics.extend(check_metrics(&report));
+    metrics.extend(MetricsState::of(health).http_metrics());
+    metrics
 }
 
 fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
@@ -209,160 +230,10 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
     ]
 }
 
-/// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
-fn family(metric: Metric) -> MetricFamily {
-    let series = |sample: MetricSample| {
-        let mut series = proto::Metric::default();
-        let pairs = sample.labels.into_iter().map(|(name, value)| {
-            let mut pair = LabelPair::default();
-            pair.set_name(name.to_owned());
-            pair.set_value(value);
-            pair
-        });
-        series.set_label(pairs.collect());
-        match metric.kind {
-            MetricKind::Counter => {
-                let mut counter = Counter::default();
-                counter.set_value(sample.value);
-                series.set_counter(counter);
-            }
-            MetricKind::Gauge => {
-                let mut gauge = Gauge::default();
-                gauge.set_value(sample.value);
-                series.set_gauge(gauge);
-            }
-        }
-        series
-    };
-    let mut family = MetricFamily::default();
-    family.set_name(metric.name.to_owned());
-    family.set_help(metric.help.to_owned());
-    family.set_field_type(match metric.kind {
-        MetricKind::Counter => MetricType::COUNTER,
-        MetricKind::Gauge => MetricType::GAUGE,
-    });
-    family.set_metric(metric.samples.into_iter().map(series).collect());
-    family
-}
-
 #[allow(
     clippy::cast_precision_loss,
     reason = "Prometheus has no integers; exact up to 2^53"
 )]
 fn as_float(count: u64) -> f64 {
     count as f64
-}
-
-/// What `/metrics` serves.
-#[derive(Debug)]
-pub(crate) struct Metrics {
-    /// Set once a server of this crate serves the requests.
-    #[cfg(feature = "server")]
-    server: OnceLock<Arc<Shared>>,
-    /// The registry of this crate, then those that the application added.
-    registries: Vec<Registry>,
-    requests: IntCounterVec,
-    #[cfg(feature = "actix")]
-    pub(crate) created_on: std::thread::ThreadId,
-}
-
-impl Metrics {
-    pub(crate) fn new(health: &Health, added: Vec<Registry>) -> Result<Self, Error> {
-        let options = Opts::new(
-            "health_http_requests_total",
-            "Requests answered, by route and status code.",
-        );
-        let requests = IntCounterVec::new(options, &["route", "code"])?;
-        let own = Registry::new();
-        own.register(Box::new(HealthCollector::new(health)?))?;
-        own.register(Box::new(requests.clone()))?;
-        Ok(Self {
-            #[cfg(feature = "server")]
-            server: OnceLock::new(),
-            registries: [own].into_iter().chain(added).collect(),
-            requests,
-            #[cfg(feature = "actix")]
-            created_on: std::thread::current().id(),
-        })
-    }
-
-    pub(crate) fn count_request(&self, route: &str, code: StatusCode) {
-        self.requests
-            .with_label_values(&[route, code.as_str()])
-            .inc();
-    }
-
-    /// Adds the metrics of the server through which the requests come.
-    #[cfg(feature = "server")]
-    pub(crate) fn add_server(&self, server: Arc<Shared>) {
-        self.server.get_or_init(|| server);
-    }
-
-    /// Always 200: a scrape that fails because the node is unhealthy would hide the reason.
-    pub(crate) fn response(&self) -> Response<Body> {
-        response::ok(TEXT_FORMAT, self.text())
-    }
-
-    fn text(&self) -> String {
-        let mut families: Vec<MetricFamily> = Vec::new();
-        #[cfg(feature = "server")]
-        if let Some(server) = self.server.get() {
-            families.extend(server_metrics(server).into_iter().map(family));
-        }
-        for family in self.registries.iter().flat_map(Registry::gather) {
-            // Prometheus rejects a scrape that has a family twice. The first one is kept.
-            if families.iter().all(|kept| kept.name() != family.name()) {
-                families.push(family);
-            }
-        }
-        families.sort_by(|a, b| a.name().cmp(b.name()));
-        let mut text = String::new();
-        for family in families {
-            // The encoder panics on an untyped metric.
-            if family.get_field_type() == MetricType::UNTYPED {
-                tracing::warn!(metric = family.name(), "an untyped metric is left out");
-            } else if let Err(error) = TextEncoder::new().encode_utf8(&[family], &mut text) {
-                tracing::warn!(%error, "a metric is left out");
-            }
-        }
-        text
-    }
-}
-
-/// The metrics of the connections of a server.
-#[cfg(feature = "server")]
-fn server_metrics(server: &Shared) -> Vec<Metric> {
-    let counts = server.counts();
-    let open = u32::try_from(server.open_connections()).unwrap_or(u32::MAX);
-    vec![
-        Metric::gauge("health_http_connections", "Open connections.").value(open),
-        Metric::counter(
-            "health_http_connections_accepted_total",
-            "Connections accepted.",
-        )
-        .value(as_float(counts.accepted)),
-        Metric::counter(
-            "health_http_connections_evicted_total",
-            "Connections closed to make room for newer ones.",
-        )
-        .value(as_float(counts.evicted)),
-        Metric::counter(
-            "health_http_connections_timed_out_total",
-            "Connections closed at a time limit.",
-        )
-        .series(
-            ["bound"],
-            [
-                (["header"], as_float(counts.timed_out_header)),
-                (["idle"], as_float(counts.timed_out_idle)),
-                (["write"], as_float(counts.timed_out_write)),
-                (["age"], as_float(counts.timed_out_age)),
-            ],
-        ),
-        Metric::counter(
-            "health_http_accept_failures_total",
-            "Failures to accept a connection.",
-        )
-        .value(as_float(counts.accept_failures)),
-    ]
 }

@@ -33,7 +33,7 @@ use transport::Transport;
 
 pub use address::Address;
 pub use bind_error::BindError;
-pub(crate) use connection::Shared;
+pub(crate) use connection::{ServerCounts, Shared};
 pub use handle::ServerHandle;
 pub(crate) use limits::Limits;
 pub(crate) use listener::Listener;

@@ -17,14 +17,13 @@ use http::{Method, Request, Response, StatusCode};
 
 use crate::body::Body;
 use crate::formats::{Format, Scope, Subject, native};
+use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
-use crate::metrics::Metrics;
+use crate::metrics::prometheus::MetricsEndpoint;
 #[cfg(feature = "ui")]
 use crate::page::{self, Timeline};
 use crate::request::{ActuatorPath, Representation, Route, check_host, route};
 use crate::response;
-#[cfg(all(feature = "prometheus", feature = "server"))]
-use crate::server::Shared;
 use access::{Access, AccessPolicy};
 
 pub use builder::HealthServiceBuilder;
@@ -68,7 +67,8 @@ struct Inner {
     #[cfg(feature = "ui")]
     timeline: Option<Timeline>,
     #[cfg(feature = "prometheus")]
-    metrics: Option<Metrics>,
+    metrics: Option<MetricsEndpoint>,
+    counters: Arc<MetricsState>,
 }
 
 const NO_PATH: &str = "there is nothing at this path";
@@ -102,19 +102,9 @@ impl HealthService {
         if !self.inner.has_own_server {
             response.extensions_mut().insert(HealthResponse);
         }
-        #[cfg(feature = "prometheus")]
-        if let Some(metrics) = &self.inner.metrics {
-            metrics.count_request(route.map_or("other", Route::label), response.status());
-        }
+        let route = route.map_or("other", Route::label);
+        self.inner.counters.count_request(route, response.status());
         response
-    }
-
-    /// Adds the metrics of the server through which the requests come.
-    #[cfg(all(feature = "prometheus", feature = "server"))]
-    pub(crate) fn add_server(&self, server: Arc<Shared>) {
-        if let Some(metrics) = &self.inner.metrics {
-            metrics.add_server(server);
-        }
     }
 
     /// Records the timeline of the page from now on, if there is a page.
@@ -144,13 +134,6 @@ impl HealthService {
     #[cfg(feature = "axum")]
     pub(crate) fn prefix(&self) -> &str {
         &self.inner.prefix
-    }
-
-    /// Whether the service counts requests, and was built on the current thread.
-    #[cfg(all(feature = "actix", feature = "prometheus"))]
-    pub(crate) fn has_metrics_of_this_thread(&self) -> bool {
-        let metrics = self.inner.metrics.as_ref();
-        metrics.is_some_and(|metrics| metrics.created_on == std::thread::current().id())
     }
 
     /// Whether `path` belongs to this service instead of the application.
@@ -253,7 +236,7 @@ impl Inner {
                 page::state(&self.health, timeline, query)
             }),
             #[cfg(feature = "prometheus")]
-            Route::Metrics => self.metrics.as_ref().map(Metrics::response),
+            Route::Metrics => self.metrics.as_ref().map(MetricsEndpoint::response),
             _ => None,
         };
         response.unwrap_or_else(|| match route {

@@ -52,7 +52,6 @@ impl Route<'_> {
     }
 
     /// The value of the label `route` in the metrics.
-    #[cfg(feature = "prometheus")]
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Report | Self::Probe(Probe::Health) => "health",

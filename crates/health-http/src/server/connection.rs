@@ -68,12 +68,10 @@ impl Shared {
         count(&mut self.counts.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    #[cfg(any(feature = "prometheus", test))]
     pub(crate) fn counts(&self) -> ServerCounts {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[cfg(any(feature = "prometheus", test))]
     pub(crate) fn open_connections(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }

@@ -15,10 +15,6 @@ pub struct ServerHandle {
     /// Dropping this closes the server. Sending on it detaches the server.
     pub(super) keep_open: oneshot::Sender<()>,
     pub(super) ended: oneshot::Receiver<()>,
-    #[cfg_attr(
-        not(any(feature = "prometheus", test)),
-        expect(dead_code, reason = "no metrics")
-    )]
     pub(super) shared: Arc<Shared>,
     pub(super) local: Address,
 }

@@ -8,6 +8,7 @@ use health_core::Health;
 use health_core::integration::watch_runtime;
 
 use super::{Address, BindError, Limits, Listener, Server, ServerHandle, current_runtime};
+use crate::metrics::MetricsState;
 use crate::service::{HealthService, HealthServiceBuilder};
 
 /// The options of a health server.
@@ -78,8 +79,7 @@ impl HealthServer {
         } else {
             self.server.serve()?
         };
-        #[cfg(feature = "prometheus")]
-        self.service.add_server(handle.shared.clone());
+        MetricsState::of(&self.health).add_server(handle.shared.clone());
         Ok(handle)
     }
 }

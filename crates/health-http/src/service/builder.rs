@@ -10,8 +10,9 @@ use super::access::AccessPolicy;
 use super::token::Token;
 use super::{HealthService, Inner};
 use crate::formats::Format;
+use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
-use crate::metrics::Metrics;
+use crate::metrics::prometheus::MetricsEndpoint;
 #[cfg(feature = "ui")]
 use crate::page::Timeline;
 
@@ -168,7 +169,7 @@ impl HealthServiceBuilder {
         let has_details = self.access.has_details();
         #[cfg(feature = "prometheus")]
         let metrics = if self.has_metrics && has_details {
-            Metrics::new(&self.health, self.registries)
+            MetricsEndpoint::new(&self.health, self.registries)
                 .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
                 .ok()
         } else {
@@ -184,6 +185,7 @@ impl HealthServiceBuilder {
             timeline: has_details.then(Timeline::default),
             #[cfg(feature = "prometheus")]
             metrics,
+            counters: MetricsState::of(&self.health),
             health: self.health,
             access: self.access,
             default_format: self.default_format,

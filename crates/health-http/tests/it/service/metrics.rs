@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use health_core::extension::Metric;
+use health_core::integration::WeakHealth;
 use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::{HealthCollector, HealthService};
 use prometheus::{IntCounter, Registry, TextEncoder};
@@ -99,6 +101,20 @@ async fn requests_are_counted_by_route_and_code() {
 }
 
 #[tokio::test]
+async fn the_requests_to_all_services_of_a_node_are_collected() {
+    let health = Health::new();
+    for _ in 0..2 {
+        get(&HealthService::from(&health), "/ready").await;
+    }
+    let metrics = health_http::metrics::collect(&health);
+    let requests = metrics
+        .iter()
+        .find(|it| it.name == "health_http_requests_total");
+    let expected = Metric::counter("", "").series(["code", "route"], [(["503", "ready"], 2.0)]);
+    assert_eq!(requests.unwrap().samples, expected.samples);
+}
+
+#[tokio::test]
 async fn registries_are_served_too_without_a_metric_twice() {
     let health = Health::builder().node_id("a\"b\\c\nd").version("").build();
     let registry = Registry::new();
@@ -149,4 +165,21 @@ fn a_registry_that_is_not_served_is_a_warning() {
         .build();
     builder().status_only().registry(Registry::new()).build();
     assert_eq!(log.lines_with("`registry` has no effect").len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_metric_is_observed_with_the_paused_clock_of_the_test() {
+    let health = Health::new();
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    let (node, (sender, uptimes)) = (WeakHealth::new(&health), std::sync::mpsc::channel());
+    health_http::metrics::observe(&health, move |metric, _| {
+        if metric.name == "standby_lag" {
+            sender.send(node.upgrade().unwrap().uptime()).unwrap();
+        }
+    })
+    .unwrap();
+    health.attach("standby", Standby).unwrap();
+    assert_eq!(uptimes.recv(), Ok(health.uptime()));
+    drop(health);
+    assert!(uptimes.recv().is_err(), "the thread exits");
 }

@@ -1,0 +1,147 @@
+//! Converts the metrics for the `prometheus` crate, and serves them as text at `/metrics`.
+
+use std::collections::HashMap;
+
+use health_core::Health;
+use health_core::extension::{Metric, MetricKind, MetricSample};
+use http::Response;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::{self, Counter, Gauge, LabelPair, MetricFamily, MetricType};
+use prometheus::{Error, Registry, TEXT_FORMAT, TextEncoder};
+
+use super::{built_in_metrics, collect};
+use crate::body::Body;
+use crate::response;
+
+/// Collects [all metrics](crate::metrics) of one [`Health`], for an application that has its own registry.
+/// `/metrics` of this crate serves them without it.
+///
+/// Extensions are read at each scrape, so they may be attached later.
+///
+/// # Examples
+///
+/// ```
+/// use health_core::Health;
+/// use health_http::HealthCollector;
+///
+/// let registry = prometheus::Registry::new();
+/// registry.register(Box::new(HealthCollector::new(&Health::new())?))?;
+/// # Ok::<(), prometheus::Error>(())
+/// ```
+#[derive(Debug)]
+pub struct HealthCollector {
+    health: Health,
+    descriptions: Vec<Desc>,
+}
+
+impl HealthCollector {
+    /// Reads from `health`.
+    ///
+    /// # Errors
+    ///
+    /// The `prometheus` crate refuses the name of a built-in metric.
+    pub fn new(health: &Health) -> Result<Self, Error> {
+        // A registry uses descriptions only to detect conflicts of names, so they need no labels.
+        let describe =
+            |it: Metric| Desc::new(it.name.into(), it.help.into(), Vec::new(), HashMap::new());
+        Ok(Self {
+            health: health.clone(),
+            descriptions: built_in_metrics(health)
+                .into_iter()
+                .map(describe)
+                .collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl Collector for HealthCollector {
+    fn desc(&self) -> Vec<&Desc> {
+        self.descriptions.iter().collect()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        collect(&self.health)
+            .into_iter()
+            .filter(|metric| !metric.samples.is_empty())
+            .map(family)
+            .collect()
+    }
+}
+
+/// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
+fn family(metric: Metric) -> MetricFamily {
+    let series = |sample: MetricSample| {
+        let mut series = proto::Metric::default();
+        let pairs = sample.labels.into_iter().map(|(name, value)| {
+            let mut pair = LabelPair::default();
+            pair.set_name(name.to_owned());
+            pair.set_value(value);
+            pair
+        });
+        series.set_label(pairs.collect());
+        match metric.kind {
+            MetricKind::Counter => {
+                let mut counter = Counter::default();
+                counter.set_value(sample.value);
+                series.set_counter(counter);
+            }
+            MetricKind::Gauge => {
+                let mut gauge = Gauge::default();
+                gauge.set_value(sample.value);
+                series.set_gauge(gauge);
+            }
+        }
+        series
+    };
+    let mut family = MetricFamily::default();
+    family.set_name(metric.name.to_owned());
+    family.set_help(metric.help.to_owned());
+    family.set_field_type(match metric.kind {
+        MetricKind::Counter => MetricType::COUNTER,
+        MetricKind::Gauge => MetricType::GAUGE,
+    });
+    family.set_metric(metric.samples.into_iter().map(series).collect());
+    family
+}
+
+/// What `/metrics` serves.
+#[derive(Debug)]
+pub(crate) struct MetricsEndpoint {
+    /// The registry of this crate, then those that the application added.
+    registries: Vec<Registry>,
+}
+
+impl MetricsEndpoint {
+    pub(crate) fn new(health: &Health, added: Vec<Registry>) -> Result<Self, Error> {
+        let own = Registry::new();
+        own.register(Box::new(HealthCollector::new(health)?))?;
+        let registries = [own].into_iter().chain(added).collect();
+        Ok(Self { registries })
+    }
+
+    /// Always 200: a scrape that fails because the node is unhealthy would hide the reason.
+    pub(crate) fn response(&self) -> Response<Body> {
+        response::ok(TEXT_FORMAT, self.text())
+    }
+
+    fn text(&self) -> String {
+        let mut families: Vec<MetricFamily> = Vec::new();
+        for family in self.registries.iter().flat_map(Registry::gather) {
+            // Prometheus rejects a scrape that has a family twice. The first one is kept.
+            if families.iter().all(|kept| kept.name() != family.name()) {
+                families.push(family);
+            }
+        }
+        families.sort_by(|a, b| a.name().cmp(b.name()));
+        let mut text = String::new();
+        for family in families {
+            // The encoder panics on an untyped metric.
+            if family.get_field_type() == MetricType::UNTYPED {
+                tracing::warn!(metric = family.name(), "an untyped metric is left out");
+            } else if let Err(error) = TextEncoder::new().encode_utf8(&[family], &mut text) {
+                tracing::warn!(%error, "a metric is left out");
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,110 @@
+//! Counts the requests and connections of all health endpoints of a node.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use health_core::Health;
+use health_core::extension::{Extension, Metric};
+use http::StatusCode;
+
+use super::as_float;
+#[cfg(feature = "server")]
+use crate::server::{ServerCounts, Shared};
+
+/// What this crate keeps per node. It is attached to the node, so that every service and exporter finds it.
+#[derive(Debug, Default)]
+pub(crate) struct MetricsState {
+    requests: Mutex<BTreeMap<(StatusCode, &'static str), u64>>,
+    #[cfg(feature = "server")]
+    servers: Mutex<Vec<Arc<Shared>>>,
+    /// The invalid metrics that were logged.
+    warned: Mutex<HashSet<&'static str>>,
+}
+
+impl Extension for MetricsState {}
+
+impl MetricsState {
+    pub(crate) fn of(health: &Health) -> Arc<Self> {
+        // Fails if the node has one already, which is then shared.
+        let _ = health.attach("health-http", Self::default());
+        health.extension().unwrap_or_default()
+    }
+
+    pub(crate) fn count_request(&self, route: &'static str, code: StatusCode) {
+        *lock(&self.requests).entry((code, route)).or_default() += 1;
+    }
+
+    /// Adds a server, and forgets those that have closed.
+    #[cfg(feature = "server")]
+    pub(crate) fn add_server(&self, server: Arc<Shared>) {
+        let mut servers = lock(&self.servers);
+        servers.retain(|it| Arc::strong_count(it) > 1);
+        servers.push(server);
+    }
+
+    pub(super) fn warn_once(&self, metric: &'static str) {
+        if lock(&self.warned).insert(metric) {
+            tracing::warn!(metric, "an invalid or duplicate series is left out");
+        }
+    }
+
+    pub(super) fn http_metrics(&self) -> Vec<Metric> {
+        let requests = lock(&self.requests).clone();
+        let requests = requests
+            .iter()
+            .map(|((code, route), count)| ([code.as_str(), *route], as_float(*count)));
+        let help = "Requests answered, by route and status code.";
+        let counter = Metric::counter("health_http_requests_total", help);
+        let metrics = vec![counter.series(["code", "route"], requests)];
+        #[cfg(feature = "server")]
+        let metrics = [metrics, server_metrics(&lock(&self.servers))].concat();
+        metrics
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The metrics of the connections, summed over the servers.
+#[cfg(feature = "server")]
+fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
+    if servers.is_empty() {
+        return Vec::new();
+    }
+    let sum = |count: fn(ServerCounts) -> u64| {
+        as_float(servers.iter().map(|it| count(it.counts())).sum())
+    };
+    let open = as_float(servers.iter().map(|it| it.open_connections() as u64).sum());
+    vec![
+        Metric::gauge("health_http_connections", "Open connections.").value(open),
+        Metric::counter(
+            "health_http_connections_accepted_total",
+            "Connections accepted.",
+        )
+        .value(sum(|it| it.accepted)),
+        Metric::counter(
+            "health_http_connections_evicted_total",
+            "Connections closed to make room for newer ones.",
+        )
+        .value(sum(|it| it.evicted)),
+        Metric::counter(
+            "health_http_connections_timed_out_total",
+            "Connections closed at a time limit.",
+        )
+        .series(
+            ["bound"],
+            [
+                (["header"], sum(|it| it.timed_out_header)),
+                (["idle"], sum(|it| it.timed_out_idle)),
+                (["write"], sum(|it| it.timed_out_write)),
+                (["age"], sum(|it| it.timed_out_age)),
+            ],
+        ),
+        Metric::counter(
+            "health_http_accept_failures_total",
+            "Failures to accept a connection.",
+        )
+        .value(sum(|it| it.accept_failures)),
+    ]
+}

@@ -1,0 +1,144 @@
+//! The `metrics` crate with its Prometheus exporter. A test that needs the global recorder has a separate process.
+
+use std::time::Duration;
+
+use health_core::{CheckExt, Health, ReporterSpec, check_fn};
+use health_http::metrics::publish;
+use health_testkit::harness::{alone, block_on, until, until_async};
+use metrics_exporter_prometheus::PrometheusBuilder;
+use metrics_util::MetricKindMask;
+use tokio::runtime::Runtime;
+
+use super::{DB_HEALTHY, LAG, Node, READY, Samples, parse};
+
+/// Installs the exporter, and returns a function that scrapes it.
+fn install(idle_timeout: Option<Duration>) -> impl Fn() -> Samples {
+    let exporter = PrometheusBuilder::new()
+        .add_global_label("region", "eu")
+        .with_recommended_naming(true)
+        .idle_timeout(MetricKindMask::ALL, idle_timeout);
+    let handle = exporter.install_recorder().unwrap();
+    move || parse(&handle.render(), &[r#"region="eu""#])
+}
+
+#[test]
+fn the_exporter_has_the_series_of_the_endpoint() {
+    alone(
+        "facade::the_exporter_has_the_series_of_the_endpoint",
+        || {
+            // Before the runtime, the recorder and all extensions.
+            let health = Health::new();
+            publish(&health).unwrap();
+            let export = install(Some(Duration::from_secs(3)));
+            Runtime::new().unwrap().block_on(async {
+                let node = Node::start(&health).await;
+                node.assert_is_exported(&export).await;
+                // The idle timeout removes what has ended, and nothing else.
+                node.remove_check_and_follower(&health);
+                node.assert_is_exported(&export).await;
+            });
+        },
+    );
+}
+
+#[test]
+fn a_series_that_has_ended_does_not_stay_healthy() {
+    alone(
+        "facade::a_series_that_has_ended_does_not_stay_healthy",
+        || {
+            let (health, export) = (Health::new(), install(None));
+            block_on(async {
+                let node = Node::start(&health).await;
+                publish(&health).unwrap();
+                assert_eq!([export()[DB_HEALTHY], export()[LAG]], [1.0, 1.5]);
+                node.remove_check_and_follower(&health);
+                until_async("the status", || export()[DB_HEALTHY] == 0.0).await;
+                until_async("the lag", || export()[LAG].is_nan()).await;
+            });
+        },
+    );
+}
+
+#[test]
+fn a_counter_keeps_rising_after_its_check_is_replaced() {
+    alone(
+        "facade::a_counter_keeps_rising_after_its_check_is_replaced",
+        || {
+            const RUNS: &str =
+                r#"counter health_check_runs_total{check="queue",outcome="healthy"}"#;
+            let (health, export) = (Health::new(), install(None));
+            let old = health.reporter(ReporterSpec::new("queue")).unwrap();
+            (0..5).for_each(|_| old.set_healthy());
+            publish(&health).unwrap();
+            // A second call must not count everything twice.
+            publish(&health).unwrap();
+            health.unregister("queue").unwrap();
+            let new = health.reporter(ReporterSpec::new("queue")).unwrap();
+            new.set_healthy();
+            until("the sum", || export()[RUNS] == 6.0);
+        },
+    );
+}
+
+#[test]
+fn a_blocked_runtime_does_not_stay_ready() {
+    alone("facade::a_blocked_runtime_does_not_stay_ready", || {
+        let (health, export) = (Health::new(), install(None));
+        let often = Duration::from_millis(100);
+        let db = check_fn("db", |_| async { true }).critical();
+        health.register(db.interval(often).timeout(often)).unwrap();
+        block_on(async {
+            publish(&health).unwrap();
+            health.start().unwrap();
+            until_async("readiness", || export()[READY] == 1.0).await;
+            until("the result to expire", || export()[READY] == 0.0);
+        });
+    });
+}
+
+/// Runs `end` on a node that is published as ready. `end` also gets a function that reads the readiness.
+fn with_ready_node(test: &str, end: impl AsyncFnOnce(Health, &dyn Fn() -> f64)) {
+    alone(test, || {
+        let (health, export) = (Health::new(), install(None));
+        block_on(async {
+            health.start().unwrap();
+            publish(&health).unwrap();
+            assert_eq!(export()[READY], 1.0);
+            end(health, &|| export()[READY]).await;
+        });
+    });
+}
+
+#[test]
+fn a_shutdown_is_published_at_once() {
+    with_ready_node(
+        "facade::a_shutdown_is_published_at_once",
+        async |health, ready| {
+            health.begin_shutdown();
+            tokio::task::yield_now().await;
+            assert_eq!(ready(), 0.0);
+        },
+    );
+}
+
+#[test]
+fn a_stop_is_published_at_once() {
+    with_ready_node(
+        "facade::a_stop_is_published_at_once",
+        async |health, ready| {
+            health.stop().await;
+            assert_eq!(ready(), 0.0);
+        },
+    );
+}
+
+#[test]
+fn a_dropped_node_is_not_ready() {
+    with_ready_node(
+        "facade::a_dropped_node_is_not_ready",
+        async |health, ready| {
+            drop(health);
+            until("the last update", || ready() == 0.0);
+        },
+    );
+}
