@@ -5,19 +5,24 @@ use std::path::Path;
 use std::{env, fs};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    extract("README.md", "Cluster::builder", "readme_cluster.rs")?;
-    extract("docs/databases.md", "r2d2", "diesel.rs")
+    let out = env::var("OUT_DIR")?;
+    let write = |file: &str, code: String| fs::write(Path::new(&out).join(file), code);
+    let readme = block("README.md", "fn main")?
+        .replace(r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#)
+        .replace("from_secs(30)", "from_secs(2)");
+    write("readme.rs", readme)?;
+    write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
+    write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
+    Ok(())
 }
 
-/// Writes the first Rust block of `document` that contains `marker` to `file`.
-fn extract(document: &str, marker: &str, file: &str) -> Result<(), Box<dyn Error>> {
+/// The first Rust block of `document` that contains `marker`.
+fn block(document: &str, marker: &str) -> Result<String, Box<dyn Error>> {
     println!("cargo::rerun-if-changed=../../{document}");
     let text = fs::read_to_string(format!("../../{document}"))?;
-    let mut blocks = text.split("```").filter_map(|it| it.strip_prefix("rust"));
-    let code = blocks.find(|code| code.contains(marker));
-    let code = code.ok_or_else(|| format!("{document} has no code with `{marker}`"))?;
-    Ok(fs::write(
-        Path::new(&env::var("OUT_DIR")?).join(file),
-        code,
-    )?)
+    let blocks = text.split("```").filter_map(|it| it.split_once('\n'));
+    let mut rust = blocks.filter(|(language, _)| language.starts_with("rust"));
+    let found = rust.find(|(_, code)| code.contains(marker));
+    let (_, code) = found.ok_or_else(|| format!("{document} has no code with `{marker}`"))?;
+    Ok(code.to_owned())
 }

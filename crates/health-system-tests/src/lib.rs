@@ -8,6 +8,10 @@ pub mod actix {}
 #[cfg(doctest)]
 pub mod axum {}
 
+#[doc = include_str!("../../../docs/checks.md")]
+#[cfg(doctest)]
+pub mod checks {}
+
 #[doc = include_str!("../../../docs/cluster.md")]
 #[cfg(doctest)]
 pub mod cluster {}

@@ -19,5 +19,6 @@ mod operations;
 mod page;
 mod process;
 mod rate;
+mod readme;
 mod recovery;
 mod streams;

@@ -1,8 +1,8 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
+mod guide;
 mod incidents;
 mod pods;
-mod readme;
 pub(crate) mod replicas;
 mod restarts;
 mod shutdown;

@@ -1,4 +1,4 @@
-//! Runs the README's cluster program as in pods: each replica has a network namespace, an address and a host name.
+//! Runs the program of the cluster guide as in pods: each replica has a network namespace, an address and a host name.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -73,7 +73,7 @@ impl Pod {
         let process = Example::start(
             Command::new("nsenter")
                 .arg(format!("--net=/run/netns/{name}"))
-                .arg(binary("readme_cluster"))
+                .arg(binary("cluster_guide"))
                 .env("DATABASE_URL", url.as_str())
                 .env("HOSTNAME", name)
                 .env_remove("POD_IP"),

@@ -1,4 +1,4 @@
-//! The README's cluster program through outages, with real PostgreSQL.
+//! The program of the cluster guide through outages, with real PostgreSQL.
 
 use std::process::Command;
 use std::time::Duration;
@@ -122,7 +122,7 @@ async fn a_second_copy_starts_on_the_same_machine() {
     let database = postgres::start().await;
     let start = |name| {
         Example::start(
-            Command::new(binary("readme_cluster"))
+            Command::new(binary("cluster_guide"))
                 .env("DATABASE_URL", postgres::admin_address(database.port))
                 .envs([("HOSTNAME", name), ("PORT", "0")]),
         )
