@@ -58,7 +58,7 @@ impl Cluster {
     /// | the lease or the [quorum](crate::ClusterBuilder::require_quorum) is lost | The job is dropped at once, at an await. |
     ///
     /// `health-shutdown` asks the job to stop at the signal, and awaits it in the phase `StopServices`, as far as its
-    /// deadline allows. If the job has to be dropped, the exit code is not 0. [`Health::stop`] alone waits 3 s.
+    /// deadline allows. If the job has to be dropped, the exit code is 71. [`Health::stop`] alone waits 3 s.
     ///
     /// # Which member leads
     ///

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use health_core::CheckStatus;
 use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
 use serde_json::Value;
-use tokio::time::timeout;
 
 use crate::shared::{ClusterState, Shared};
 
@@ -56,12 +55,13 @@ impl Extension for ClusterExtension {
         self.0.job_timeout()
     }
 
-    async fn drain(&self) -> Result<(), String> {
-        self.0.drain().await
+    async fn drain(&self, limit: Duration) -> Result<(), String> {
+        self.0.drain(limit).await
     }
 
     async fn stop(&self) {
-        let _ = timeout(STOP_JOBS_WITHIN, self.0.drain()).await;
+        // The supervisor has logged a job that was dropped.
+        let _ = self.0.drain(STOP_JOBS_WITHIN).await;
         self.0.leave().await;
     }
 }

@@ -104,7 +104,7 @@ pub(crate) struct State {
     pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
     pub(crate) jobs: BTreeMap<String, Job>,
-    /// A job that was dropped because it did not return in time for the last handover.
+    /// A job that had to be dropped during the last handover.
     pub(crate) dropped_job: Option<String>,
     /// The leader's lease record, and when it expires.
     pub(crate) leader: Option<(LeaseRecord, Duration)>,
@@ -327,13 +327,15 @@ impl Shared {
         self.lock().jobs.values().map(|job| job.timeout).max()
     }
 
-    /// Hands over for good, and waits for the jobs. Cancelling the call drops them.
-    pub(crate) async fn drain(&self) -> Result<(), String> {
+    /// Hands over for good. Waits for the jobs, and drops those that still run after `limit`.
+    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
         self.send(ElectionCommand::Retire);
-        let _drop_jobs = DropJobs(&self.lease);
-        self.lease.work_stopped().await;
+        if timeout(limit, self.lease.work_stopped()).await.is_err() {
+            self.lease.request_drop();
+            self.lease.work_stopped().await;
+        }
         match &self.lock().dropped_job {
-            Some(job) => Err(format!("the job `{job}` did not return within its timeout")),
+            Some(job) => Err(format!("the job `{job}` was dropped before it returned")),
             None => Ok(()),
         }
     }
@@ -348,15 +350,6 @@ impl Shared {
     #[cfg(feature = "config")]
     pub(crate) fn is_watching_config(&self) -> bool {
         self.documents.borrow().values().any(|it| it.bake.is_some())
-    }
-}
-
-/// Drops the jobs that were asked to stop, when it is dropped itself.
-struct DropJobs<'a>(&'a Leadership);
-
-impl Drop for DropJobs<'_> {
-    fn drop(&mut self) {
-        self.0.request_drop();
     }
 }
 

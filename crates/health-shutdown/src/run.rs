@@ -117,8 +117,9 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
 /// Adds a step for each extension that has jobs, such as a cluster. It may have been attached at any time.
 fn add_extension_steps(shutdown: &Inner) {
     for (name, timeout, extension) in extension_drains(&shutdown.health) {
-        let mut step = Step::new(format!("{name} jobs"), |_| async move {
-            Ok(extension.drain().await?)
+        let mut step = Step::new(format!("{name} jobs"), |cx| async move {
+            let limit = cx.deadline().saturating_duration_since(clock::instant());
+            Ok(extension.drain(limit).await?)
         });
         step.drains = Some(timeout);
         // A run that was cancelled has added the step already.

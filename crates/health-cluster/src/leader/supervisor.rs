@@ -146,7 +146,7 @@ impl Supervisor {
         };
         let exit = tokio::select! {
             biased;
-            Some(Ok(exit)) = task.join_next() => return match exit.unwrap_or_else(panicked) {
+            Some(Ok(exit)) = task.join_next() => match exit.unwrap_or_else(panicked) {
                 Exit::Done if control.worker(None).is_stopping() => Exit::Stopped,
                 exit => exit,
             },
@@ -157,7 +157,8 @@ impl Supervisor {
             }
         };
         drop(cancel);
-        if *self.shared.commands.borrow() >= ElectionCommand::Retire {
+        let is_dropped = matches!(exit, Exit::Hung | Exit::Overdue | Exit::Deposed);
+        if is_dropped && *self.shared.commands.borrow() >= ElectionCommand::Retire {
             self.shared.lock().dropped_job = Some(self.name.clone());
         }
         // A job that blocks its thread cannot be dropped.

@@ -197,6 +197,18 @@ async fn a_lost_lease_drops_the_job_at_once_even_during_a_handover() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_shutdown_learns_of_a_job_that_was_dropped_with_the_lease() {
+    let (store, health) = (FaultyStore::default(), node("a"));
+    let a = crate::builder(&health).join(store.clone()).await.unwrap();
+    Journal::default().add_job(&a, "billing");
+    sleep(LEASE).await;
+    store.set(Fault::Unavailable);
+    let (_, _, cluster) = health_core::integration::extension_drains(&health).remove(0);
+    let error = cluster.drain(TIMEOUT).await.unwrap_err();
+    assert_eq!(error, "the job `billing` was dropped before it returned");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hung_job_gives_up_the_lead_and_degrades_all_members() {
     let (store, journal) = (MemoryStore::new(), Journal::default());
     let (a_node, a) = join("a", &store).await;

@@ -62,13 +62,13 @@ pub trait Extension: Any + Send + Sync {
         None
     }
 
-    /// Asks the extension's jobs to stop, and waits for them. Cancelling the call drops the jobs. If there is a
+    /// Stops the extension's jobs: waits for them, and drops those that still run after `limit`. If there is a
     /// [`drain_timeout`](Self::drain_timeout), `health-shutdown` awaits this in [`Phase::StopServices`].
     ///
     /// # Errors
     ///
     /// A job had to be dropped before it returned. The text names the job.
-    async fn drain(&self) -> Result<(), String> {
+    async fn drain(&self, _limit: Duration) -> Result<(), String> {
         Ok(())
     }
 

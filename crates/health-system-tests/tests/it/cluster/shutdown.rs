@@ -16,7 +16,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
     for (round, timeout, is_cluster_first, expected, exit_code) in [
         (secs(14), secs(60), true, returned, 0),
         (secs(14), secs(60), false, returned, 0),
-        (secs(50), secs(60), false, &["asked", "closed"], 124),
+        (secs(50), secs(60), false, &["asked", "closed"], 71),
         (secs(14), secs(2), false, &["asked", "closed"], 71),
     ] {
         let (health, store) = (Health::new(), MemoryStore::new());
