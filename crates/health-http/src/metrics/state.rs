@@ -34,12 +34,10 @@ impl MetricsState {
         *lock(&self.requests).entry((code, route)).or_default() += 1;
     }
 
-    /// Adds a server, and forgets those that have closed.
+    /// Adds a server. It still counts after it has closed, so that the sums never decrease.
     #[cfg(feature = "server")]
     pub(crate) fn add_server(&self, server: Arc<Shared>) {
-        let mut servers = lock(&self.servers);
-        servers.retain(|it| Arc::strong_count(it) > 1);
-        servers.push(server);
+        lock(&self.servers).push(server);
     }
 
     pub(super) fn warn_once(&self, metric: &'static str) {
