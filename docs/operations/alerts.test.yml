@@ -603,4 +603,4 @@ tests:
           - exp_labels: { severity: warning, job: health }
             exp_annotations:
               summary: "the cluster health has no leader"
-              description: "Tasks that only the leader runs are stopped. Check whether the members can reach the database that they share as their store."
+              description: "The jobs of the leader do not run. Check whether the members can reach their store."

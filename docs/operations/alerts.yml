@@ -152,7 +152,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the cluster {{ $labels.job }} has no leader"
-          description: "Tasks that only the leader runs are stopped. Check whether the members can reach the database that they share as their store."
+          description: "The jobs of the leader do not run. Check whether the members can reach their store."
 
   - name: health-endpoint
     rules:

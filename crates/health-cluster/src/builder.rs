@@ -191,7 +191,7 @@ impl ClusterBuilder {
     /// [`members`](Cluster::members) is complete. Cancel safe: the node has not joined then.
     ///
     /// With the feature `admin`, it first restores the maintenance that an operator has set for this member's name, and
-    /// the node is not ready meanwhile. It waits for an unreachable store for up to 5 intervals, and then applies the
+    /// the check `cluster-join` keeps the node unready meanwhile. It waits for an unreachable store for up to 5 intervals, and then applies the
     /// maintenance when the store returns. Join before the node serves its probes.
     ///
     /// # Errors

@@ -67,7 +67,7 @@ impl Cluster {
     /// lease periods, so the cluster always gets a leader.
     ///
     /// The check `cluster` is degraded on all members while the leader lacks a job of a member, and for at least 20 leases
-    /// after a job has hung or failed repeatedly. When the last member with a job has gone, the others report the job for
+    /// after a job has hung or failed repeatedly. When the last member with a job is no longer listed, the others report the job for
     /// 15 minutes, or for good if they [expect](crate::ClusterBuilder::expect_job) it.
     ///
     /// # Errors
