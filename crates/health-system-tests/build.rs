@@ -13,6 +13,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("readme.rs", readme)?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
     write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
+    write("opentelemetry.rs", block("docs/metrics.md", "Meter")?)?;
     Ok(())
 }
 

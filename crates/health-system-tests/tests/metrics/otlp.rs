@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 
 use super::{DB_HEALTHY, LAG, Node, READY, Samples, series};
 
-include!("guide.rs");
+include!(concat!(env!("OUT_DIR"), "/opentelemetry.rs"));
 
 /// Starts an OTLP receiver. Returns its URL and the bodies of the requests.
 fn start_receiver(runtime: &Runtime) -> (String, Receiver<String>) {
@@ -51,12 +51,6 @@ fn latest(bodies: &Receiver<String>) -> Samples {
         }
     }
     samples
-}
-
-#[test]
-fn the_guide_shows_the_function_that_is_tested() {
-    let block = format!("```rust\n{}```", include_str!("guide.rs"));
-    assert!(include_str!("../../../../docs/metrics.md").contains(&block));
 }
 
 #[test]
