@@ -149,14 +149,14 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
         .ok_or_else(|| CommandError::new("no member leads at the moment"))?;
     change(&shared, |desired, members| {
-        // The leader would return at once if the others had fewer jobs.
+        // A job that the successor lacks would stop running.
         let leading = members.iter().filter(|it| it.id == leader);
-        let jobs = leading.map(|it| it.jobs.len()).max().unwrap_or_default();
+        let jobs = leading.flat_map(|it| it.jobs.keys());
         let mut candidates = members.to_vec();
-        candidates.retain(|it| it.jobs.len() >= jobs);
+        candidates.retain(|it| jobs.clone().all(|job| it.jobs.contains_key(job)));
         if !desired.has_substitute(&leader, &candidates) {
             return Err(format!(
-                "no other member is ready to take over from `{leader}`"
+                "no other member is ready and has all the jobs of `{leader}`"
             ));
         }
         desired.step_down = desired.step_down.max(Some(epoch));

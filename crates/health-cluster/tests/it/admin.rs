@@ -137,6 +137,26 @@ async fn maintenance_expires_unless_it_was_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_expired_maintenance_ends_in_the_store_and_stays_ended_after_a_restart() {
+    let (nodes, store) = cluster(2).await;
+    let stored_reason = async || {
+        let desired = store.get(keys::DESIRED).await.unwrap().unwrap().value;
+        serde_json::from_slice::<Value>(&desired).unwrap()["maintenance"]["1"]["reason"].take()
+    };
+    let request = json!({"on": true, "member": "1", "reason": "disk", "for_ms": 20_000});
+    run(&nodes[0], "maintenance", request).await.unwrap();
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(stored_reason().await, "disk");
+    assert!(!is_ready(&nodes[1]));
+
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(stored_reason().await, Value::Null);
+    assert!(is_ready(&nodes[1]));
+    crash(&nodes[1]).await;
+    assert!(is_ready(&join(1, &store).await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn maintenance_outlasts_a_restart() {
     let (nodes, store) = cluster(2).await;
     take_out(&nodes[0], 1).await.unwrap();
@@ -212,6 +232,28 @@ async fn a_step_down_ends_only_its_epoch() {
     let lease = store.get(keys::LEADER).await.unwrap().unwrap().value;
     let lease: Value = serde_json::from_slice(&lease).unwrap();
     assert_eq!(lease["epoch"], result["epoch"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_down_is_refused_until_another_member_has_the_jobs() {
+    let store = MemoryStore::new();
+    let (node, leader) = crate::join("a", &store).await;
+    let (_other_node, other) = crate::join("b", &store).await;
+    let job = |_, _| async {};
+    leader.while_leader("billing", LEASE, job).unwrap();
+    let epoch = crate::wait_for_leadership(&leader).await;
+    // Another job is no substitute.
+    for name in ["mail", "billing"] {
+        sleep(LEASE * 3).await;
+        let error = run(&node, "step-down", json!({})).await.unwrap_err();
+        assert!(error.contains("no other member is ready"), "{error}");
+        assert_eq!(leader.epoch(), Some(epoch));
+        other.while_leader(name, LEASE, job).unwrap();
+    }
+    leader.while_leader("mail", LEASE, job).unwrap();
+    sleep(LEASE * 3).await;
+    let result = run(&node, "step-down", json!({})).await.unwrap();
+    assert_eq!(result["leader"], "b");
 }
 
 #[tokio::test(start_paused = true)]
