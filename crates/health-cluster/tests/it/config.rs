@@ -8,6 +8,7 @@ use health_core::integration::{
     extension_command, extension_json, extension_metrics, extension_sections,
 };
 use health_core::{CheckStatus, Health, Probe, Reporter, ReporterSpec};
+use health_testkit::log::Log;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -387,6 +388,26 @@ async fn failures_roll_back_only_the_watched_version_and_only_once() {
         assert_eq!(
             users[2].note() == "automatic rollback to version 1: `db` fails on 2 of 3 members",
             expected == 1
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_member_logs_an_automatic_rollback_as_one_warning() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (_store, users) = watching("a b").await;
+    for user in &users {
+        user.db.report(false);
+    }
+    sleep(SECOND * 20).await;
+    users[0].set(3).await.unwrap();
+    let lines = log.lines_with("has failed its watch");
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    for line in lines {
+        assert!(
+            line.contains("WARN") && line.contains("`db` fails on 2 of 2"),
+            "{line}"
         );
     }
 }

@@ -247,6 +247,34 @@ async fn only_the_failed_job_restarts_and_the_lead_moves_only_if_that_may_help()
     assert_eq!(journal.entries(), ["a starts", "a returns", "b starts"]);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_job_does_not_start_again_while_it_blocks_its_thread() {
+    let (health, lease) = (node("a"), Duration::from_millis(200));
+    let builder = crate::builder(&health).lease(lease);
+    let a = builder.join(MemoryStore::new()).await.unwrap();
+    let (release, blocked) = std::sync::mpsc::channel::<()>();
+    let mut blocked = Some(blocked);
+    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    let added = a.while_leader("billing", lease / 2, move |_, epoch| {
+        let (blocked, started) = (blocked.take(), started.clone());
+        async move {
+            started.send(epoch).unwrap();
+            let _ = tokio::task::block_in_place(|| blocked.map(|it| it.recv()));
+        }
+    });
+    added.unwrap();
+    let scenario = async {
+        let first = starts.recv().await;
+        let mut terms = a.watch_leadership();
+        terms.wait_for(|epoch| *epoch > first).await.unwrap();
+        sleep(lease * 3).await;
+        assert!(starts.is_empty());
+        drop(release);
+        assert!(starts.recv().await > first);
+    };
+    tokio::time::timeout(TIMEOUT, scenario).await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_job_that_succeeds_is_done_for_the_term() {
     let (_node, a) = join("a", &MemoryStore::new()).await;

@@ -1,4 +1,4 @@
-//! The leader's action for exhausted resources.
+//! The leader's action for exhausted resources, and the weight of a slow member.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -6,8 +6,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{MemoryStore, Recovery};
+use health_core::extension::{Extension, ExtensionState, RequestStats};
 use health_core::integration::{extension_metrics, extension_sections};
-use health_core::{CheckExt, ReporterSpec, check_fn};
+use health_core::{CheckExt, ReporterSpec, Status, check_fn};
+use health_testkit::log::Log;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use super::{join, wait_for_leadership};
@@ -79,4 +83,37 @@ async fn a_faulty_action_harms_nothing() {
         assert!(shown.ends_with(result), "{shown}");
         assert_eq!(cluster.epoch(), Some(epoch));
     }
+}
+
+/// Requests with this median latency.
+struct Requests(Duration);
+
+impl Extension for Requests {
+    fn state(&self, state: &mut ExtensionState) {
+        let requests = state.requests.insert(RequestStats::default());
+        (requests.latency, requests.errors) = (Some(self.0), Some(Status::Healthy));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
+    let (store, mut members) = (MemoryStore::new(), Vec::new());
+    for (name, latency_ms) in [("slow", 100), ("b", 20), ("c", 20)] {
+        let (health, cluster) = join(name, &store).await;
+        let requests = Requests(Duration::from_millis(latency_ms));
+        health.attach("requests", requests).unwrap();
+        members.push((health, cluster));
+    }
+    let agent = members[0].1.serve_agent("127.0.0.1:0").await.unwrap();
+    sleep(MINUTE).await;
+    let log = Log::default();
+    let _capture = log.capture();
+    for _ in 0..2 {
+        let (mut stream, mut response) = (TcpStream::connect(agent).await.unwrap(), String::new());
+        stream.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response, "50%\n");
+    }
+    assert_eq!(log.lines_with("has changed weight=50").len(), 1);
+    // Each audit entry is logged too.
+    assert_eq!(log.lines_with("health::audit"), [""; 0]);
 }
