@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -116,15 +117,25 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
     activated
 }
 
+/// The longest time without a heartbeat of member 1 in the store, before `number` was proposed.
+fn longest_silence_before(world: &World, number: u64) -> Duration {
+    let (mut longest, mut heard) = (Duration::ZERO, world.begin);
+    for (key, value, at) in world.log.borrow().iter() {
+        longest = longest.max(*at - heard);
+        let record: Value = serde_json::from_slice(value).unwrap();
+        if record["member"]["id"] == "1" {
+            heard = *at;
+        } else if key == KEY && record["proposal"]["candidate"]["content"] == number {
+            break;
+        }
+    }
+    longest
+}
+
 async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     const FAULTS: u32 = 30;
     let end = world.begin + SECOND * FAULTS;
-    // A change does not wait for a member that is silent. So in every other run, member 1 has no faults.
-    let is_refusal_heard = seed.is_multiple_of(2);
     let users = (0..3 + world.below(7)).map(|name| {
-        if name == 1 && is_refusal_heard {
-            return User::start(&world, name, Faults::default(), Vec::new());
-        }
         let periods = || world.periods(2, 4, 0..FAULTS);
         let faults = Faults {
             store_lossy: vec![world.begin..end],
@@ -155,10 +166,13 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     sleep_until(end + SECOND * 40).await;
     let activated = verify(&world, &users, seed);
     let is_refused = |number: &u64| *number > 0 && number.is_multiple_of(5);
-    if is_refusal_heard && !users[1].task.is_finished() {
+    // A change does not wait for a member that is silent, which takes 5 intervals. The others' view of the store
+    // can be one interval old.
+    for number in activated.values().filter(|it| is_refused(it)) {
+        let silence = longest_silence_before(&world, *number);
         assert!(
-            !activated.values().any(is_refused),
-            "seed {seed}: {activated:?}"
+            silence > SECOND * 4,
+            "seed {seed}: {number} after {silence:?}"
         );
     }
     let applied = users[1].applied.lock().unwrap().clone();

@@ -41,8 +41,8 @@ pub(super) struct Faults {
 pub(super) struct World {
     pub(super) begin: Instant,
     pub(super) store: MemoryStore,
-    /// The key and the value of each write.
-    pub(super) log: watch::Sender<Vec<(String, Vec<u8>)>>,
+    /// The key, the value and the time of each write.
+    pub(super) log: watch::Sender<Vec<(String, Vec<u8>, Instant)>>,
     random: Mutex<Rng>,
     members: Mutex<BTreeMap<String, (Weak<Shared>, Faults)>>,
 }
@@ -84,7 +84,7 @@ impl World {
     ) -> Result<Version, StoreError> {
         let version = self.store.put(key, expected, value).await?;
         self.log
-            .send_modify(|log| log.push((key.to_owned(), value.to_vec())));
+            .send_modify(|log| log.push((key.to_owned(), value.to_vec(), Instant::now())));
         // A scenario may kill the writer before the response.
         tokio::task::yield_now().await;
         Ok(version)
