@@ -144,6 +144,8 @@ mod tests {
             ("b", None, "a:db c", 1, Ok(())),
             ("b", None, "a:db c", EXPIRY_MS, yields),
             ("b", None, "a c", EXPIRY_MS, Ok(())),
+            ("b", None, "a:db c", 2 * EXPIRY_MS - 1, yields),
+            ("b", None, "a:db c", 2 * EXPIRY_MS, Ok(())),
         ] {
             let mut restarts = Restarts::default();
             restarts
@@ -179,6 +181,28 @@ mod tests {
         ] {
             let found = request("b", None).decide_without_store(&parse(others));
             assert_eq!(found.is_ok(), permitted, "{others}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn without_the_store_the_budget_counts_all_members() {
+        let veto = request("a", Some(0.5)).decide_without_store(&parse("b:- c:old d"));
+        assert!(veto.unwrap_err().starts_with("2 of 4 members"));
+    }
+
+    #[test]
+    fn only_its_own_recovery_ends_the_reservation_of_a_member() {
+        for (member, is_kept) in [("b", false), ("b:out", true), ("b:db", true), ("a", true)] {
+            let mut restarts = Restarts::default();
+            restarts
+                .reserve(request("b", None), &parse("a c"), 0)
+                .unwrap();
+            restarts.release(parse(member)[0].member);
+            assert_eq!(
+                restarts.release(parse("b:new")[0].member),
+                is_kept,
+                "{member}"
+            );
         }
     }
 }

@@ -522,4 +522,51 @@ mod tests {
             assert_eq!(document.decide(evidence), expected, "{text} at {unix_ms}");
         }
     }
+
+    #[test]
+    fn the_verdict_outlasts_many_aborted_changes() {
+        for verdict in [Ok(()), Err("`db` fails".to_owned())] {
+            let mut document = Document::default();
+            document.propose(proposal(1, false)).unwrap();
+            document.activate(EVIDENCE);
+            for number in 0..20 {
+                let id = number.to_string();
+                document
+                    .propose(Proposal {
+                        id,
+                        ..proposal(2, true)
+                    })
+                    .unwrap();
+                document.abort("too low".into());
+            }
+            assert!(document.outcome("12").is_none() && document.outcome("13").is_some());
+            assert_eq!(document.verdict(1), None);
+            assert!(
+                document
+                    .verdict(0)
+                    .unwrap()
+                    .unwrap_err()
+                    .starts_with("no verdict")
+            );
+            document.end_bake(verdict.clone());
+            assert_eq!(document.verdict(1), Some(verdict));
+        }
+    }
+
+    #[test]
+    fn an_automatic_rollback_is_a_new_version_by_the_leader() {
+        let mut document = Document::default();
+        document.propose(proposal(1, false)).unwrap();
+        document.activate(EVIDENCE);
+        document.roll_back(DocumentVersion::default(), "`db` fails", "a", 9);
+        let DocumentVersion {
+            version,
+            by,
+            at_ms,
+            note,
+            ..
+        } = document.active;
+        assert_eq!((version, &*by, at_ms), (2, "a", 9));
+        assert_eq!(note, "automatic rollback to version 0: `db` fails");
+    }
 }

@@ -46,3 +46,35 @@ impl SplitBrain {
         confirmed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disagreement_must_outlast_a_failover() {
+        let secs = Duration::from_secs;
+        // With the default timings, a failover takes up to 36 s.
+        for (first, second, received, is_split) in [
+            (("b", 2), ("b", 2), 136, false),
+            (("b", 2), ("b", 2), 137, true),
+            (("a", 1), ("a", 1), 137, false),
+            (("b", 2), ("c", 3), 137, false),
+        ] {
+            let (mut split_brain, ours) = (SplitBrain::default(), ("a".to_owned(), 1));
+            let mut observe = |(name, epoch): (&str, u64), received, now| {
+                let mut peer = Heartbeat::default();
+                (peer.member.id, peer.leader) = ("peer".into(), Some((name.into(), epoch)));
+                let peers = [(&peer, secs(received))].into_iter();
+                split_brain.observe(Some(&ours), peers, Timings::default(), secs(now))
+            };
+            assert!(observe(first, 100, 100).is_empty());
+            let expected = BTreeMap::from_iter(is_split.then(|| ("peer".into(), "b".into())));
+            assert_eq!(
+                observe(second, received, 140),
+                expected,
+                "{second:?} at {received}"
+            );
+        }
+    }
+}

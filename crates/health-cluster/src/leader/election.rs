@@ -460,6 +460,56 @@ mod tests {
         );
     }
 
+    #[test]
+    fn the_wait_for_a_lease_begins_again_with_each_sign_of_another_leader() {
+        let candidacy = Candidacy {
+            deferral: 1,
+            ..Candidacy::default()
+        };
+        for (before, after, expected) in [
+            // No sign: the lease expires at 1000, and is then left to fitter members.
+            (
+                record(7, Some("b"), 4),
+                record(7, Some("b"), 4),
+                "7 -> a 5, beat 8",
+            ),
+            // A whole term has passed between two reads.
+            (record(3, None, 6), record(5, None, 7), "5 -> a 8, beat 6"),
+        ] {
+            play_as(
+                candidacy,
+                &[
+                    (0, before, "wait 250"),
+                    (1000, after.clone(), "wait 1250"),
+                    (1700, after.clone(), "wait 1950"),
+                    (2000, after, expected),
+                ],
+            );
+        }
+        // After a failover, the store uses a version again for another record.
+        play(&[
+            (0, record(7, Some("b"), 4), "wait 250"),
+            (1000, record(7, Some("c"), 5), "wait 1250"),
+        ]);
+    }
+
+    #[test]
+    fn a_member_in_a_minority_does_not_take_the_lease() {
+        let candidacy = Candidacy {
+            lacks_quorum: true,
+            ..Candidacy::default()
+        };
+        play_as(candidacy, &[(0, ElectionEvent::Read(None), "wait 250")]);
+    }
+
+    #[test]
+    fn another_member_is_the_leader_until_its_lease_expires() {
+        let mut election = Election::new(id("a"), ms(LEASE));
+        election.step(record(7, Some("b"), 4), ms(2000));
+        let expiry = |at| election.leader(ms(at)).map(|(_, expiry)| expiry);
+        assert_eq!([expiry(2999), expiry(3000)], [Some(ms(3000)), None]);
+    }
+
     /// The start of a leader: its renewals are due at 250, 500 and so on, and its term ends at 900.
     fn leader() -> [(u64, ElectionEvent, &'static str); 3] {
         [
@@ -530,6 +580,8 @@ mod tests {
                 ],
                 Some(1),
             ),
+            // A call that fails at once is not repeated at once.
+            (vec![(501, Failed, "wait 625")], Some(1)),
             // Another member leads. This happens only if the store lost the record.
             (vec![(760, record(9, Some("b"), 1), "wait 1010")], None),
         ] {
@@ -549,5 +601,39 @@ mod tests {
             (1310, record(2, None, 1), "2 -> a 2, beat 3"),
         ];
         assert_eq!(play(&[&leader()[..], &end].concat()), None);
+    }
+
+    #[test]
+    fn a_late_response_does_not_extend_a_term_that_is_over() {
+        use ElectionEvent::{Due, Written};
+        for (at, epoch) in [(899, Some(1)), (900, None)] {
+            let renewal = [
+                (250, Due, "1 -> a 1, beat 2"),
+                (at, Written(Version::new(2)), "wait 500"),
+            ];
+            assert_eq!(play(&[&leader()[..], &renewal].concat()), epoch, "{at}");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_retires_never_campaigns_again() {
+        use ElectionEvent::{Retire, Written};
+        let end = [
+            (300, Retire, "1 -> none 1, beat 2"),
+            (310, Written(Version::new(2)), "wait 550"),
+            (9000, record(2, None, 1), "wait 9250"),
+        ];
+        assert_eq!(play(&[&leader()[..], &end].concat()), None);
+    }
+
+    #[test]
+    fn a_renewal_announces_the_summary() {
+        let mut election = Election::new(id("a"), ms(LEASE));
+        for (at, event, _) in leader() {
+            election.step(event, ms(at));
+        }
+        election.candidacy.summary = Some(3);
+        let action = election.step(ElectionEvent::Due, ms(250));
+        assert!(matches!(action, ElectionAction::Write(_, it) if it.summary == Some(3)));
     }
 }

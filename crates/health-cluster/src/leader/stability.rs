@@ -78,7 +78,10 @@ mod tests {
         let secs = Duration::from_secs;
         for (epochs, at, expected) in [(5, 10, false), (6, 10, true), (6, 22, false)] {
             let mut stability = Stability::new(secs(1));
-            (1..=epochs).for_each(|epoch| stability.observe_epoch(epoch, secs(epoch)));
+            // An epoch that is seen again is no change.
+            for epoch in (1..=epochs).flat_map(|epoch| [epoch; 2]) {
+                stability.observe_epoch(epoch, secs(epoch));
+            }
             assert_eq!(
                 stability.problem(secs(at)).is_some(),
                 expected,

@@ -44,3 +44,55 @@ impl Aggregates {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usual_latency_is_that_of_a_majority_and_ignores_noise() {
+        let mut aggregates = Aggregates::default();
+        for (latencies, expected) in [
+            (&[900, 10, 100, 20, 800][..], Some(100)),
+            (&[10, 20, 125], Some(100)),
+            (&[10, 20, 126], Some(126)),
+            (&[10, 20], None),
+            (&[4, 4, 4], Some(4)),
+            (&[9, 9, 9], Some(4)),
+        ] {
+            let heartbeats = latencies.iter().map(|ms| {
+                let mut heartbeat = Heartbeat::default();
+                (heartbeat.member.ready, heartbeat.latency) =
+                    (true, Some(Duration::from_millis(*ms)));
+                heartbeat
+            });
+            let heartbeats: Vec<_> = heartbeats.collect();
+            aggregates.update(&Vec::from_iter(&heartbeats), 5);
+            assert_eq!(
+                aggregates.usual_latency,
+                expected.map(Duration::from_millis),
+                "{latencies:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_divergence_keeps_its_height_while_the_same_members_differ() {
+        let mut aggregates = Aggregates::default();
+        for (height, wrong, expected) in [
+            (1, "c", Some(1)),
+            (2, "c", Some(1)),
+            (3, "b", Some(3)),
+            (4, "", None),
+        ] {
+            let heartbeats = ["a", "b", "c"].map(|name| {
+                let mut heartbeat = Heartbeat::default();
+                heartbeat.member.id = name.to_owned();
+                heartbeat.digests.insert(height, u64::from(name == wrong));
+                heartbeat
+            });
+            aggregates.update(&heartbeats.each_ref(), 3);
+            assert_eq!(aggregates.divergence.as_ref().map(|it| it.height), expected);
+        }
+    }
+}

@@ -51,3 +51,36 @@ impl EventTracker {
         events
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use ClusterEvent::{Joined, LeaderChanged, Left};
+
+    #[test]
+    fn the_events_of_a_name_alternate() {
+        let mut tracker = EventTracker::default();
+        let leader = |epoch| ("a".to_owned(), epoch);
+        // A digit is the incarnation.
+        for (processes, epoch, expected) in [
+            ("a1 b2", None, vec![Joined("a".into()), Joined("b".into())]),
+            ("a1 b2", Some(1), vec![LeaderChanged(Some(leader(1)))]),
+            ("a1 b1 b2", Some(1), vec![]),
+            ("a1 b1", Some(1), vec![Left("b".into()), Joined("b".into())]),
+            ("b1", None, vec![Left("a".into()), LeaderChanged(None)]),
+        ] {
+            let members = processes.split(' ').map(|text| Member {
+                incarnation: text.to_owned(),
+                status: health_core::CheckStatus::Healthy,
+                ..Member::missing(text[..1].to_owned())
+            });
+            let members: Vec<_> = members.chain([Member::missing("z".into())]).collect();
+            assert_eq!(
+                tracker.observe(&members, epoch.map(leader)),
+                expected,
+                "{processes}"
+            );
+        }
+    }
+}

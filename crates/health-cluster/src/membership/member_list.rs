@@ -657,6 +657,8 @@ pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
     use crate::membership::member::Fitness;
 
@@ -699,6 +701,261 @@ mod tests {
             );
         }
         assert_eq!(member_list.gone().len(), 1);
+    }
+
+    fn id(name: &str) -> MemberId {
+        heartbeat(name, 0, true).member.member_id()
+    }
+
+    /// A question about the member list at a time.
+    type Query = fn(&MemberList, Duration) -> bool;
+
+    /// Calls `step` in each second, and asserts in which seconds each query holds.
+    #[track_caller]
+    fn assert_timeline(
+        seconds: u32,
+        mut step: impl FnMut(&mut MemberList, u32, Duration),
+        expected: &[(&str, Range<u32>, Query)],
+    ) {
+        let mut list = member_list();
+        for at in 0..seconds {
+            let now = SECOND * (100 + at);
+            step(&mut list, at, now);
+            for (name, period, query) in expected {
+                assert_eq!(query(&list, now), period.contains(&at), "{name} at {at}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_decision_trusts_the_last_heartbeat_for_its_own_time() {
+        // The record of `b` changes once, at 1 s.
+        assert_timeline(
+            80,
+            |list, at, now| list.observe_store(vec![heartbeat("b", at.min(1), true)], now),
+            &[
+                ("ready", 1..7, |it, now| {
+                    it.members(Member::default(), now)[1].ready
+                }),
+                ("fresh", 1..4, |it, now| {
+                    it.observed(Source::Store, now)[0].is_fresh
+                }),
+                ("live", 0..7, |it, _| {
+                    it.heartbeats().flatten().any(|it| it.member.id == "b")
+                }),
+                ("known", 0..80, |it, _| {
+                    it.last_known().any(|it| it.id == "b")
+                }),
+                ("quorum of 3", 1..7, |it, now| it.has_quorum(3, now)),
+                ("quorum of 4", 0..0, |it, now| it.has_quorum(4, now)),
+                ("seen", 0..7, |it, now| it.seen(None, now).contains("b")),
+                ("seen as a peer", 0..7, |it, now| {
+                    it.seen(Some(Source::Peers), now).contains("b")
+                }),
+                ("candidate", 0..4, |it, _| {
+                    it.candidates(&id("a")).eq([&id("b")])
+                }),
+                ("received", 1..72, |it, now| it.received(now).count() == 1),
+                #[cfg(feature = "admin")]
+                ("alive", 1..4, |it, now| {
+                    it.is_alive(&it.others[&id("b")].heartbeat, now)
+                }),
+                #[cfg(feature = "admin")]
+                ("notices", 0..7, |it, _| it.notices().count() == 1),
+                #[cfg(feature = "config")]
+                ("fresh process", 1..4, |it, now| {
+                    it.processes(Member::default(), now)[1].liveness == Liveness::Fresh
+                }),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_follower_learns_from_the_summary_that_a_member_is_silent_and_then_gone() {
+        let mut leader = MemberList::new(id("leader"), SECOND);
+        assert_timeline(
+            610,
+            |list, at, now| {
+                // The summary keeps `b`, as that of a leader that has just taken over.
+                if at < 10 {
+                    leader.observe_store(vec![heartbeat("b", at.min(1), true)], now);
+                }
+                list.observe_summary(&leader.summary(heartbeat("leader", at, true), now), now);
+            },
+            &[
+                ("ready", 1..7, |it, now| {
+                    it.members(Member::default(), now)
+                        .iter()
+                        .any(|it| it.id == "b" && it.ready)
+                }),
+                ("quorum", 0..7, |it, now| it.has_quorum(5, now)),
+                ("silent", 7..607, |it, _| {
+                    it.heartbeats().any(|it| it.is_none())
+                }),
+                ("gone", 607..610, |it, _| it.gone() == [id("b")]),
+            ],
+        );
+    }
+
+    #[test]
+    fn only_a_change_of_state_changes_the_summary() {
+        type Edit = fn(&mut SummaryEntry);
+        let entry = &member_list().summary(heartbeat("b", 1, true), SECOND)[0];
+        let edits: [(Edit, bool); 8] = [
+            (|it| it.heartbeat.beat += 1, false),
+            (|it| it.heartbeat.member.lag = Some(1.0), false),
+            (|it| it.heartbeat.member.height = Some(1), false),
+            (|it| it.heartbeat.member.ready = false, true),
+            (|it| it.heartbeat.notices.revision += 1, true),
+            (|it| it.is_confirmed = false, true),
+            (|it| it.is_silent = true, true),
+            (|it| it.reaches_store = false, true),
+        ];
+        for (edit, is_change) in edits {
+            let mut edited = entry.clone();
+            edit(&mut edited);
+            assert_eq!(edited != *entry, is_change, "{edited:?}");
+        }
+    }
+
+    /// A heartbeat of another process with the same name.
+    fn namesake(name: &str, beat: u32) -> Heartbeat {
+        let mut heartbeat = heartbeat(name, beat, true);
+        heartbeat.member.incarnation.push('2');
+        heartbeat
+    }
+
+    #[test]
+    fn a_process_that_has_stopped_or_was_restarted_is_gone_as_soon_as_it_is_silent() {
+        assert_timeline(
+            20,
+            |list, at, now| {
+                let mut stopping = heartbeat("c", at.min(1), false);
+                stopping.member.status = CheckStatus::Stopping;
+                let mut heartbeats =
+                    vec![namesake("a", 0), heartbeat("b", at.min(1), true), stopping];
+                heartbeats.extend((at >= 3).then(|| namesake("b", at)));
+                list.observe_store(heartbeats, now);
+            },
+            &[
+                ("former a gone", 6..20, |it, _| {
+                    it.gone().iter().any(|id| id.name == "a")
+                }),
+                ("former a counts", 0..0, |it, _| {
+                    it.last_known().any(|it| it.id == "a")
+                }),
+                ("duplicate", 0..0, |it, _| it.has_duplicate()),
+                ("former b gone", 7..20, |it, _| it.gone().contains(&id("b"))),
+                ("former b counts", 0..3, |it, _| {
+                    it.last_known().any(|it| it.incarnation == "b")
+                }),
+                ("new b counts", 3..20, |it, _| {
+                    it.last_known().any(|it| it.incarnation == "b2")
+                }),
+                ("c gone", 7..20, |it, _| it.gone().contains(&id("c"))),
+                #[cfg(feature = "admin")]
+                ("c listed", 0..7, |it, _| it.lists("c")),
+                #[cfg(feature = "admin")]
+                ("a listed", 0..20, |it, _| it.lists("a")),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_namesake_that_keeps_running_is_a_duplicate() {
+        assert_timeline(
+            20,
+            |list, at, now| list.observe_store(vec![namesake("a", at.min(10))], now),
+            &[
+                ("duplicate", 8..16, |it, _| it.has_duplicate()),
+                ("counts", 1..16, |it, _| it.last_known().count() == 1),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_member_is_unreachable_only_if_it_outlives_the_failed_queries() {
+        assert_timeline(
+            30,
+            |list, at, now| {
+                let mut b = heartbeat("b", at.min(15), true);
+                b.member.address = Some("b:1".into());
+                // `c` has no listener.
+                list.observe_store(vec![b, heartbeat("c", at, true)], now);
+                let responses = ["b", "c"].map(|name| (id(name), Err("refused".into())));
+                list.observe_responses(responses.into(), true, now);
+            },
+            &[
+                ("unreachable", 11..21, |it, now| {
+                    it.unreachable(now)
+                        .is_some_and(|(it, error)| (&*it.id, error) == ("b", "refused"))
+                }),
+                ("fresh as a peer", 0..0, |it, now| {
+                    it.observed(Source::Peers, now)[0].is_fresh
+                }),
+                ("seen as a peer", 0..0, |it, now| {
+                    it.seen(Some(Source::Peers), now).contains("b")
+                }),
+                ("received", 0..0, |it, now| it.received(now).count() > 0),
+            ],
+        );
+    }
+
+    #[test]
+    fn without_the_store_silence_counts_only_while_another_peer_responds() {
+        assert_timeline(
+            30,
+            |list, at, now| {
+                let c = heartbeat("c", at, true);
+                if at == 0 {
+                    return list.observe_store(vec![heartbeat("b", 0, true), c], now);
+                }
+                let c = if at < 20 { Err(String::new()) } else { Ok(c) };
+                let responses = vec![(id("b"), Err(String::new())), (id("c"), c)];
+                list.observe_responses(responses, false, now);
+            },
+            &[("silent", 24..30, |it, now| {
+                it.observed(Source::Peers, now)[0].is_silent
+            })],
+        );
+    }
+
+    #[test]
+    fn a_successor_is_ready_and_has_jobs_if_the_leader_has_some() {
+        let mut list = member_list();
+        let heartbeats = [
+            ("b", true, true),
+            ("c", true, true),
+            ("d", true, false),
+            ("e", true, false),
+            ("f", false, true),
+        ];
+        let heartbeats = heartbeats.map(|(name, ready, has_job)| {
+            let mut heartbeat = heartbeat(name, 1, ready);
+            heartbeat.member.jobs.extend(has_job.then(Default::default));
+            heartbeat
+        });
+        list.observe_store(heartbeats.into(), SECOND);
+        for (leader, expected) in [("b", "c"), ("d", "bce")] {
+            let leader = id(leader);
+            let names: String = list.candidates(&leader).map(|it| &*it.name).collect();
+            assert_eq!(names, expected);
+        }
+    }
+
+    #[test]
+    fn with_the_store_peers_are_probed_in_turn_and_failed_ones_are_retried() {
+        let mut list = member_list();
+        // The ring begins after `a`.
+        let names = ["0", "b", "c", "x", "y", "z"];
+        list.observe_store(names.map(|it| heartbeat(it, 1, true)).into(), SECOND);
+        let failed = ["x", "y", "z"].map(|it| (id(it), Err(String::new())));
+        list.observe_responses(failed.into(), true, SECOND);
+        for (round, expected) in [(0, "bxy"), (1, "zx"), (2, "yz"), (5, "cyz"), (10, "0zx")] {
+            let peers = list.peers_to_query(true, round);
+            let names: String = peers.iter().map(|it| &*it.member.id).collect();
+            assert_eq!(names, expected, "{round}");
+        }
     }
 
     #[test]
@@ -772,6 +1029,7 @@ mod tests {
         for round in 0..9 {
             let peers = member_list.peers_to_query(false, round);
             assert!(peers.len() <= 2 * SAMPLE);
+            assert!(round > 0 || peers.len() == SAMPLE);
             let ids = || peers.iter().map(|peer| peer.member.member_id());
             queried.extend(ids());
             member_list.observe_responses(
