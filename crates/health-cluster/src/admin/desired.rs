@@ -95,6 +95,16 @@ mod tests {
         ] {
             assert!(later.supersedes(&earlier), "{case}");
             assert!(!earlier.supersedes(&later), "{case}");
+            assert!(!later.supersedes(&later), "{case}");
+        }
+    }
+
+    #[test]
+    fn a_revision_exceeds_the_stored_and_the_announced_one() {
+        let mut desired = DesiredState::default();
+        for (announced, expected) in [(5, 6), (0, 7)] {
+            desired.revise(announced);
+            assert_eq!(desired.revision, expected);
         }
     }
 }

@@ -129,6 +129,7 @@ pub(super) mod tests {
                     "-" => liveness = Liveness::Silent,
                     "gone" => liveness = Liveness::Gone,
                     "starts" => member.status = CheckStatus::Starting,
+                    "failed" => member.has_failed = true,
                     "stops" => member.status = CheckStatus::Stopping,
                     "yes" | "no" | "other" => {
                         let proposal = if word == "other" { "q" } else { "p" }.to_owned();
@@ -170,6 +171,13 @@ pub(super) mod tests {
                 "2 of 3 members crashed or fail `db`",
             ),
             ("a:- b:- c", "a:- b:- c", 0.5, ""),
+            (
+                "a b:- c:-",
+                "a:- b:- c:- x:-",
+                0.0,
+                "1 of 1 members crashed",
+            ),
+            ("a b", "a:stops,failed b", 0.0, "1 of 2 members crashed"),
             // Restarts after crashes.
             ("a b", "a:gone a2 b:gone b2", 0.5, "2 of 2 members crashed"),
             ("a b", "a:- b:- x y", 0.5, "2 of 2 members crashed"),

@@ -364,6 +364,12 @@ mod tests {
             ),
             ("a:yes b:stops c:gone z:-", false, yes(), yes()),
             ("a:yes z", false, None, None),
+            (
+                "a:yes b c",
+                true,
+                abort("the member `b` and 1 more did not respond"),
+                yes(),
+            ),
             ("a:yes,db b:yes", false, yes(), yes()),
             (
                 "a:yes,db b:yes,db",
@@ -391,14 +397,17 @@ mod tests {
                 [change, rollback],
                 "{text}"
             );
-            let abandoned = Evidence {
-                unix_ms: 400_000,
-                ..evidence
-            };
-            assert!(matches!(
-                proposal(1, true).count_votes(abandoned),
-                Some(Abort(_))
-            ));
+        }
+    }
+
+    #[test]
+    fn a_proposal_expires_after_five_minutes() {
+        for (unix_ms, has_expired) in [(300_000, false), (300_001, true)] {
+            let decision = proposal(1, true).count_votes(Evidence {
+                unix_ms,
+                ..EVIDENCE
+            });
+            assert_eq!(matches!(decision, Some(Abort(_))), has_expired);
         }
     }
 

@@ -158,4 +158,42 @@ mod tests {
             assert_eq!(named, expected, "{heights:?} {wrong:?}");
         }
     }
+
+    #[test]
+    fn only_a_strict_majority_is_right() {
+        // The hash of each member at the heights 0, 1 and so on.
+        for (hashes, expected) in [
+            ("x y", "ab"),
+            ("x x y y", "abcd"),
+            ("x x x y y", "de"),
+            ("x x y y z", "abcde"),
+            // `d` was repaired, and `e` was not.
+            ("xx xx xx yx z", "e"),
+        ] {
+            let digests = hashes
+                .split(' ')
+                .map(|it| (0..).zip(it.bytes().map(u64::from)).collect());
+            let digests: Vec<Digests> = digests.collect();
+            let members: Vec<_> = ["a", "b", "c", "d", "e"]
+                .into_iter()
+                .zip(&digests)
+                .collect();
+            let named: String = compare(&members).unwrap().members.into_iter().collect();
+            assert_eq!(named, expected, "{hashes}");
+        }
+    }
+
+    #[test]
+    fn the_checkpoints_grow_apart_by_a_factor_of_eight() {
+        let mut history = DigestHistory::default();
+        for height in 1..=150 {
+            history.record(height, b"");
+        }
+        assert_eq!(history.height(), Some(150));
+        let published = history.publish(&[70].into());
+        assert_eq!(
+            Vec::from_iter(published.into_keys()),
+            [1, 64, 70, 128, 136, 144, 149, 150]
+        );
+    }
 }

@@ -188,6 +188,7 @@ mod tests {
             (&[1, 2, 4, 8], false, 9, (8, true, true)),
             (&[1, 2, 4, 8, 16], false, 56, (8, false, false)),
             (&[1, 601], false, 1_800, (2, true, false)),
+            (&[1, 20_000], false, 23_599, (2, true, false)),
             (&[1, 30_000], false, 30_001, (1, false, false)),
         ] {
             let mut job = Job::default();

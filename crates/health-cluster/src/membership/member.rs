@@ -325,3 +325,45 @@ fn read_phase<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Phase
 fn seconds<S: Serializer>(time: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
     time.map(|time| time.as_secs_f64()).serialize(serializer)
 }
+
+#[cfg(test)]
+mod tests {
+    use health_core::{Outcome, ReporterSpec};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_publishes_the_state_of_its_checks_also_in_maintenance() {
+        for (db, status, failing) in [
+            (Status::Healthy, CheckStatus::Healthy, ""),
+            (Status::Degraded, CheckStatus::Degraded, ""),
+            (Status::Unhealthy, CheckStatus::Unhealthy, "db"),
+        ] {
+            let health = Health::builder().build();
+            health.start().unwrap();
+            let reporter = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+            reporter.set_healthy();
+            reporter.report(Outcome::new(db, ""));
+            for _ in 0..2 {
+                let member = Member::new(&health, Member::default().member_id());
+                assert_eq!(member.status, status);
+                assert_eq!(
+                    [member.failing.concat(), member.critical.concat()],
+                    [failing; 2]
+                );
+                health.begin_maintenance("disk");
+            }
+        }
+    }
+
+    #[test]
+    fn a_summary_omits_the_values_that_keep_changing() {
+        let heartbeat = Heartbeat {
+            leader: Some(("a".to_owned(), 1)),
+            latency: Some(Duration::ZERO),
+            digests: [(1, 1)].into(),
+            ..Heartbeat::default()
+        };
+        assert_eq!(heartbeat.summarize(), Heartbeat::default());
+    }
+}
