@@ -271,7 +271,7 @@ mod tests {
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
         let head = entries[1009].head();
         assert!(verify(&intact, &keys, Some(&head)).is_ok());
-        let cases: [(Edit, &str); 10] = [
+        let cases: [(Edit, &str); 11] = [
             (
                 |log| at(log, 2)[0].action.who.push('x'),
                 "entry 101 was changed",
@@ -283,6 +283,10 @@ mod tests {
             (|log| drop(at(log, 2).remove(4)), "entry 105 was removed"),
             (|log| drop(log.pop_first()), "entry 101 was removed"),
             (|log| at(log, 2).swap(2, 7), "entry 103 was reordered"),
+            (
+                |log| at(log, 22).extend_from_within(9..),
+                "entry 1111 was reordered",
+            ),
             (|log| at(log, 3).clear(), "entry 151 was removed, or"),
             (|log| at(log, 30).clear(), "entry 1111 was removed, or"),
             (
@@ -330,6 +334,8 @@ mod tests {
     #[test]
     fn every_retained_head_must_match() {
         let (log, keys) = (log(1110), [AuditKey::new(b"key")]);
+        let error = verify(&Segments::new(), &keys, Some("1:00")).unwrap_err();
+        assert!(error.starts_with("entry 1 was removed"), "{error}");
         let latest = log[&22][9].head();
         for (heads, expected) in [
             (format!("100:00\n{latest}"), None),

@@ -82,6 +82,7 @@ impl DesiredState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::member_list::parse;
 
     #[test]
     fn the_later_setting_wins() {
@@ -105,6 +106,17 @@ mod tests {
         for (announced, expected) in [(5, 6), (0, 7)] {
             desired.revise(announced);
             assert_eq!(desired.revision, expected);
+        }
+    }
+
+    #[test]
+    fn a_substitute_is_another_ready_member_that_is_not_about_to_enter_maintenance() {
+        let mut desired = DesiredState::default();
+        let on = Maintenance::default().next(Some("disk".into()), None, 1);
+        desired.maintenance.insert("c".into(), on);
+        for (members, expected) in [("a b", true), ("a b:out", false), ("a c", false)] {
+            let live: Vec<_> = parse(members).iter().map(|it| it.member.clone()).collect();
+            assert_eq!(desired.has_substitute("a", &live), expected, "{members}");
         }
     }
 }

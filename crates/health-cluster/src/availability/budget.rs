@@ -147,11 +147,19 @@ mod tests {
                 Some(over(2, 3, 1)),
             ),
             (None, Some(Source::Peers), "b:db,out c:- d:-", None),
+            (
+                Some(Undecided),
+                Some(Source::Peers),
+                "b:db c d:- e:-",
+                Some(over(2, 3, 1)),
+            ),
             // Neither do peers that restart.
             (None, Some(Source::Peers), "b:stop,- c:stop", None),
             (None, Some(Source::Peers), "b:- c:stop,db", None),
             (None, Some(Source::Store), "b:new c:stop", None),
+            (None, Some(Source::Store), "b:new", None),
             // These are evidence.
+            (None, Some(Source::Store), "b:new,-", Some(Isolated)),
             (
                 None,
                 Some(Source::Peers),

@@ -176,6 +176,8 @@ mod tests {
             ("", true),
             ("a c", true),
             ("a c:db", true),
+            // Two processes with one name must not wait for each other.
+            ("b:db c", true),
             ("a:db c", false),
             ("a:old c", false),
         ] {

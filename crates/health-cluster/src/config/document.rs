@@ -575,7 +575,33 @@ mod tests {
             note,
             ..
         } = document.active;
-        assert_eq!((version, &*by, at_ms), (2, "a", 9));
+        assert_eq!((version, &*by, at_ms, document.rollbacks), (2, "a", 9, 1));
         assert_eq!(note, "automatic rollback to version 0: `db` fails");
+    }
+
+    #[test]
+    fn a_change_without_a_watch_has_no_verdict_and_ends_no_watch() {
+        let mut document = Document::default();
+        document
+            .propose(Proposal {
+                bake: None,
+                ..proposal(1, false)
+            })
+            .unwrap();
+        document.activate(EVIDENCE);
+        assert_eq!(document.active.note, "");
+        let error = document.verdict(1).unwrap().unwrap_err();
+        assert!(error.starts_with("no verdict"), "{error}");
+    }
+
+    #[test]
+    fn the_version_orders_records_before_the_revision() {
+        let ascending = [(1, 8), (1, 9), (2, 1)].map(|(version, revision)| {
+            let mut document = Document::default();
+            (document.active.version, document.revision) = (version, revision);
+            document
+        });
+        assert!(ascending.is_sorted_by(|a, b| b.is_newer_than(a) && !a.is_newer_than(b)));
+        assert!(!ascending[0].is_newer_than(&ascending[0]));
     }
 }

@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(history.height(), Some(150));
         let published = history.publish(&[70].into());
         assert_eq!(
-            Vec::from_iter(published.into_keys()),
+            published.into_keys().collect::<Vec<_>>(),
             [1, 64, 70, 128, 136, 144, 149, 150]
         );
     }

@@ -489,7 +489,8 @@ mod tests {
         // After a failover, the store uses a version again for another record.
         play(&[
             (0, record(7, Some("b"), 4), "wait 250"),
-            (1000, record(7, Some("c"), 5), "wait 1250"),
+            (900, record(7, Some("c"), 5), "wait 1150"),
+            (1850, record(7, Some("c"), 5), "wait 1900"),
         ]);
     }
 

@@ -344,6 +344,10 @@ mod tests {
             let reporter = health.reporter(ReporterSpec::new("db").critical()).unwrap();
             reporter.set_healthy();
             reporter.report(Outcome::new(db, ""));
+            let ignored = health
+                .reporter(ReporterSpec::new("cache").informational())
+                .unwrap();
+            ignored.set_unhealthy("full");
             for _ in 0..2 {
                 let member = Member::new(&health, Member::default().member_id());
                 assert_eq!(member.status, status);

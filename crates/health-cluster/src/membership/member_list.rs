@@ -256,12 +256,7 @@ impl MemberList {
             heartbeat: entry.heartbeat.clone().summarize(),
             is_confirmed: entry.is_confirmed,
             is_silent: self.is_silent(entry),
-            reaches_store: self.is_within(
-                entry,
-                entry.stored.or(Some(entry.first_seen)),
-                SILENT_INTERVALS,
-                now,
-            ),
+            reaches_store: self.may_reach_store(entry, now),
         });
         let me = SummaryEntry {
             heartbeat: me.summarize(),
@@ -342,12 +337,7 @@ impl MemberList {
     pub(crate) fn seen(&self, source: Option<Source>, now: Duration) -> BTreeSet<String> {
         self.names(|entry| match source {
             Some(Source::Peers) => entry.unreachable.is_none() && !self.is_silent(entry),
-            _ => self.is_within(
-                entry,
-                entry.stored.or(Some(entry.first_seen)),
-                SILENT_INTERVALS,
-                now,
-            ),
+            _ => self.may_reach_store(entry, now),
         })
     }
 
@@ -545,6 +535,12 @@ impl MemberList {
 
     fn is_silent(&self, entry: &Entry) -> bool {
         entry.silence > self.interval(entry) * SILENT_INTERVALS
+    }
+
+    /// Whether the member has written to the store recently, or is too new to tell.
+    fn may_reach_store(&self, entry: &Entry, now: Duration) -> bool {
+        let stored = entry.stored.or(Some(entry.first_seen));
+        self.is_within(entry, stored, SILENT_INTERVALS, now)
     }
 
     fn is_within(
@@ -747,6 +743,9 @@ mod tests {
                     it.last_known().any(|it| it.id == "b")
                 }),
                 ("quorum of 3", 1..7, |it, now| it.has_quorum(3, now)),
+                ("fitter than its equal", 0..0, |it, now| {
+                    it.has_fitter(Rank::new(Fitness::Ready, &BTreeMap::new()), now)
+                }),
                 ("quorum of 4", 0..0, |it, now| it.has_quorum(4, now)),
                 ("seen", 0..7, |it, now| it.seen(None, now).contains("b")),
                 ("seen as a peer", 0..7, |it, now| {
@@ -890,6 +889,9 @@ mod tests {
                     it.unreachable(now)
                         .is_some_and(|(it, error)| (&*it.id, error) == ("b", "refused"))
                 }),
+                ("fresh in the store", 1..18, |it, now| {
+                    it.observed(Source::Store, now)[0].is_fresh
+                }),
                 ("fresh as a peer", 0..0, |it, now| {
                     it.observed(Source::Peers, now)[0].is_fresh
                 }),
@@ -947,11 +949,11 @@ mod tests {
     fn with_the_store_peers_are_probed_in_turn_and_failed_ones_are_retried() {
         let mut list = member_list();
         // The ring begins after `a`.
-        let names = ["0", "b", "c", "x", "y", "z"];
+        let names = ["0", "b", "c", "d", "e", "x", "y", "z"];
         list.observe_store(names.map(|it| heartbeat(it, 1, true)).into(), SECOND);
         let failed = ["x", "y", "z"].map(|it| (id(it), Err(String::new())));
         list.observe_responses(failed.into(), true, SECOND);
-        for (round, expected) in [(0, "bxy"), (1, "zx"), (2, "yz"), (5, "cyz"), (10, "0zx")] {
+        for (round, expected) in [(0, "bxy"), (1, "zx"), (2, "yz"), (5, "cyz"), (20, "0yz")] {
             let peers = list.peers_to_query(true, round);
             let names: String = peers.iter().map(|it| &*it.member.id).collect();
             assert_eq!(names, expected, "{round}");
@@ -969,6 +971,7 @@ mod tests {
             member_list.observe_store(vec![slow], SECOND * at);
             let observed = member_list.observed(Source::Store, SECOND * at);
             assert_eq!(observed[0].is_silent, at > 90, "{at}");
+            assert_eq!(member_list.longest_interval() > SECOND, at <= 90, "{at}");
         }
     }
 
@@ -1025,6 +1028,9 @@ mod tests {
                 .collect(),
             SECOND,
         );
+        let observed =
+            [Source::Store, Source::Peers].map(|it| member_list.observed(it, SECOND).len());
+        assert_eq!(observed, [100, SAMPLE]);
         let mut queried = BTreeSet::new();
         for round in 0..9 {
             let peers = member_list.peers_to_query(false, round);
@@ -1039,5 +1045,38 @@ mod tests {
             );
         }
         assert_eq!(queried.len(), 100);
+    }
+
+    #[test]
+    fn a_new_record_is_ready_at_once_only_if_it_has_just_appeared() {
+        for (at, is_ready) in [(2, true), (3, false)] {
+            let (mut list, now) = (member_list(), SECOND * at);
+            list.observe_store(Vec::new(), Duration::ZERO);
+            list.observe_store(vec![heartbeat("b", 1, true)], now);
+            assert_eq!(list.members(Member::default(), now)[1].ready, is_ready);
+        }
+    }
+
+    #[test]
+    fn a_later_heartbeat_in_the_summary_overrides_a_direct_one() {
+        let mut list = member_list();
+        list.observe_store(vec![heartbeat("b", 1, true)], SECOND);
+        list.observe_peer(heartbeat("b", 2, true), SECOND);
+        let summary = member_list().summary(heartbeat("b", 3, false), SECOND);
+        list.observe_summary(&summary, SECOND);
+        assert!(!list.observed(Source::Summary, SECOND)[0].member.ready);
+    }
+
+    #[test]
+    fn the_stored_heartbeats_name_the_certificates_and_the_highest_epoch() {
+        let mut list = member_list();
+        let heartbeats = [("b", 7), ("c", 3)].map(|(name, epoch)| Heartbeat {
+            epoch,
+            fingerprint: Some(name.repeat(2)),
+            ..heartbeat(name, 1, true)
+        });
+        list.observe_store(heartbeats.into(), SECOND);
+        assert_eq!([list.owner("cc"), list.owner("dd")], [Some(&id("c")), None]);
+        assert_eq!(list.epoch(), 7);
     }
 }
