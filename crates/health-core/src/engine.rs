@@ -258,3 +258,5 @@ fn update_timer(timers: &mut BTreeSet<(Moment, Key)>, entry: &mut Entry) {
 
 #[cfg(test)]
 mod simulator;
+#[cfg(test)]
+mod tests;

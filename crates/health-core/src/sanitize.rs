@@ -249,6 +249,7 @@ mod tests {
                 "a\nb\r\n\tc\u{1b}[31m\0".to_owned(),
                 "a b   c [31m ".to_owned(),
             ),
+            ("\n".repeat(512), " ".repeat(512)),
             ("x".repeat(600), format!("{}…", "x".repeat(509))),
             ("é".repeat(600), format!("{}…", "é".repeat(254))),
             (
@@ -269,6 +270,9 @@ mod tests {
                 .contains("s3cret"),
             "redacted before it is cut"
         );
+        let constant = sanitize(Outcome::unhealthy("plain")).outcome.message;
+        assert!(matches!(constant, Cow::Borrowed(_)), "it is not copied");
+        assert_eq!(Redaction::default().line(&"x".repeat(9_000)).len(), 2_048);
         let huge = "n".repeat(10_000_000);
         assert_eq!(
             sanitize(Outcome::unhealthy(huge)).outcome.message.len(),
@@ -312,17 +316,44 @@ mod tests {
 
     #[test]
     fn deep_nesting_is_cut() {
-        let deep = (0..100_000).fold(Value::from("hunter2"), |inner, _| Value::Array(vec![inner]));
-        let sanitized = sanitize(
-            Outcome::healthy()
-                .detail("deep", deep)
-                .detail("password", Value::from(vec![1])),
-        );
-        assert_eq!(
-            serde_json::to_string(&sanitized.outcome.details).unwrap(),
-            r#"{"deep":[[[[[[["…"]]]]]]],"password":"***"}"#
-        );
-        assert_eq!(sanitized.details_dropped, 1);
+        let array: fn(Value) -> Value = |inner| Value::Array(vec![inner]);
+        let object: fn(Value) -> Value = |inner| [("k", inner)].into_iter().collect();
+        for (wrap, open, close) in [(array, "[", "]"), (object, r#"{"k":"#, "}")] {
+            let deep = (0..100_000).fold(Value::from("hunter2"), |inner, _| wrap(inner));
+            let sanitized = sanitize(
+                Outcome::healthy()
+                    .detail("deep", deep)
+                    .detail("password", Value::from(vec![1])),
+            );
+            let (open, close) = (open.repeat(7), close.repeat(7));
+            assert_eq!(
+                serde_json::to_string(&sanitized.outcome.details).unwrap(),
+                format!(r#"{{"deep":{open}"…"{close},"password":"***"}}"#)
+            );
+            assert_eq!(sanitized.details_dropped, 1);
+        }
+    }
+
+    #[test]
+    fn a_text_beyond_64_kib_counts_as_cut() {
+        for (bytes, dropped) in [(65_536, 0), (65_537, 1)] {
+            let text = format!("pin={}", "1".repeat(bytes - 4));
+            let sanitized = sanitize(Outcome::healthy().detail("text", text));
+            assert_eq!(sanitized.outcome.details["text"], "pin=***");
+            assert_eq!(sanitized.details_dropped, dropped, "{bytes}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_its_source_once() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("{0}")]
+        struct Outer(&'static str, #[source] std::io::Error);
+
+        for text in ["no connection", "no connection: refused"] {
+            let error = Outer(text, std::io::Error::other("refused"));
+            assert_eq!(error_chain(&error), "no connection: refused");
+        }
     }
 
     #[test]

@@ -155,7 +155,12 @@ mod tests {
         ] {
             assert!(text.contains(word), "{text}");
         }
-        assert_eq!(Spec::new("db").validate(false), Ok(()));
+        let at_the_limits = Spec {
+            history: MAX_HISTORY,
+            latency_limits: Some((Duration::from_secs(1), Duration::from_secs(1))),
+            ..Spec::new("db")
+        };
+        assert_eq!(at_the_limits.validate(false), Ok(()));
         assert_eq!(Spec::new("db").effective_max_age(), Duration::from_secs(20));
     }
 

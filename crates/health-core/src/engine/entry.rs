@@ -301,7 +301,7 @@ impl Entry {
 
     /// Extends the validity of the last report of a reporter.
     pub(super) fn beat(&mut self, now: Moment) {
-        if self.has_result() && self.enabled && self.ending.is_none() {
+        if self.has_result() {
             self.validity = self.validity_from(now);
             self.expect_heartbeat(now);
         }

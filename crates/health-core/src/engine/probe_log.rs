@@ -140,4 +140,14 @@ mod tests {
             assert_eq!(from, expected, "at {second} s");
         }
     }
+
+    #[test]
+    fn a_start_is_logged_at_once_only_if_it_fails() {
+        use NodeStatus::{Degraded, Healthy, Unhealthy};
+        for (status, is_logged) in [(Healthy, false), (Degraded, false), (Unhealthy, true)] {
+            let mut log = ProbeLog::new(Probe::Ready);
+            let line = log.observe(status, status != Unhealthy, &Arc::from(""), Moment(0));
+            assert_eq!(line.is_some(), is_logged, "{status}");
+        }
+    }
 }

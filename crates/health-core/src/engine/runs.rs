@@ -80,8 +80,8 @@ impl Engine {
         let Some(entry) = self.entries.get_mut(&key) else {
             return NextStep::Exit;
         };
-        // If the check was disabled and enabled during the run, its first run is already scheduled.
-        if !run.abandoned || !entry.enabled || entry.has_result() {
+        // A check that was disabled during the run has no result. Enabling it schedules its first run.
+        if entry.has_result() {
             entry.starts_at = next_start(entry, run.began, self.seed, now.mono);
         }
         if entry.requested {

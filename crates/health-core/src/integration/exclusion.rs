@@ -143,6 +143,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_failing_check_that_is_not_excluded_fails_liveness() {
+        let health = Health::new();
+        let part = health.reporter(ReporterSpec::new("loop").live()).unwrap();
+        health.start().unwrap();
+        part.set_unhealthy("deadlock");
+        assert!(!passes_without(
+            &health,
+            Probe::Live,
+            &health.report(),
+            |_| false
+        ));
+    }
+
+    #[tokio::test]
     async fn a_node_that_is_starting_or_stopping_never_passes() {
         let (health, parts) = node();
         let passes = |probe| passes_without(&health, probe, &health.report(), |_| true);

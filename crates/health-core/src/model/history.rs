@@ -167,4 +167,10 @@ mod tests {
         }
         assert_eq!(history(3, &[]).latency_quantile(0.5), None);
     }
+
+    #[test]
+    fn equal_messages_in_a_row_share_their_memory() {
+        let entries = history(3, &[Status::Unhealthy; 2]).entries;
+        assert!(Arc::ptr_eq(&entries[0].message, &entries[1].message));
+    }
 }

@@ -85,7 +85,6 @@ impl Hysteresis {
         let worse = raw > effective;
         let streak = match self.streak {
             Some(run) if run.worse == worse => Streak {
-                worse,
                 length: run.length.saturating_add(1),
                 nearest: if worse {
                     run.nearest.min(raw)

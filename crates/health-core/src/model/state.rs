@@ -262,4 +262,32 @@ mod tests {
         };
         assert_eq!(totals, expected);
     }
+
+    fn state(status: CheckStatus) -> CheckState {
+        CheckState::new(
+            &Arc::new(Spec::new("db")),
+            true,
+            status,
+            SystemTime::UNIX_EPOCH,
+        )
+    }
+
+    #[test]
+    fn a_result_without_a_message_is_explained_by_its_status() {
+        let mut state = state(CheckStatus::Degraded);
+        state.cause = Cause::Reported;
+        assert_eq!(state.reason(), "degraded");
+    }
+
+    #[test]
+    fn details_that_were_all_dropped_replace_the_previous_ones() {
+        let mut state = state(CheckStatus::Healthy);
+        let at = SystemTime::UNIX_EPOCH;
+        state.record(Outcome::healthy().detail("old", 1), 0, None, at);
+        state.record(Outcome::healthy(), 2, None, at);
+        assert_eq!(
+            (state.details.unwrap().len(), state.details_dropped),
+            (0, 2)
+        );
+    }
 }

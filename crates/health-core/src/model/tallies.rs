@@ -152,6 +152,9 @@ mod tests {
         assert_eq!(unknown.count(critical, None), 3, "and one more");
         assert_eq!(unknown.counted(Some(Status::Healthy)), 1);
         assert!(unknown.score() <= 1.0 / 7.0, "{}", unknown.score());
+        let healthy = Tallies::EMPTY.with(critical, Some(Status::Healthy));
+        let healthy = healthy.with(critical, Some(Status::Healthy));
+        assert!(healthy.with_all_unknown(critical).score() < f64::EPSILON);
         let mut stale = Tallies::EMPTY;
         stale.add(critical, None, 1.0);
         assert!(stale.score() < f64::EPSILON, "stale");

@@ -415,6 +415,13 @@ mod tests {
             ("redis://db:6379 mail a@b", "redis://db:6379 mail a@b"),
             ("redis://[::1]:1 mail a@b", "redis://[::1]:1 mail a@b"),
             ("[\"redis://db:1\",\"a@b\"]", "[\"redis://db:1\",\"a@b\"]"),
+            ("redis://db:6379, mail a@b", "redis://db:6379, mail a@b"),
+            ("['redis://db',a@b]", "['redis://db',a@b]"),
+            (
+                "see http://docs.example and pg://u:hunter2@db",
+                "see http://docs.example and pg://***@db",
+            ),
+            ("password=hun[ter2 port=1", "password=*** port=1"),
             ("DB_PASS=hunter2 dbPass=x", "DB_PASS=*** dbPass=***"),
             ("STRIPE_KEY=hunter2", "STRIPE_KEY=***"),
             ("password=hun'te&r2 x", "password=*** x"),

@@ -1,0 +1,468 @@
+//! Tests single decisions of the engine, step by step. The simulator tests its invariants.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use super::effect::{Effect, LogLine};
+use super::node::MaintenanceSource;
+use super::{Engine, Key, NextStep};
+use crate::error::Error;
+use crate::model::aggregation::Aggregation;
+use crate::model::group::Group;
+use crate::model::moment::{Moment, Now};
+use crate::model::readiness::{KeptReady, ReadinessOverride};
+use crate::model::report::Identity;
+use crate::model::spec::Spec;
+use crate::model::status::Status::{Degraded, Healthy, Unhealthy};
+use crate::model::status::{
+    Cause, CheckStatus, Impact, Kind, Lifecycle, NodeStatus, Probe, Status,
+};
+use crate::sanitize::Sanitized;
+use crate::verdict::Verdict;
+
+fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+fn at(seconds: u64) -> Now {
+    Now {
+        mono: Moment(0).after(secs(seconds)),
+        wall: SystemTime::UNIX_EPOCH + secs(seconds),
+    }
+}
+
+fn unstarted() -> Engine {
+    Engine::new(Identity::default(), SystemTime::UNIX_EPOCH)
+}
+
+fn started() -> Engine {
+    let mut engine = unstarted();
+    engine.start(at(0)).unwrap();
+    engine
+}
+
+fn spec(name: &str, change: impl FnOnce(&mut Spec)) -> Spec {
+    let mut spec = Spec::new(name);
+    change(&mut spec);
+    spec
+}
+
+fn critical(name: &str) -> Spec {
+    spec(name, |it| it.impact = Impact::Critical)
+}
+
+fn live(name: &str) -> Spec {
+    spec(name, |it| it.probes = it.probes.with(Probe::Live))
+}
+
+fn result(status: Status) -> Sanitized {
+    Sanitized::trusted(status, Cause::Reported, "its message")
+}
+
+impl Engine {
+    fn add_check(&mut self, spec: Spec) -> Key {
+        self.register(spec, at(0)).unwrap().0
+    }
+
+    fn add_reporter(&mut self, spec: Spec, status: Status) -> Key {
+        let key = self.register_reporter(spec, at(0)).unwrap();
+        self.report(key, result(status), None, at(0));
+        key
+    }
+
+    fn starts_run(&mut self, key: Key, now: Now) -> bool {
+        matches!(self.begin(key, now), NextStep::Run { .. })
+    }
+
+    fn verdict(&self, probe: Probe) -> Verdict {
+        self.verdicts().probe(probe).at(Moment(0))
+    }
+
+    /// The statuses of checks that were logged since the last call.
+    fn logged(&mut self) -> Vec<&'static str> {
+        let effects = self.take_effects().into_iter();
+        let logged = effects.filter_map(|effect| match effect {
+            Effect::Log(LogLine::Check { state, .. }) => Some(state.status.as_str()),
+            _ => None,
+        });
+        logged.collect()
+    }
+
+    /// Takes one step per second on the reporter `part`: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
+    /// `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.` nothing.
+    fn play(&mut self, heartbeat: Option<u64>, steps: &str) {
+        let spec = spec("part", |it| it.max_age = heartbeat.map(secs));
+        let key = self.register_reporter(spec, at(0)).unwrap();
+        for (now, step) in (0..).map(at).zip(steps.chars()) {
+            self.catch_up(now);
+            match step {
+                'h' => self.report(key, result(Healthy), None, now),
+                'u' => self.report(key, result(Unhealthy), None, now),
+                's' => self.report(key, result(Unhealthy), Some(CheckStatus::Stopping), now),
+                'd' => {
+                    let dropped = Sanitized::trusted(Unhealthy, Cause::Dropped, "");
+                    self.report(key, dropped, Some(CheckStatus::Stopped), now);
+                }
+                'b' => self.beat(key, now),
+                '-' | '+' => self.set_enabled("part", step == '+', now).unwrap(),
+                '!' => self.begin_shutdown(Moment::NEVER, now),
+                _ => {}
+            }
+        }
+    }
+}
+
+#[test]
+fn a_reporter_keeps_its_last_report_unless_another_one_is_expected() {
+    for (heartbeat, steps, status, effective, since) in [
+        (Some(3), "h..", "healthy", Some(Healthy), 0),
+        (Some(3), "h....", "unhealthy", Some(Unhealthy), 3),
+        (Some(3), "h.b..", "healthy", Some(Healthy), 0),
+        (Some(3), "hsb....", "stopping", Some(Unhealthy), 1),
+        (Some(3), "h-+", "starting", None, 2),
+        (None, "h-+", "healthy", Some(Healthy), 2),
+        (None, "-b+", "starting", None, 2),
+    ] {
+        let mut engine = started();
+        engine.play(heartbeat, steps);
+        let state = engine.check("part").unwrap();
+        assert_eq!(
+            (state.status.as_str(), state.effective, state.since),
+            (status, effective, at(since).wall),
+            "{steps}"
+        );
+    }
+}
+
+#[test]
+fn the_end_of_a_reporter_is_logged_unless_the_node_stops() {
+    for (steps, expected) in [
+        ("hd", &["stopped"][..]),
+        ("h!d", &[]),
+        ("h!u", &["unhealthy"]),
+    ] {
+        let mut engine = started();
+        engine.play(None, steps);
+        assert_eq!(engine.logged(), expected, "{steps}");
+    }
+}
+
+#[test]
+fn an_enabled_check_is_logged_as_unknown_only_after_its_grace_period() {
+    let mut engine = started();
+    let key = engine.add_check(Spec::new("db"));
+    engine.begin(key, at(0));
+    engine.finish(key, result(Healthy), at(0));
+    for enabled in [false, true] {
+        engine.set_enabled("db", enabled, at(1)).unwrap();
+    }
+    assert_eq!(engine.logged(), [""; 0]);
+    engine.catch_up(at(6));
+    assert_eq!(engine.logged(), ["unknown"]);
+}
+
+#[test]
+fn a_check_cannot_replace_a_reporter() {
+    let mut engine = started();
+    engine.add_reporter(Spec::new("db"), Healthy);
+    let error = engine.replace(Spec::new("db"), at(1)).unwrap_err();
+    assert_eq!(error, Error::Taken("db".into()));
+}
+
+#[test]
+fn a_check_past_its_max_age_is_unknown_and_confirms_nothing() {
+    let mut engine = started();
+    let key = engine.add_check(spec("db", |it| {
+        (it.max_age, it.thresholds.down) = (Some(secs(10)), 3);
+    }));
+    for (second, status) in [(0, Healthy), (5, Unhealthy)] {
+        assert!(engine.starts_run(key, at(second)));
+        engine.finish(key, result(status), at(second));
+    }
+    let state = engine.check("db").unwrap();
+    assert_eq!(state.problem().unwrap(), "failing 1 of 3: its message");
+    engine.catch_up(at(15));
+    let state = engine.check("db").unwrap();
+    assert_eq!(
+        (state.status, state.confirmation),
+        (CheckStatus::Unknown, None)
+    );
+}
+
+#[test]
+fn a_slow_run_replaces_only_a_better_result() {
+    for (status, message) in [
+        (Healthy, "slow: took 2.0s, limit 1s"),
+        (Degraded, "its message"),
+        (Unhealthy, "its message"),
+    ] {
+        let mut engine = started();
+        let key = engine.add_check(spec("db", |it| {
+            it.latency_limits = Some((secs(1), secs(3)))
+        }));
+        engine.begin(key, at(0));
+        engine.finish(key, result(status), at(2));
+        assert_eq!(engine.check("db").unwrap().message, message);
+    }
+}
+
+#[test]
+fn a_check_runs_after_the_start_while_it_is_enabled_and_never_twice_at_once() {
+    let mut engine = unstarted();
+    let key = engine.add_check(Spec::new("db"));
+    assert!(!engine.is_started() && !engine.starts_run(key, at(0)));
+    assert!(!engine.check("db").unwrap().counted);
+    engine.start(at(1)).unwrap();
+    assert!(engine.is_started() && engine.starts_run(key, at(1)));
+    assert!(!engine.starts_run(key, at(2)));
+    engine.set_enabled("db", false, at(2)).unwrap();
+    engine.finish(key, result(Healthy), at(3));
+    assert!(!engine.starts_run(key, at(60)));
+    engine.set_enabled("db", true, at(61)).unwrap();
+    assert!(engine.starts_run(key, at(61)));
+}
+
+#[test]
+fn a_request_joins_the_run_in_progress_unless_that_has_timed_out() {
+    for (second, runs_again) in [(1, false), (6, true)] {
+        let mut engine = started();
+        let key = engine.add_check(Spec::new("db"));
+        engine.begin(key, at(0));
+        engine.catch_up(at(second));
+        let _next = engine.run_now("db").unwrap();
+        engine.finish(key, result(Healthy), at(second));
+        assert_eq!(engine.starts_run(key, at(second)), runs_again, "{second}");
+    }
+}
+
+#[test]
+fn a_run_wakes_the_sweeper_if_its_deadline_is_the_earliest() {
+    let mut engine = unstarted();
+    let runs = [
+        ("a", 5, true),
+        ("b", 9, false),
+        ("c", 5, false),
+        ("d", 2, true),
+    ];
+    for (name, timeout, expected) in runs {
+        let key = engine.add_check(spec(name, |it| {
+            (it.timeout, it.impact) = (secs(timeout), Impact::Critical);
+        }));
+        engine.start(at(0)).unwrap();
+        let step = engine.begin(key, at(0));
+        let woke = matches!(
+            step,
+            NextStep::Run {
+                woke_sweeper: true,
+                ..
+            }
+        );
+        assert_eq!(woke, expected, "{name}");
+    }
+}
+
+#[test]
+fn the_jitter_differs_between_replicas_checks_and_runs() {
+    let mut delays = BTreeSet::new();
+    for seed in [0, u64::MAX] {
+        let mut engine = started();
+        engine.seed = seed;
+        for name in ["a", "b", "c"] {
+            let key = engine.add_check(spec(name, |it| it.jitter = secs(1)));
+            for second in [10, 20, 30] {
+                // Slots begin at whole seconds.
+                delays.insert(engine.entries[&key].starts_at.0 % 1_000_000_000);
+                assert!(engine.starts_run(key, at(second)));
+                engine.finish(key, result(Healthy), at(second));
+            }
+        }
+    }
+    assert_eq!(delays.len(), 2 * 3 * 3);
+}
+
+#[test]
+fn a_starting_node_names_the_checks_that_it_awaits() {
+    let mut engine = unstarted();
+    engine.add_check(spec("warm", |it| {
+        it.probes = it.probes.with(Probe::Startup)
+    }));
+    for name in ["a", "b", "c", "d"] {
+        engine.add_check(critical(name));
+    }
+    engine.start(at(0)).unwrap();
+    let message = engine.verdict(Probe::Ready).message;
+    assert_eq!(&*message, "starting: waiting for warm, a, b and 2 more");
+}
+
+#[test]
+fn maintenance_fails_readiness_and_spares_liveness_until_the_shutdown() {
+    let mut engine = started();
+    engine.add_reporter(live("loop"), Unhealthy);
+    assert!(!engine.verdict(Probe::Live).passing);
+    engine.set_maintenance(MaintenanceSource::Call, Some("upgrade".into()), at(1));
+    let checks = "1 of 1 check not healthy: loop";
+    for (probe, status, message) in [
+        (Probe::Live, NodeStatus::Degraded, checks),
+        (
+            Probe::Ready,
+            NodeStatus::Maintenance,
+            "in maintenance: upgrade",
+        ),
+        (
+            Probe::Health,
+            NodeStatus::Maintenance,
+            &format!("in maintenance: upgrade; {checks}"),
+        ),
+    ] {
+        let verdict = engine.verdict(probe);
+        assert_eq!((verdict.status, &*verdict.message), (status, message));
+    }
+    engine.begin_shutdown(Moment::NEVER, at(2));
+    assert_eq!(engine.verdict(Probe::Ready).status, NodeStatus::Stopping);
+}
+
+#[test]
+fn a_second_shutdown_emits_no_event() {
+    let mut engine = started();
+    let before = engine.last_event();
+    engine.begin_shutdown(Moment::NEVER, at(1));
+    let after = engine.last_event();
+    engine.begin_shutdown(Moment::NEVER, at(2));
+    assert!(before < after && after == engine.last_event());
+}
+
+#[test]
+fn a_stall_is_reported_until_it_ends() {
+    let mut engine = started();
+    for (seconds, fails_liveness) in [(3, Some(false)), (10, Some(true)), (0, None)] {
+        let duration = secs(seconds);
+        engine.set_stall(duration, at(20));
+        let expected = fails_liveness.map(|fails_liveness| ReadinessOverride::Stalled {
+            duration,
+            fails_liveness,
+        });
+        assert_eq!(engine.verdict(Probe::Ready).passing, expected.is_none());
+        assert_eq!(engine.node_report(at(20)).readiness_override, expected);
+    }
+}
+
+#[test]
+fn a_node_is_reported_as_kept_ready_only_while_the_check_fails() {
+    let mut engine = started();
+    let key = engine.add_reporter(critical("db"), Healthy);
+    engine.keep_ready("db", Some(KeptReady::Isolated), at(0));
+    let kept = Some(ReadinessOverride::KeptReady(KeptReady::Isolated));
+    for (status, expected, reason) in [
+        (Degraded, None, "its message"),
+        (
+            Unhealthy,
+            kept,
+            "its message; stays ready: no other member can be reached",
+        ),
+    ] {
+        engine.report(key, result(status), None, at(1));
+        assert_eq!(engine.node_report(at(1)).readiness_override, expected);
+        assert_eq!(engine.check("db").unwrap().reason(), reason);
+    }
+}
+
+#[test]
+fn a_critical_group_has_a_new_result_when_its_status_or_message_changes() {
+    let mut engine = started();
+    let [a, b] = ["a", "b"].map(|name| engine.add_reporter(Spec::new(name), Healthy));
+    let group = |name| Group::listed(name, ["a", "b"]);
+    engine.group(group("both").critical(), at(0)).unwrap();
+    engine.group(group("plain"), at(0)).unwrap();
+    for (key, status, runs, message) in [
+        (a, Degraded, 2, "1 of 2 checks not healthy: a"),
+        (a, Unhealthy, 3, "1 of 2 checks not healthy: a"),
+        (b, Degraded, 4, "2 of 2 checks not healthy: a, b"),
+        (b, Unhealthy, 4, "2 of 2 checks not healthy: a, b"),
+    ] {
+        engine.report(key, result(status), None, at(1));
+        let state = engine.check("both").unwrap();
+        assert_eq!((state.runs, &*state.message), (runs, message));
+        assert_eq!(state.spec.kind, Kind::Passive);
+        let plain = engine.group_report("plain", at(1)).unwrap();
+        assert_eq!(plain.status, NodeStatus::Degraded, "no member is critical");
+    }
+}
+
+#[test]
+fn a_critical_group_waits_for_a_new_member_only_if_that_can_save_it() {
+    for (aggregation, status, expected) in [
+        (Aggregation::Any, Degraded, "degraded"),
+        (Aggregation::Any, Unhealthy, "healthy"),
+        (Aggregation::All, Unhealthy, "unhealthy"),
+    ] {
+        let mut engine = started();
+        let member = |name| spec(name, |it| it.tags = vec!["pool".into()]);
+        let key = engine.add_reporter(member("old"), Healthy);
+        let group = Group::tagged("pool", "pool")
+            .aggregation(aggregation)
+            .critical();
+        engine.group(group, at(0)).unwrap();
+        engine.add_check(member("new"));
+        engine.report(key, result(status), None, at(1));
+        let actual = engine.check("pool").unwrap().status;
+        assert_eq!(actual.as_str(), expected, "{aggregation:?}, {status}");
+    }
+}
+
+#[test]
+fn each_probe_explains_its_answer() {
+    use Lifecycle::{Running, Starting, Stopped, Stopping};
+    let failing = "1 of 1 check not healthy: loop";
+    for (lifecycle, probe, status, expected) in [
+        (Starting, Probe::Live, Some(Healthy), "alive, starting"),
+        (Starting, Probe::Live, Some(Unhealthy), failing),
+        (Running, Probe::Live, None, "alive"),
+        (Running, Probe::Live, Some(Unhealthy), failing),
+        (Running, Probe::Startup, None, "started"),
+        (Stopping, Probe::Live, Some(Unhealthy), "stopping"),
+        (Stopped, Probe::Ready, None, "stopped"),
+    ] {
+        let mut engine = unstarted();
+        if let Some(status) = status {
+            engine.add_reporter(live("loop"), status);
+        }
+        match lifecycle {
+            Starting => {}
+            Running => engine.start(at(0)).unwrap(),
+            Stopping => engine.begin_shutdown(Moment::NEVER, at(0)),
+            Stopped => engine.stop(at(0)),
+        }
+        assert_eq!(&*engine.verdict(probe).message, expected);
+    }
+}
+
+#[test]
+fn a_quorum_says_when_it_has_too_few_members() {
+    for (needed, expected) in [
+        (1, "1 check healthy"),
+        (2, "1 check; at least 2 are required"),
+    ] {
+        let mut engine = started();
+        engine.add_reporter(Spec::new("a"), Healthy);
+        let group = Group::listed("pool", ["a"]).aggregation(Aggregation::Quorum(needed));
+        engine.group(group, at(0)).unwrap();
+        assert_eq!(
+            &*engine.group_report("pool", at(0)).unwrap().message,
+            expected
+        );
+    }
+}
+
+#[test]
+fn liveness_fails_at_the_deadline_of_a_shutdown_even_if_the_engine_does_not_run() {
+    let mut engine = started();
+    engine.begin_shutdown(at(30).mono, at(0));
+    let passes = |second| {
+        engine
+            .verdicts()
+            .probe(Probe::Live)
+            .at(at(second).mono)
+            .passing
+    };
+    assert!(passes(29) && !passes(30));
+}
