@@ -126,6 +126,9 @@ impl LagPolicy {
 mod tests {
     use super::*;
 
+    /// In seconds, with three leap days.
+    const TEN_YEARS: u64 = 315_619_200;
+
     fn refused(change: fn(&mut LagOptions)) -> String {
         let mut options = LagOptions::default();
         change(&mut options);
@@ -143,6 +146,7 @@ mod tests {
     fn the_error_names_the_option_that_is_invalid() {
         const ZERO: Option<Duration> = Some(Duration::ZERO);
         const MAX: Option<Duration> = Some(Duration::MAX);
+        const TOO_LONG: Option<Duration> = Some(Duration::from_secs(TEN_YEARS + 1));
         const CRITICAL: Option<Duration> = Some(Duration::from_secs(30));
         for (error, word) in [
             (refused(|it| it.warning = ZERO), "`warning`"),
@@ -156,6 +160,10 @@ mod tests {
             (refused(|it| it.horizon = MAX), "`horizon`"),
             (refused(|it| it.retention = ZERO), "`retention`"),
             (refused(|it| it.cooldown = MAX), "`cooldown`"),
+            (
+                refused(|it| it.silence = TOO_LONG),
+                "the maximum is 10 years",
+            ),
             (refused(|it| it.critical_backlog = Some(0)), "backlog"),
             (
                 refused(|it| follower(it, "b").warning = CRITICAL),
@@ -174,6 +182,21 @@ mod tests {
             ),
         ] {
             assert!(error.contains(word), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_follower_with_a_higher_warning_limit_is_delayed_on_purpose() {
+        for (warning, delay, tolerance) in [(2, 0, 0.1), (5, 0, 0.25), (3_600, 3_600, 180.0)] {
+            let options = LagOptions {
+                warning: Some(Duration::from_secs(warning)),
+                critical: Some(Duration::from_secs(TEN_YEARS)),
+                ..LagOptions::default()
+            };
+            let followers = BTreeMap::from([("b".to_owned(), options)]);
+            let policy = &LagPolicy::default().of_followers(followers).unwrap()["b"];
+            assert_eq!(policy.delay.as_secs(), delay, "{warning} s");
+            assert!((policy.tolerance() - tolerance).abs() < 1e-9, "{warning} s");
         }
     }
 }

@@ -422,7 +422,7 @@ mod tests {
 
     #[test]
     fn a_level_begins_at_its_limit_and_ends_below_it() {
-        use Lag::{AtLeast, Exact};
+        use Lag::{AtLeast, Estimated, Exact};
         use Level::{Critical, Normal, Warning};
         let mut follower = Follower::new(Some(SECOND));
         for (second, (lag, expected)) in (0..).zip([
@@ -439,6 +439,7 @@ mod tests {
             (AtLeast(at(3.0)), Critical),
             (Exact(at(3.0)), Normal),
             (AtLeast(at(6.0)), Warning),
+            (Estimated(at(30.0)), Critical),
         ]) {
             follower.observe(&observation(secs(second), 2, 1, lag));
             assert_eq!(follower.level(), expected, "{lag:?}");
@@ -479,6 +480,13 @@ mod tests {
                 "",
             ),
             (
+                "progress after a step back",
+                (0..20)
+                    .map(|n| (n, 1_000, if n == 0 { 500 } else { n }))
+                    .collect(),
+                "",
+            ),
+            (
                 "progress after a stall",
                 still(0, 20).chain([(21, 1_000, 6)]).collect(),
                 "",
@@ -487,6 +495,8 @@ mod tests {
         for (case, samples, expected) in cases {
             let follower = after(samples, Some(SECOND));
             assert_eq!(follower.conditions(), *expected, "{case}");
+            let conditions = follower.tracker.state().conditions;
+            assert_eq!(conditions.is_empty(), expected.is_empty(), "{case}");
         }
         let slow: Vec<_> = (0..4).map(|n| (5 * n, 100, 1)).collect();
         let interval = Some(secs(5));

@@ -203,6 +203,7 @@ mod tests {
             (Exact(at(5)), false, Some(99), (Exact(at(5)), Leader)),
             (AtLeast(at(3)), false, None, (AtLeast(at(3)), Incomplete)),
             (AtLeast(at(3)), false, Some(1), (AtLeast(at(3)), Incomplete)),
+            (AtLeast(at(3)), false, Some(3), (AtLeast(at(3)), Incomplete)),
             (AtLeast(at(3)), false, Some(90), (AtLeast(at(90)), Reported)),
             (Exact(at(0)), true, None, (AtLeast(at(0)), Unprovable)),
             (Exact(at(0)), true, Some(70), (AtLeast(at(70)), Unprovable)),
@@ -319,5 +320,24 @@ mod tests {
         }
         assert!(cluster.measure(0, 5, Sample::new(105, 50)).2);
         assert!(!cluster.measure(1, 5, Sample::new(105, 95)).2);
+    }
+
+    #[test]
+    fn the_rate_of_the_leader_suggests_when_a_slow_poll_read_it() {
+        let ms = Duration::from_millis;
+        // The leader writes one position per millisecond, and the poll starts at 2 s.
+        for (took, position, staleness) in [
+            (249, 2_000, 0),
+            (250, 2_000, 250),
+            (900, 2_600, 300),
+            (900, 9_000, 0),
+        ] {
+            let mut cluster = Cluster::default();
+            cluster.measure(0, 0, Sample::new(0, 0));
+            cluster.measure(0, 1, Sample::new(1_000, 0));
+            let (sample, end) = (Sample::new(position, 0), ms(2_000 + took));
+            let measured = cluster.leader.measure(&mut None, &sample, at(2), end);
+            assert_eq!(measured.staleness, ms(staleness), "{took} ms, {position}");
+        }
     }
 }

@@ -131,4 +131,16 @@ mod tests {
             }
         }
     }
+
+    /// The sample after an idle time has the weight `interval / (window + interval)`.
+    #[test]
+    fn a_rate_is_the_mean_of_ten_seconds_or_three_intervals() {
+        for (interval, window) in [(1.0, 10.0), (20.0, 60.0)] {
+            let samples =
+                (0..=200).map(|i| (interval * f64::from(i), u64::from(i == 200) * 1_000, 0));
+            let rate = meter(samples).rates().unwrap().leader_per_second;
+            let expected = 1_000.0 / (window + interval);
+            assert!((rate - expected).abs() < 0.001, "{rate}, not {expected}");
+        }
+    }
 }

@@ -234,6 +234,25 @@ mod tests {
         assert!(heap + size_of::<PositionTimeline>() <= 16 * 1024, "{heap}");
     }
 
+    #[test]
+    fn a_point_is_kept_only_if_the_rate_changes_and_the_table_has_room() {
+        let steps = |count: u32, seconds: f64, odd: u64| {
+            let point = |n: u32| {
+                (
+                    seconds * f64::from(n),
+                    10 * u64::from(n) + odd * u64::from(n % 2),
+                )
+            };
+            timeline(&(0..count).map(point).collect::<Vec<_>>())
+                .points
+                .len()
+        };
+        assert_eq!(steps(3, 1.0, 0), 2, "a steady rate");
+        assert_eq!(steps(3, 0.000_1, 5), 2, "within the resolution");
+        assert_eq!(steps(560, 1.0, 5), 560, "a full table");
+        assert!((200..=421).contains(&steps(561, 1.0, 5)), "simplified");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(48))]
 

@@ -404,3 +404,139 @@ fn condition(kind: AlertKind, state: FollowerState, is_breach_predicted: bool) -
     };
     (level > Level::Normal).then_some(level)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second, and the sample.
+    type Samples = Vec<(u64, Sample)>;
+
+    fn secs(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    fn track(measurements: impl IntoIterator<Item = (u64, Measurement)>) -> FollowerTracker {
+        let mut tracker = FollowerTracker::new(Duration::ZERO);
+        let (mut leader, policy) = (Leader::default(), LagPolicy::default());
+        for (second, measurement) in measurements {
+            tracker.observe(secs(second), &measurement, &mut leader, &policy);
+        }
+        tracker
+    }
+
+    fn after(samples: Samples) -> FollowerTracker {
+        track(
+            samples
+                .into_iter()
+                .map(|(at, it)| (at, Measurement::Positions(it))),
+        )
+    }
+
+    /// A sample in each second up to `last`, of a follower that reports every 10 s.
+    fn reporting(last: u64, sample: impl Fn(u64) -> Sample) -> Samples {
+        (0..=last)
+            .map(|at| (at, sample(at).report_interval(secs(10))))
+            .collect()
+    }
+
+    /// The leader writes 100 positions per second. In second 5 the follower reports those of second 2.
+    fn one_report(second: u64) -> Sample {
+        Sample::new(100 * second, if second < 5 { 0 } else { 200 })
+    }
+
+    #[test]
+    fn the_lag_of_a_report_holds_until_the_next_one_is_overdue() {
+        use Evidence::{Copying, Leader, Reported};
+        use Lag::{AtLeast, Estimated, Exact};
+        let behind = Sample::new(100, 50);
+        let idle_until_20 = |at| Sample::new(u64::from(at >= 20), 0);
+        for (case, samples, lag, evidence) in [
+            (
+                "no report yet",
+                reporting(0, |_| behind),
+                AtLeast(secs(0)),
+                Reported,
+            ),
+            (
+                "copying",
+                reporting(0, |_| behind.copying(true)),
+                AtLeast(secs(0)),
+                Copying,
+            ),
+            (
+                "caught up",
+                reporting(19, idle_until_20),
+                Exact(secs(0)),
+                Leader,
+            ),
+            (
+                "behind after idling",
+                reporting(21, idle_until_20),
+                Estimated(secs(0)),
+                Leader,
+            ),
+            (
+                "a partial entry",
+                reporting(0, |_| behind.partial_entry(true)),
+                Estimated(secs(0)),
+                Leader,
+            ),
+            // The report may have arrived just after second 4.
+            (
+                "a report",
+                reporting(5, one_report),
+                Estimated(secs(2)),
+                Leader,
+            ),
+            (
+                "14 s later",
+                reporting(19, one_report),
+                Estimated(secs(2)),
+                Leader,
+            ),
+            (
+                "overdue",
+                reporting(20, one_report),
+                Exact(secs(18)),
+                Leader,
+            ),
+        ] {
+            let last = after(samples).last.unwrap();
+            assert_eq!((last.lag, last.evidence), (lag, evidence), "{case}");
+        }
+    }
+
+    #[test]
+    fn the_lag_is_an_estimate_after_a_gap_of_more_than_three_intervals() {
+        for (second, expected) in [(4, Lag::Exact(secs(3))), (5, Lag::Estimated(secs(4)))] {
+            let idle = Sample::new(0, 0);
+            let tracker = after(vec![(0, idle), (1, idle), (second, Sample::new(100, 0))]);
+            assert_eq!(tracker.lag(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn the_forecast_changes_only_with_a_report_and_starts_anew_after_a_reset() {
+        let forecast = |samples| after(samples).trend().unwrap().forecast(secs(60));
+        let at = |second| forecast(reporting(second, one_report));
+        assert_ne!(at(4), at(5));
+        assert_eq!(at(5), at(19));
+
+        let new_epoch = (9, Sample::new(0, 0).epoch(2));
+        let samples = vec![(0, Sample::new(0, 0)), (8, Sample::new(100, 90)), new_epoch];
+        assert_eq!(forecast(samples), forecast(vec![new_epoch]));
+    }
+
+    #[test]
+    fn a_measured_lag_is_a_stall_if_it_grows_with_the_time_while_entries_wait() {
+        for (growth, entries, is_stalled) in [(1, 5, true), (1, 0, false), (0, 5, false)] {
+            let tracker = track((0..20).map(|second| {
+                let lag = secs(100 + growth * second);
+                (second, Measurement::Lag { lag, entries })
+            }));
+            let actual = tracker.state.state().conditions.has(Condition::Stalled);
+            assert_eq!(actual, is_stalled, "{growth} s/s, {entries} entries");
+        }
+    }
+}

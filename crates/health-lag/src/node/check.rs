@@ -230,4 +230,30 @@ mod tests {
             outcome.message()
         );
     }
+
+    #[test]
+    fn the_message_names_the_worst_and_counts_the_failing_followers() {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        for (name, applied) in [("a", 7), ("b", 8), ("c", 8)] {
+            let follower = monitor.register(name, None, Duration::ZERO).unwrap();
+            follower.push_at(secs(0), Sample::new(7, applied)).unwrap();
+        }
+        for (status, worst) in [
+            (Status::Degraded, "c: "),
+            (Status::Unhealthy, "db1: refused"),
+        ] {
+            let source = FailingSource {
+                leader: "db1".into(),
+                status,
+                message: "refused".into(),
+            };
+            let outcome = outcome(&[source], &monitor.statuses_at(secs(1)));
+            let message = outcome.message();
+            assert!(message.starts_with(worst), "{message}");
+            assert!(
+                message.ends_with("; 2 of 3 followers are not healthy"),
+                "{message}"
+            );
+        }
+    }
 }

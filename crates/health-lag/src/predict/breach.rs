@@ -143,4 +143,19 @@ mod tests {
             Some(&34)
         );
     }
+
+    #[test]
+    fn false_alarms_are_forgotten_after_a_breach_or_ten_minutes() {
+        let tooth = || (1..=10).map(|lag| (lag, 30 - lag)).chain([(0, 0)]);
+        // The last tooth peaks 10 s after the pause.
+        for (pause, is_predicted) in [
+            (vec![(30, 0)], true),
+            (vec![(0, 0); 589], false),
+            (vec![(0, 0); 590], true),
+        ] {
+            let seconds = pause.len();
+            let found = predicted(tooth().chain(tooth()).chain(pause).chain(tooth()));
+            assert_eq!(found.last() > Some(&21), is_predicted, "{seconds} s");
+        }
+    }
 }

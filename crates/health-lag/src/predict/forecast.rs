@@ -397,6 +397,147 @@ mod tests {
         }
     }
 
+    /// Each letter is a quarter of a second, in which the follower applies something (`.`) or stands still (`s`).
+    #[test]
+    fn a_pause_is_a_stop_after_a_second_and_three_usual_pauses() {
+        let still = |quarters| "s".repeat(quarters);
+        for (letters, is_stopped) in [
+            (still(3), false),
+            (still(4), true),
+            (format!("{}.", still(4)), false),
+            (format!("ssss.{}", still(11)), false),
+            (format!("ssss.{}", still(12)), true),
+            // With each shorter pause, the usual one shrinks by 3 %.
+            (format!("{}.s.{}", still(20), still(58)), false),
+            (format!("{}.s.{}", still(20), still(59)), true),
+        ] {
+            let mut trend = Trend::new(100.0, 50.0, 0.25);
+            for letter in letters.chars() {
+                trend.observe(trend.time + 0.25, 50.0, letter == 's');
+            }
+            assert_eq!(trend.growth() > 0.0, is_stopped, "{letters}");
+        }
+    }
+
+    fn trend_of(interval: f64, tolerance: f64, lags: impl IntoIterator<Item = f64>) -> Trend {
+        let mut lags = lags.into_iter();
+        let mut trend = Trend::new(100.0, lags.next().unwrap(), tolerance);
+        for lag in lags {
+            trend.observe(trend.time + interval, lag, false);
+        }
+        trend
+    }
+
+    /// The residuals are in standard errors. Each counts for its interval, up to a second.
+    #[test]
+    fn the_cusum_adds_up_what_exceeds_the_expected_residual() {
+        for (interval, residuals, expected) in [
+            (1.0, &[1.4][..], 0.0),
+            (1.0, &[3.5, 2.5], 3.0),
+            (0.5, &[3.5, 2.5], 1.5),
+            (5.0, &[-3.5, -1.0], -1.5),
+        ] {
+            let mut trend = trend_of(interval, 0.25, [10.0; 20]);
+            for residual in residuals {
+                let (time, line) = (trend.time + interval, trend.line);
+                trend.observe(
+                    time,
+                    line.at(time) + residual * line.error_at(time, 0.25),
+                    false,
+                );
+            }
+            assert!(
+                (trend.cusum - expected).abs() < 1e-9,
+                "{residuals:?}: {trend:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_new_line_begins_where_the_rate_changed() {
+        let steady = |lag, then: &[f64]| [&[lag; 20], then].concat();
+        let catching_up = (0..=20).rev().chain([0]).map(f64::from).collect();
+        // The weight of a line is the number of its samples, times the interval.
+        for (case, interval, lags, weight) in [
+            ("steady", 1.0, steady(0.1, &[]), 20.0),
+            ("an outlier", 1.0, steady(10.0, &[11.0, 10.0]), 22.0),
+            ("a rise", 1.0, steady(10.0, &[11.0, 13.0]), 3.0),
+            (
+                "a rise, sampled often",
+                0.5,
+                steady(10.0, &[11.0, 16.0]),
+                1.5,
+            ),
+            ("a fall", 1.0, steady(10.0, &[9.0, 7.0]), 3.0),
+            ("a dip and a rise", 1.0, steady(10.0, &[9.0, 15.0]), 2.0),
+            ("a rise from zero", 1.0, steady(0.0, &[0.5, 5.0]), 3.0),
+            ("a drop", 1.0, steady(10.0, &[0.6]), 2.0),
+            ("a drop to about zero", 1.0, steady(10.0, &[0.5]), 1.0),
+            ("caught up", 1.0, catching_up, 1.0),
+            ("a young line", 0.5, vec![10.0, 10.0, 20.0], 2.0),
+            ("a line of two seconds", 1.0, vec![10.0, 10.0, 20.0], 2.0),
+        ] {
+            let actual = trend_of(interval, 0.25, lags).line.weight;
+            assert!((actual - weight).abs() < 1e-9, "{case}: {actual}");
+        }
+    }
+
+    /// Eleven samples from a lag of 50 s on. The standard error of their slope is 1.05 / √110.25 = 0.1.
+    fn line_of(rate: f64) -> Trend {
+        trend_of(
+            1.0,
+            1.05,
+            (0..=10).map(|second| 50.0 + rate * f64::from(second)),
+        )
+    }
+
+    fn is_close(actual: Duration, expected: f64) -> bool {
+        (actual.as_secs_f64() / expected - 1.0).abs() < 0.03
+    }
+
+    #[test]
+    fn a_rate_counts_from_two_standard_errors_on() {
+        for (rate, growth) in [(0.19, 0.0), (0.21, 0.21), (-0.19, 0.0), (-0.21, -0.21)] {
+            let trend = line_of(rate);
+            assert!((trend.growth() - growth).abs() < 0.001, "{rate}");
+            assert_eq!(
+                trend.breach(MINUTE) != Crossing::Never,
+                growth > 0.0,
+                "{rate}"
+            );
+            assert_eq!(trend.catch_up() != Crossing::Never, growth < 0.0, "{rate}");
+        }
+    }
+
+    #[test]
+    fn intervals_are_seven_standard_errors_wide_on_each_side() {
+        let limit = Duration::from_secs(100);
+        for (crossing, distance, fastest, rate, slowest) in [
+            (line_of(0.25).breach(limit), 47.5, 0.95, 0.25, None),
+            (line_of(0.9).breach(limit), 41.0, 1.0, 0.9, Some(0.2)),
+            (line_of(-0.9).catch_up(), 41.0, 1.6, 0.9, Some(0.2)),
+        ] {
+            let Crossing::In {
+                earliest,
+                likely,
+                latest,
+            } = crossing
+            else {
+                panic!("{crossing:?}");
+            };
+            assert!(is_close(earliest, distance / fastest), "{crossing:?}");
+            assert!(is_close(likely, distance / rate), "{crossing:?}");
+            assert_eq!(latest.is_some(), slowest.is_some(), "{crossing:?}");
+            if let Some((latest, slowest)) = latest.zip(slowest) {
+                assert!(is_close(latest, distance / slowest), "{crossing:?}");
+            }
+        }
+        // 65 s after the mean time of the samples, the standard error is √(1.05² + 6.5²) = 6.58 s.
+        let forecast = line_of(0.1).forecast(MINUTE);
+        assert!(is_close(forecast.lower, 57.0 - 46.1), "{forecast:?}");
+        assert!(is_close(forecast.upper, 57.0 + 46.1), "{forecast:?}");
+    }
+
     proptest! {
         #[test]
         fn a_forecast_stays_within_the_physical_limits(

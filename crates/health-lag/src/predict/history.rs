@@ -69,3 +69,32 @@ impl History {
             .chain(self.last)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RETENTION: Duration = Duration::from_secs(300);
+
+    fn times_after(samples: &[Duration]) -> Vec<Duration> {
+        let mut history = History::default();
+        for at in samples {
+            history.push(*at, Duration::ZERO, RETENTION);
+        }
+        assert!(history.points.capacity() <= 80);
+        history.iter().map(|(at, _)| at).collect()
+    }
+
+    #[test]
+    fn no_point_is_dropped_until_the_history_is_full() {
+        let samples: Vec<_> = (0..80).map(Duration::from_secs).collect();
+        assert_eq!(times_after(&samples), samples);
+    }
+
+    #[test]
+    fn times_stay_precise_after_a_year() {
+        let year = Duration::from_secs(365 * 24 * 3_600);
+        let late = [0, 250, 500].map(|millis| year + Duration::from_millis(millis));
+        assert_eq!(times_after(&[&[Duration::ZERO], &late[..]].concat()), late);
+    }
+}

@@ -244,6 +244,17 @@ async fn polling_is_fast_only_while_a_call_needs_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn routing_polls_four_times_per_limit() {
+    let (_health, monitor, _, polling) = polled().await;
+    for _ in 0..200 {
+        monitor.followers_within(secs(1)).unwrap();
+        sleep(Duration::from_millis(50)).await;
+    }
+    let polls = polling.state().polls;
+    assert!((40..=42).contains(&polls), "{polls}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_response_is_stale_when_it_arrives() {
     struct Slow;
 

@@ -56,6 +56,7 @@ async fn each_follower_has_its_metrics() {
         "health_lag_samples_total 3",
         "health_lag_samples_refused_total 1",
         "health_lag_alerts_total{event=\"firing\",kind=\"lag\"} 1",
+        "health_lag_alerts_total{event=\"resolved\",kind=\"lag\"} 0",
         "health_lag_alerts_dropped_total 0",
     ] {
         assert!(text.lines().any(|found| found == line), "{line}: {text}");

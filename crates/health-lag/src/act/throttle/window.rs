@@ -173,8 +173,10 @@ mod tests {
     /// Time and lag in milliseconds, written batches, applied position, positions behind.
     type Step = (u64, u64, u64, u64, u64);
 
-    /// How many batches may start after these samples, with a limit of 2 s.
-    fn room(steps: &[Step]) -> usize {
+    const IDLE: Step = (0, 0, 0, 0, 0);
+
+    /// The window after these samples, with a limit of 2 s.
+    fn window(steps: &[Step]) -> Window {
         let progress = |(at, lag, _, applied, behind): Step| Progress {
             at: Duration::from_millis(10_000 + at),
             lag: Duration::from_millis(lag),
@@ -187,21 +189,30 @@ mod tests {
         for &step in steps {
             window.observe(progress(step), step.2, progress(step).at);
         }
-        let written = steps[steps.len() - 1].2;
+        window
+    }
+
+    /// How many batches may start after these samples.
+    fn room(steps: &[Step]) -> usize {
+        let (window, written) = (window(steps), steps[steps.len() - 1].2);
         (written..1_000).filter(|it| window.has_room(*it)).count()
     }
 
     #[test]
     fn the_window_is_what_was_applied_in_half_the_limit() {
-        const IDLE: Step = (0, 0, 0, 0, 0);
         #[rustfmt::skip]
-        let cases: [(&str, &[Step], usize); 10] = [
+        let cases: [(&str, &[Step], usize); 15] = [
             ("cold start", &[IDLE], 1),
             ("an earlier backlog", &[(0, 100, 0, 0, 50)], 0),
             ("not applied yet", &[IDLE, (100, 100, 1, 0, 10)], 0),
             ("slow start", &[IDLE, (100, 0, 1, 10, 0), (200, 0, 3, 30, 0)], 4),
             ("30 applied, 10 waiting", &[IDLE, (1_000, 250, 40, 300, 100)], 20),
             ("another writer", &[IDLE, (1_000, 250, 40, 300, 301)], 0),
+            ("another writer, later", &[IDLE, (1_000, 250, 40, 300, 100), (2_000, 250, 80, 600, 301)], 0),
+            ("a quarter more positions", &[IDLE, (100, 0, 40, 400, 0), (200, 100, 40, 400, 500)], 50),
+            ("too many positions", &[IDLE, (100, 0, 40, 400, 0), (200, 100, 40, 400, 501)], 1),
+            ("70 % of a large batch", &[IDLE, (1_000, 300, 1, 7, 3)], 0),
+            ("90 % of a large batch", &[IDLE, (1_000, 100, 1, 9, 1)], 1),
             ("only the lag is known", &[IDLE, (1_000, 250, 40, 0, 0)], 20),
             ("a late report", &[IDLE, (1_900, 1_900, 40, 0, 400), (2_000, 0, 40, 400, 0)], 25),
             ("idle again", &[IDLE, (100, 0, 40, 400, 0), (1_100, 0, 40, 400, 0)], 1),
@@ -213,6 +224,22 @@ mod tests {
     }
 
     #[test]
+    fn the_usual_delay_is_measured_on_single_batches() {
+        #[rustfmt::skip]
+        let single = [IDLE, (1_000, 300, 1, 0, 10), (1_100, 0, 1, 10, 0), (2_000, 200, 2, 10, 10), (2_100, 0, 2, 20, 0), (2_200, 0, 2, 20, 0)];
+        #[rustfmt::skip]
+        let queued = [IDLE, (1_000, 500, 100, 50, 50), (2_000, 1_000, 200, 100, 100), (3_000, 1_500, 300, 150, 150)];
+        for (case, steps, millis) in [
+            ("one batch may be an outlier", &single[..3], 0),
+            ("the shorter of two", &single[..5], 200),
+            ("idle afterwards", &single, 200),
+            ("a queue", &queued, 0),
+        ] {
+            assert_eq!(window(steps).usual_delay().as_millis(), millis, "{case}");
+        }
+    }
+
+    #[test]
     fn a_history_is_bounded() {
         let mut history = History::new(Duration::from_secs(1), Duration::ZERO, 0.0);
         for step in 1..30_000 {
@@ -220,5 +247,7 @@ mod tests {
         }
         assert!(history.points.len() <= 2 * RESOLUTION as usize);
         assert!((history.value_at(Duration::from_secs(2)) - 20_000.0).abs() < 0.01);
+        history.push(Duration::from_secs(60), 30_000.0);
+        assert_eq!(history.points.len(), 2);
     }
 }

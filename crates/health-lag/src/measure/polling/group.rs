@@ -113,4 +113,12 @@ mod tests {
             assert_eq!(merged.sample.is_ok(), is_complete, "{case}");
         }
     }
+
+    #[test]
+    fn all_first_connections_count_and_a_stopped_one_is_the_worst() {
+        let samples = [Sample::new(100, 10), Sample::new(100, 90).stopped(true)];
+        let readings = samples.map(|it| FollowerReading::new("a", Ok(it)));
+        assert_eq!(Group::default().connected(&readings, 0), 2);
+        assert_eq!(merge("a", readings.into(), 2).sample.ok(), Some(samples[1]));
+    }
 }

@@ -176,6 +176,9 @@ mod tests {
             (10, 4, "", true, false),
             (70, 4, "", false, false),
             (3_610, 4, "", false, true),
+            (3_620, 4, "b", false, false),
+            (3_630, 4, "", false, false),
+            (7_230, 4, "", false, true),
         ] {
             let now = origin + Duration::from_secs(second);
             membership.update(&connected(letters), Some(epoch), now);
@@ -184,6 +187,18 @@ mod tests {
                 membership.is_standalone(now),
             );
             assert_eq!(actual, (is_reconnecting, is_standalone), "at {second}");
+        }
+    }
+
+    #[test]
+    fn a_removed_follower_counts_only_while_it_is_connected() {
+        let now = crate::clock::instant();
+        for (is_connected, count) in [(true, 1), (false, 0)] {
+            let mut membership = membership("", 0);
+            membership.update(&connected("aa"), None, now);
+            membership.update(&connected("a"), None, now);
+            membership.remove("a", is_connected);
+            assert_eq!(membership.count("a"), count);
         }
     }
 }
