@@ -198,7 +198,7 @@ fn a_slow_run_replaces_only_a_better_result() {
     ] {
         let mut engine = started();
         let key = engine.add_check(spec("db", |it| {
-            it.latency_limits = Some((secs(1), secs(3)))
+            it.latency_limits = Some((secs(1), secs(3)));
         }));
         engine.begin(key, at(0));
         engine.finish(key, result(status), at(2));
@@ -284,7 +284,7 @@ fn the_jitter_differs_between_replicas_checks_and_runs() {
 fn a_starting_node_names_the_checks_that_it_awaits() {
     let mut engine = unstarted();
     engine.add_check(spec("warm", |it| {
-        it.probes = it.probes.with(Probe::Startup)
+        it.probes = it.probes.with(Probe::Startup);
     }));
     for name in ["a", "b", "c", "d"] {
         engine.add_check(critical(name));

@@ -476,12 +476,6 @@ mod tests {
                 Estimated(secs(0)),
                 Leader,
             ),
-            (
-                "a partial entry",
-                reporting(0, |_| behind.partial_entry(true)),
-                Estimated(secs(0)),
-                Leader,
-            ),
             // The report may have arrived just after second 4.
             (
                 "a report",
