@@ -24,30 +24,22 @@ const fn without_budget(title: &'static str, unit: &'static str) -> Figure {
     }
 }
 
+pub(crate) const PROBE_RATE: Figure = without_budget("flood of probes: requests", "/s");
+pub(crate) const PROBE_QUERIES: Figure = without_budget("flood of probes: queries in 10 s", "");
+pub(crate) const SLOWEST_PROBE: Figure = without_budget("the check hangs: slowest probe", "ms");
+pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time until 503", "ms");
+pub(crate) const PEER_HANG_TO_503: Figure = without_budget(HANG_TO_503.title, "ms");
+pub(crate) const HANG_TO_503: Figure = figure("the check hangs: time until 503", 11_000.0, "ms");
+
 pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 5.0, "min");
-pub(crate) const CLEAN_BUILD: Figure = figure(
-    "first program ÷ hand-written endpoint, clean build",
-    2.0,
-    "×",
-);
-pub(crate) const BINARY: Figure = figure(
-    "first program − hand-written endpoint, stripped",
-    1.5,
-    "MiB",
-);
-pub(crate) const MEMORY: Figure =
-    figure("first program − hand-written endpoint, memory", 2.0, "MiB");
+pub(crate) const CLEAN_BUILD: Figure =
+    figure("probes and shutdown ÷ hand-written: build CPU", 2.0, "×");
+pub(crate) const BINARY: Figure = figure("probes and shutdown: added size, stripped", 1.5, "MiB");
+pub(crate) const MEMORY: Figure = figure("probes and shutdown: added memory", 2.0, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
-pub(crate) const READY_KEEP_ALIVE: Figure =
-    figure("/ready ÷ guarded hyper, instructions, keep-alive", 1.5, "×");
-pub(crate) const READY_FRESH: Figure = figure(
-    "/ready ÷ guarded hyper, instructions, fresh connection",
-    1.5,
-    "×",
-);
-pub(crate) const RENDER: Figure = without_budget("rendering after a change, per check", "ns");
-pub(crate) const CHECK_RUN: Figure = without_budget("running a trivial check", "ns");
+pub(crate) const READY: Figure = figure("/ready ÷ guarded hyper, instructions", 1.5, "×");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
+pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0, "µs");
 
 pub(crate) const FLOOD_FAILURES: Figure =
     figure("flood of connections: good probes that failed", 0.0, "");
@@ -56,7 +48,7 @@ pub(crate) const FLOOD_LATENCY: Figure =
 pub(crate) const SIGTERM: Figure = figure("SIGTERM to readiness 503, p99", 10.0, "ms");
 pub(crate) const DEADLINE: Figure = figure(
     "blocked runtime: overshoot of the shutdown deadline, worst",
-    600.0,
+    100.0,
     "ms",
 );
 
@@ -105,20 +97,8 @@ pub(crate) const CONFIG_TRAFFIC: Figure = figure(
     10.0,
     "%",
 );
-pub(crate) const SERVER_CPU: Figure =
-    without_budget("100 members: CPU of the server", "% of a core");
-pub(crate) const MEMBER_CPU: Figure = figure("100 members: CPU of each member", 0.5, "% of a core");
+pub(crate) const MEMBER_CPU: Figure = figure("100 members: CPU of the busiest", 0.5, "% of a core");
 
-pub(crate) const EVENTS: Figure = figure(
-    "1,000 readers of events: memory for one that never reads",
-    1.0,
-    "MiB",
-);
-
-pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0, "µs");
-pub(crate) const LAG_STATUS: Figure = figure("a status", 5.0, "µs");
-pub(crate) const LAG_STATISTICS: Figure = figure("statistics of 10,000 followers", 5.0, "ms");
-pub(crate) const LAG_MEMORY: Figure = figure("resident memory of a follower", 4.0, "KiB");
 pub(crate) const THROTTLE_PEAK: Figure = figure("throttle: peak of the true lag ÷ limit", 1.5, "×");
 pub(crate) const THROTTLE_DURATION: Figure = figure(
     "throttle: time until the standby has all rows ÷ usual rule",

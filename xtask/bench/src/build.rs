@@ -6,6 +6,8 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
+use crate::statistics::median;
+
 /// The root of the repository.
 pub(crate) fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -81,6 +83,12 @@ pub(crate) fn temporary_directory() -> Result<TempDir> {
 /// The cargo that has started this program.
 pub(crate) fn cargo() -> Command {
     Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// Runs a program that prints one number several times, and returns the median.
+pub(crate) fn median_output(command: &mut Command, runs: usize) -> Result<f64> {
+    let numbers = (0..runs).map(|_| Ok(run(command)?.trim().parse()?));
+    Ok(median(&numbers.collect::<Result<Vec<_>>>()?))
 }
 
 /// Runs a program to its end, and returns its output.

@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 use crate::client::{self, Connection};
 use crate::server::Server;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Connections {
     /// One for all requests.
     KeepAlive,

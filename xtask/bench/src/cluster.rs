@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use rustix::process::Signal;
-use serde_json::Value;
+use serde::Deserialize;
 use tempfile::TempDir;
 
 use crate::build;
@@ -15,8 +15,8 @@ use crate::clock::wait_for;
 use crate::postgres;
 use crate::server::Server;
 
-pub(crate) const DEFAULT_LEASE: Duration = Duration::from_secs(15);
-pub(crate) const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
+const DEFAULT_LEASE: Duration = Duration::from_secs(15);
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The databases in which clusters meet.
 pub(crate) struct Databases {
@@ -45,7 +45,7 @@ impl Databases {
     }
 
     pub(crate) fn postgres(&self) -> String {
-        format!("postgres://postgres@{}/postgres", self.server.address)
+        postgres::url(self.server.address)
     }
 
     /// The names and addresses of both databases.
@@ -121,43 +121,38 @@ impl Cluster {
 
     /// Waits until a member leads in a later epoch than `epoch`.
     pub(crate) fn wait_for_leader(&self, epoch: u64) -> Result<Leader> {
-        wait_for("a leader", || {
-            leader(&self.states()).filter(|leader| leader.epoch > epoch)
-        })
+        wait_for("a leader", || self.leader_after(epoch))
     }
 
     /// The same, and until all members know this leader.
     pub(crate) fn wait_for_agreement(&self, epoch: u64) -> Result<Leader> {
         wait_for("a leader that all members know", || {
-            let states = self.states();
-            let knows = |state: &Value, leader: &Leader| state["epoch"] == leader.epoch;
-            leader(&states)
-                .filter(|leader| leader.epoch > epoch)
-                .filter(|leader| states.iter().all(|state| knows(state, leader)))
+            let leader = self.leader_after(epoch)?;
+            let knows = |member| state(member).is_some_and(|it| it.epoch == Some(leader.epoch));
+            self.members.iter().all(knows).then_some(leader)
         })
     }
 
-    /// What each member answers at `/health/cluster`; null if it does not answer.
-    fn states(&self) -> Vec<Value> {
-        let state = |member: &Server| {
-            let response = client::get(member.address, "/health/cluster").ok()?;
-            let mut state: Value = serde_json::from_slice(&response.body).ok()?;
-            // The lists of 500 members would take hundreds of megabytes.
-            state.as_object_mut()?.remove("members");
-            Some(state)
-        };
-        let states = self.members.iter().map(state);
-        states.map(Option::unwrap_or_default).collect()
+    /// The first member that considers itself the leader, in a later epoch than `epoch`.
+    fn leader_after(&self, epoch: u64) -> Option<Leader> {
+        self.members.iter().enumerate().find_map(|(index, member)| {
+            let state = state(member)?;
+            let epoch = state.epoch.filter(|it| *it > epoch)?;
+            let id = state.leader.filter(|it| *it == state.id)?;
+            Some(Leader { index, id, epoch })
+        })
     }
 }
 
-/// The member that considers itself the leader.
-fn leader(states: &[Value]) -> Option<Leader> {
-    let leads = |state: &Value| state["id"].is_string() && state["id"] == state["leader"];
-    let (index, state) = states.iter().enumerate().find(|(_, state)| leads(state))?;
-    Some(Leader {
-        index,
-        id: state["id"].as_str()?.to_owned(),
-        epoch: state["epoch"].as_u64()?,
-    })
+/// A part of `/health/cluster`. The list of members is left out, because it is expensive to parse in a large cluster.
+#[derive(Deserialize)]
+struct State {
+    id: String,
+    leader: Option<String>,
+    epoch: Option<u64>,
+}
+
+fn state(member: &Server) -> Option<State> {
+    let response = client::get(member.address, "/health/cluster").ok()?;
+    serde_json::from_slice(&response.body).ok()
 }

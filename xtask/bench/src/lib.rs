@@ -7,16 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use rustix::time::{ClockId, clock_gettime};
 
-/// The CPU time of this process, including threads that have ended.
-pub fn own_cpu_time() -> Duration {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    let nanoseconds = u32::try_from(time.tv_nsec).unwrap_or_default();
-    Duration::new(time.tv_sec.unsigned_abs(), nanoseconds)
-}
-
-/// The nanoseconds that each of `units` took.
-pub fn nanoseconds_per_unit(total: Duration, units: u32) -> f64 {
-    total.as_secs_f64() * 1e9 / f64::from(units)
+/// Runs `work`, and returns its result and the CPU time that this process has used meanwhile.
+pub fn cpu_time_of<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let now = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
+    let before = now();
+    (work(), now().saturating_sub(before))
 }
 
 /// The CPU time in milliseconds of all threads that a process has now.
@@ -57,7 +52,7 @@ mod tests {
     #[test]
     fn this_process_can_be_read() {
         let pid = std::process::id();
-        assert!(own_cpu_time() > Duration::ZERO);
+        assert!(cpu_time_of(|| children(pid)).1 > Duration::ZERO);
         assert!(cpu_time(pid).unwrap() > 0.0);
         assert!(resident_memory(pid).unwrap() > 100.0);
         assert!(children(pid).is_ok());

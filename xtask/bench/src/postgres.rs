@@ -32,6 +32,10 @@ echo "listening on http://127.0.0.1:$2"
 exec $user "$bin/postgres" -D "$1" -p "$2" -h 127.0.0.1 -k "" -c max_connections=1600
 "#;
 
+pub(crate) fn url(address: SocketAddr) -> String {
+    format!("postgres://postgres@{address}/postgres")
+}
+
 /// Starts a server with its data in the empty `directory`. The user `postgres` needs no password.
 pub(crate) fn start(directory: &Path) -> Result<Server> {
     run_script(directory, &[])

@@ -3,7 +3,6 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
@@ -75,16 +74,12 @@ impl Drop for Server {
 }
 
 /// A free address for a server that cannot use port 0. It is below the ports that the kernel assigns, so that no
-/// connection takes it first.
+/// connection takes it first, and random, so that several benchmarks can run at the same time.
 pub(crate) fn free_address() -> Result<SocketAddr> {
-    static NEXT: AtomicU16 = AtomicU16::new(30_000);
-    let ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
-    let mut addresses = ports
-        .take(1000)
-        .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-    addresses
-        .find(|address| TcpListener::bind(address).is_ok())
-        .context("no free port")
+    let random = |_| SocketAddr::from((Ipv4Addr::LOCALHOST, fastrand::u16(10_000..32_768)));
+    let mut addresses = (0..100).map(random);
+    let address = addresses.find(|address| TcpListener::bind(address).is_ok());
+    address.context("no free port")
 }
 
 fn printed_address(log: &Path) -> Option<SocketAddr> {

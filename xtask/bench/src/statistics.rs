@@ -1,4 +1,4 @@
-//! Percentiles and means.
+//! Percentiles.
 
 /// The smallest value that at least `percent` % of the values do not exceed; NaN if there are none.
 pub(crate) fn percentile(values: &[f64], percent: usize) -> f64 {
@@ -10,10 +10,6 @@ pub(crate) fn percentile(values: &[f64], percent: usize) -> f64 {
 
 pub(crate) fn median(values: &[f64]) -> f64 {
     percentile(values, 50)
-}
-
-pub(crate) fn mean(values: &[f64]) -> f64 {
-    values.iter().sum::<f64>() / u32::try_from(values.len()).map_or(f64::NAN, f64::from)
 }
 
 #[cfg(test)]

@@ -1,128 +1,107 @@
-//! The table of results, as Markdown and as JSON.
+//! Prints the results as a Markdown table, each row as soon as it is measured.
 
-use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::scope;
 
-use serde_json::{Value, json};
-use tabwriter::TabWriter;
+use anyhow::{Result, anyhow};
 
 use crate::budgets::Figure;
 
-/// A measured figure.
-pub(crate) struct Row {
-    figure: Figure,
-    /// What distinguishes this row from others of the same figure.
-    case: String,
-    value: f64,
-    details: String,
+/// A part of a measurement that can fail without the other parts.
+pub(crate) type Case<'a> = (&'a str, &'a (dyn Fn() -> Result<()> + Sync));
+
+pub(crate) struct Table {
+    has_failed: AtomicBool,
 }
 
-impl Row {
-    pub(crate) fn new(figure: Figure, case: impl Into<String>, value: f64) -> Self {
+impl Table {
+    pub(crate) fn new() -> Self {
+        println!("| figure | measured | budget | details |\n|---|---|---|---|");
         Self {
-            figure,
-            case: case.into(),
-            value,
-            details: String::new(),
+            has_failed: AtomicBool::new(false),
         }
     }
 
-    pub(crate) fn details(mut self, details: String) -> Self {
-        self.details = details;
-        self
-    }
-
-    /// NaN, which is the result of no measured values, misses every budget.
-    pub(crate) fn misses_budget(&self) -> bool {
-        let is_met = |at_most| self.value <= at_most;
-        !self.figure.at_most.is_none_or(is_met)
-    }
-
-    fn cells(&self) -> [String; 5] {
-        let Figure {
-            title,
-            unit,
-            at_most,
-        } = self.figure;
-        let title = match self.case.as_str() {
-            "" => title.to_owned(),
-            case => format!("{title} ({case})"),
+    /// Prints a row. NaN, which is the result of no measured values, misses every budget.
+    pub(crate) fn add(&self, figure: Figure, value: f64, details: &str) {
+        let Figure { title, unit, .. } = figure;
+        let budget = match figure.at_most {
+            None => String::new(),
+            Some(limit) if value <= limit => format!("≤ {limit}: met"),
+            Some(limit) => {
+                self.has_failed.store(true, Ordering::Relaxed);
+                format!("≤ {limit}: missed")
+            }
         };
-        let verdict = match at_most {
-            None => "",
-            Some(_) if self.misses_budget() => "missed",
-            Some(_) => "met",
-        };
-        [
-            title,
-            format!("{:.2} {unit}", self.value),
-            at_most.map_or_else(String::new, |limit| format!("≤ {limit} {unit}")),
-            verdict.to_owned(),
-            self.details.clone(),
-        ]
+        println!("| {title} | {value:.2} {unit} | {budget} | {details} |");
     }
-}
 
-pub(crate) fn write_markdown(out: impl Write, rows: &[Row]) -> io::Result<()> {
-    let mut table = TabWriter::new(out).padding(1);
-    writeln!(table, "| figure\t| measured\t| budget\t|\t| details\t|")?;
-    writeln!(table, "{}|", "| ---\t".repeat(5))?;
-    for row in rows {
-        writeln!(table, "| {}\t|", row.cells().join("\t| "))?;
+    /// Runs a measurement. An error or a panic is reported, and does not stop the other measurements.
+    pub(crate) fn attempt(&self, name: &str, run: impl FnOnce() -> Result<()>) {
+        let result = catch_unwind(AssertUnwindSafe(run));
+        if let Err(error) = result.unwrap_or_else(|_| Err(anyhow!("it panicked"))) {
+            self.has_failed.store(true, Ordering::Relaxed);
+            eprintln!("`{name}` failed: {error:#}");
+        }
     }
-    table.flush()
-}
 
-pub(crate) fn json(rows: &[Row]) -> String {
-    let row = |row: &Row| {
-        json!({
-            "figure": row.figure.title,
-            "case": row.case,
-            "value": row.value,
-            "unit": row.figure.unit,
-            "budget": row.figure.at_most,
-            "missed": row.misses_budget(),
-            "details": row.details,
-        })
-    };
-    format!("{:#}", rows.iter().map(row).collect::<Value>())
+    /// Runs cases that mostly wait, each on a separate thread.
+    pub(crate) fn attempt_concurrently(&self, cases: &[Case<'_>]) {
+        scope(|threads| {
+            for (name, run) in cases {
+                threads.spawn(move || self.attempt(name, run));
+            }
+        });
+    }
+
+    pub(crate) fn exit_code(self) -> ExitCode {
+        u8::from(self.has_failed.into_inner()).into()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn row(value: f64, at_most: Option<f64>) -> Row {
-        let figure = Figure {
-            title: "a figure",
-            unit: "ms",
-            at_most,
-        };
-        Row::new(figure, "a case", value)
-    }
-
     #[test]
     fn a_budget_is_met_up_to_its_limit() {
-        for (value, at_most, missed) in [
-            (2.0, Some(2.0), false),
-            (2.1, Some(2.0), true),
-            (f64::NAN, Some(2.0), true),
-            (2.1, None, false),
+        for (value, at_most, code) in [
+            (2.0, Some(2.0), ExitCode::SUCCESS),
+            (2.1, Some(2.0), ExitCode::FAILURE),
+            (f64::NAN, Some(2.0), ExitCode::FAILURE),
+            (2.1, None, ExitCode::SUCCESS),
         ] {
-            assert_eq!(row(value, at_most).misses_budget(), missed, "{value}");
+            let (table, title, unit) = (Table::new(), "a figure", "ms");
+            table.add(
+                Figure {
+                    title,
+                    unit,
+                    at_most,
+                },
+                value,
+                "",
+            );
+            assert_eq!(table.exit_code(), code, "{value}");
         }
     }
 
     #[test]
-    fn the_columns_are_aligned() {
-        let mut text = Vec::new();
-        write_markdown(&mut text, &[row(1.0, None), row(12.5, Some(2.0))]).unwrap();
-        let text = String::from_utf8(text).unwrap();
-        let lines: Vec<_> = text.lines().collect();
-        assert_eq!(
-            lines[3],
-            "| a figure (a case) | 12.50 ms | ≤ 2 ms | missed |         |"
-        );
-        let width = |line: &&str| line.chars().count();
-        assert!(lines.iter().map(width).all(|it| it == width(&lines[0])));
+    fn a_case_that_fails_or_panics_does_not_stop_the_others() {
+        let failures: [Case<'_>; 2] = [
+            ("error", &|| Err(anyhow!("broken"))),
+            ("panic", &|| panic!("broken")),
+        ];
+        for failure in failures {
+            let (table, has_run) = (Table::new(), AtomicBool::new(false));
+            let other = || {
+                has_run.store(true, Ordering::Relaxed);
+                Ok(())
+            };
+            table.attempt_concurrently(&[failure, ("other", &other)]);
+            assert!(has_run.into_inner());
+            assert_eq!(table.exit_code(), ExitCode::FAILURE);
+        }
     }
 }

@@ -1,45 +1,67 @@
-//! Build CPU, stripped size and memory of the README's first program, compared with a hand-written axum endpoint.
+//! Build CPU, stripped size and memory of a service with probes and shutdown, compared with a hand-written axum endpoint.
 
 use std::fs;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use health_bench::resident_memory;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
 use crate::budgets::{BINARY, CLEAN_BUILD, MEMORY};
 use crate::build;
-use crate::table::Row;
+use crate::table::Table;
 
-const PACKAGE: &str = "[workspace]\n[package]\nname = \"service\"\nedition = \"2024\"\n";
+const MANIFEST: &str = r#"
+[workspace]
+[package]
+name = "service"
+edition = "2024"
+[dependencies]
+axum = "0.8"
+tokio = { version = "1", features = ["full"] }
+"#;
+
+const OUR_DEPENDENCIES: &str = r#"
+health-core = { path = "ROOT/crates/health-core" }
+health-http = { path = "ROOT/crates/health-http", features = ["axum"] }
+health-shutdown = { path = "ROOT/crates/health-shutdown" }
+"#;
+
 const HAND_WRITTEN: &str = r#"
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
     let app = axum::Router::new().route("/health", axum::routing::get(|| async { "ok" }));
-    axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8080").await?, app).await
+    axum::serve(tokio::net::TcpListener::bind("127.0.0.1:0").await?, app).await
 }"#;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
-    let root = build::workspace().canonicalize()?;
-    let readme = fs::read_to_string(root.join("README.md"))?;
-    let first_block = |language| {
-        let rest = readme.split(&format!("```{language}\n")).nth(1);
-        let block = rest.and_then(|rest| rest.split("```").next());
-        block.context("the README has no program")
-    };
-    let dependencies = first_block("toml")?.replace("../health", &root.display().to_string());
-    let (time, size, memory) = measure(&dependencies, first_block("rust")?)?;
-    let without_health = dependencies.replace("\nhealth-", "\n# health-");
-    let (base_time, base_size, base_memory) = measure(&without_health, HAND_WRITTEN)?;
-    Ok(vec![
-        Row::new(CLEAN_BUILD, "", time / base_time)
-            .details(format!("{time:.0} s and {base_time:.0} s of CPU")),
-        Row::new(BINARY, "", size - base_size),
-        Row::new(MEMORY, "", memory - base_memory),
-    ])
+const OURS: &str = r#"
+use health_http::axum::RouterExt;
+
+#[tokio::main]
+async fn main() -> Result<health_shutdown::ShutdownReport, Box<dyn std::error::Error>> {
+    let health = health_core::Health::new();
+    health.register(health_core::check_fn("database", |_| async { true }))?;
+    let shutdown = health_shutdown::Shutdown::new(&health)?;
+    let app = axum::Router::new().with_health(&health);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    Ok(shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await)
+}"#;
+
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let dependencies = OUR_DEPENDENCIES.replace("ROOT", &build::workspace().to_string_lossy());
+    let (time, size, memory) = measure(&dependencies, OURS)?;
+    let (base_time, base_size, base_memory) = measure("", HAND_WRITTEN)?;
+    table.add(
+        CLEAN_BUILD,
+        time / base_time,
+        &format!("{time:.0} ÷ {base_time:.0} s"),
+    );
+    table.add(BINARY, size - base_size, "");
+    table.add(MEMORY, memory - base_memory, "");
+    Ok(())
 }
 
 /// Builds a new project. Returns the CPU time in seconds, and the size and the resident memory in MiB.
@@ -47,8 +69,11 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     let directory = build::temporary_directory()?;
     let project = directory.path();
     fs::create_dir(project.join("src"))?;
-    fs::write(project.join("src/main.rs"), code.replace(":8080", ":0"))?;
-    fs::write(project.join("Cargo.toml"), [PACKAGE, dependencies].concat())?;
+    fs::write(project.join("src/main.rs"), code)?;
+    fs::write(
+        project.join("Cargo.toml"),
+        [MANIFEST, dependencies].concat(),
+    )?;
     fs::copy(
         build::workspace().join("Cargo.lock"),
         project.join("Cargo.lock"),

@@ -8,9 +8,9 @@ use anyhow::Result;
 use crate::budgets::CLEAN_CLONE;
 use crate::build::{self, cargo, run as run_command};
 use crate::clock::now;
-use crate::table::Row;
+use crate::table::Table;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let directory = build::temporary_directory()?;
     let clone = directory.path();
     let begin = now();
@@ -25,6 +25,6 @@ pub(crate) fn run() -> Result<Vec<Row>> {
             .env("CARGO_TARGET_DIR", clone.join("target"))
             .current_dir(clone),
     )?;
-    let time = begin.elapsed().as_secs_f64() / 60.0;
-    Ok(vec![Row::new(CLEAN_CLONE, "", time)])
+    table.add(CLEAN_CLONE, begin.elapsed().as_secs_f64() / 60.0, "");
+    Ok(())
 }

@@ -5,26 +5,25 @@ use std::thread::{scope, sleep};
 
 use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
-use tokio::runtime::Runtime;
 
 use crate::budgets::{CONFIG_CHANGE, CONFIG_TRAFFIC};
 use crate::clock::{now, wait_for};
 use crate::cluster::{Cluster, Databases};
-use crate::proxy::Proxy;
+use crate::meter::Meter;
 use crate::server::free_address;
-use crate::statistics::{mean, percentile};
-use crate::table::Row;
-use crate::{build, client};
+use crate::statistics::{median, percentile};
+use crate::table::Table;
+use crate::{build, client, postgres};
 
 const MEMBERS: u16 = 100;
 /// The operator's token, and the key of the audit log.
 const SECRET: &str = "a-secret-that-only-this-benchmark-uses";
 
-pub(crate) fn run() -> Result<Vec<Row>> {
-    let mut cluster = Cluster::new(&build::members()?.cluster_node);
-    let (runtime, databases) = (Runtime::new()?, Databases::start()?);
-    let proxy = Proxy::start(&runtime, databases.server.address)?;
-    let store = format!("postgres://postgres@{}/postgres", proxy.address);
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let program = build::members()?.cluster_node;
+    let (meter, databases) = (Meter::new()?, Databases::start()?);
+    let store = postgres::url(meter.proxy(databases.server.address)?);
+    let mut cluster = Cluster::new(&program);
     let directory = build::temporary_directory()?;
     let file_flag = |flag: &str, content: &str| -> Result<String> {
         let path = directory.path().join(flag);
@@ -47,26 +46,25 @@ pub(crate) fn run() -> Result<Vec<Row>> {
 
     let quiet_traffic = || {
         sleep(cluster.interval * 10);
-        proxy.take_bytes();
-        let begin = now();
-        sleep(cluster.interval * 20);
-        proxy.take_bytes() / begin.elapsed().as_secs_f64() / f64::from(MEMBERS)
+        meter.rate(cluster.interval * 20) / f64::from(MEMBERS)
     };
     let before = quiet_traffic();
     let changes = (1..=5)
         .map(|version| change(&cluster, admin, version))
         .collect::<Result<Vec<_>>>()?;
+    table.add(
+        CONFIG_CHANGE,
+        percentile(&changes, 100),
+        &format!("median {:.1}", median(&changes)),
+    );
     // Each command adds two entries.
     for _ in 0..500 {
         set(admin, "malformed", 409)?;
     }
     let after = quiet_traffic();
-    Ok(vec![
-        Row::new(CONFIG_CHANGE, "", percentile(&changes, 100))
-            .details(format!("mean {:.1}", mean(&changes))),
-        Row::new(CONFIG_TRAFFIC, "", (after / before - 1.0) * 100.0)
-            .details(format!("from {before:.0} to {after:.0} B/s per member")),
-    ])
+    let details = format!("from {before:.0} to {after:.0} B/s per member");
+    table.add(CONFIG_TRAFFIC, (after / before - 1.0) * 100.0, &details);
+    Ok(())
 }
 
 /// Sets a document of 64 KiB. Returns the intervals until every member has applied it.

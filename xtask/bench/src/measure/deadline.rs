@@ -11,7 +11,7 @@ use crate::client;
 use crate::clock::{milliseconds, now, wait_for};
 use crate::server::Server;
 use crate::statistics::{median, percentile};
-use crate::table::Row;
+use crate::table::Table;
 
 const ROUNDS: usize = 20;
 const FLAGS: [&str; 7] = [
@@ -26,7 +26,7 @@ const FLAGS: [&str; 7] = [
 /// The exit code after a missed deadline.
 const MISSED: i32 = 124;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::fixture("graceful")?;
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
@@ -39,6 +39,6 @@ pub(crate) fn run() -> Result<Vec<Row>> {
         times.push(milliseconds(overshoot));
     }
     let details = format!("median {:.1} ms of {ROUNDS}", median(&times));
-    let worst = percentile(&times, 100);
-    Ok(vec![Row::new(DEADLINE, "", worst).details(details)])
+    table.add(DEADLINE, percentile(&times, 100), &details);
+    Ok(())
 }

@@ -1,8 +1,7 @@
 //! Three members on PostgreSQL, with the default timings. The cases run concurrently, each with a separate server.
 
-use std::panic::resume_unwind;
 use std::path::Path;
-use std::thread::{scope, sleep};
+use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -15,51 +14,53 @@ use crate::build;
 use crate::clock::now;
 use crate::cluster::{Cluster, Databases};
 use crate::server::Server;
-use crate::statistics::percentile;
-use crate::table::Row;
+use crate::statistics::{median, percentile};
+use crate::table::Table;
 
 const HANDOVERS: u32 = 20;
 const TRANSACTIONS: &str = "SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database";
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = &build::members()?.cluster_node;
-    scope(|threads| {
-        let cases =
-            [idle, hand_over, stall].map(|case| threads.spawn(move || measure(program, case)));
-        let rows = cases
-            .into_iter()
-            .map(|case| case.join().unwrap_or_else(|panic| resume_unwind(panic)));
-        rows.collect()
-    })
+    table.attempt_concurrently(&[
+        ("idle members", &|| idle(table, program)),
+        ("handover", &|| hand_over(table, program)),
+        ("stalls", &|| stall(table, program)),
+    ]);
+    Ok(())
 }
 
-fn measure(program: &Path, case: fn(Cluster, &Databases) -> Result<Row>) -> Result<Row> {
+fn start(program: &Path) -> Result<(Databases, Cluster)> {
     let databases = Databases::start()?;
     let cluster = Cluster::new(program).start(&databases.postgres(), 3)?;
     cluster.wait_for_agreement(0)?;
     // PostgreSQL takes up to 10 s to count the transactions of the start.
     sleep(Duration::from_secs(15));
-    case(cluster, &databases)
+    Ok((databases, cluster))
 }
 
-fn idle(cluster: Cluster, databases: &Databases) -> Result<Row> {
+fn idle(table: &Table, program: &Path) -> Result<()> {
+    let (databases, _cluster) = start(program)?;
     let count = || -> Result<f64> { Ok(databases.query(TRANSACTIONS)?.parse()?) };
     let (before, begin) = (count()?, now());
     sleep(Duration::from_mins(1));
     let rate = (count()? - before) / begin.elapsed().as_secs_f64();
-    drop(cluster);
-    Ok(Row::new(IDLE_TRANSACTIONS, "", rate))
+    table.add(IDLE_TRANSACTIONS, rate, "");
+    Ok(())
 }
 
 /// Measures from SIGTERM, at which the job of `cluster_node` returns.
-fn hand_over(cluster: Cluster, databases: &Databases) -> Result<Row> {
+fn hand_over(table: &Table, program: &Path) -> Result<()> {
+    let (databases, cluster) = start(program)?;
     let times = replace_leaders(cluster, &databases.postgres(), Signal::TERM, HANDOVERS)?;
-    let [median, p99] = [50, 99].map(|percent| percentile(&times, percent));
-    Ok(Row::new(HANDOVER, "", p99).details(format!("median {median:.0} ms of {HANDOVERS}")))
+    let details = format!("median {:.0} ms of {HANDOVERS}", median(&times));
+    table.add(HANDOVER, percentile(&times, 99), &details);
+    Ok(())
 }
 
 /// A job that was cancelled starts again in a new epoch.
-fn stall(cluster: Cluster, databases: &Databases) -> Result<Row> {
+fn stall(table: &Table, program: &Path) -> Result<()> {
+    let (databases, cluster) = start(program)?;
     let leader = cluster.wait_for_agreement(0)?;
     for _ in 0..5 {
         signal_all(&databases.server, Signal::STOP)?;
@@ -68,9 +69,8 @@ fn stall(cluster: Cluster, databases: &Databases) -> Result<Row> {
         // Each stall begins at another time between two renewals.
         sleep(Duration::from_secs(7));
     }
-    let changes = cluster.changes_since(&leader)?;
-    drop(cluster);
-    Ok(Row::new(STALLS, "", changes))
+    table.add(STALLS, cluster.changes_since(&leader)?, "");
+    Ok(())
 }
 
 /// Signals PostgreSQL and the processes of its connections.

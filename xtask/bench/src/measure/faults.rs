@@ -1,9 +1,8 @@
 //! Clusters whose leader or store fails. The cases mostly wait, so they run concurrently, each with separate servers.
 
-use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::Command;
-use std::thread::{scope, sleep};
+use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -13,10 +12,10 @@ use crate::budgets::{
     FROZEN_FOLLOWER, Figure, LOCKED_TABLE, SATURATED_POOL, TAKEOVER, TAKEOVER_SHORT,
 };
 use crate::clock::{milliseconds, now};
-use crate::cluster::{Cluster, DEFAULT_INTERVAL, Databases};
+use crate::cluster::{Cluster, Databases};
 use crate::server::Server;
 use crate::statistics::percentile;
-use crate::table::Row;
+use crate::table::Table;
 use crate::{build, etcd};
 
 const SHORT_LEASE: Duration = Duration::from_millis(300);
@@ -33,26 +32,26 @@ const LOCK: &str = "
     END LOOP; END $$;
     SELECT max(connections) FROM samples";
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let programs = build::members()?;
     let node = &programs.cluster_node;
-    scope(|threads| {
-        let cases = [
-            threads.spawn(|| lock_table(node)),
-            threads.spawn(|| saturate_pool(&programs.pool_member)),
-            threads.spawn(|| freeze_follower(node)),
-            threads.spawn(|| kill_leaders(node, TAKEOVER_SHORT, SHORT_LEASE, 100)),
-            threads.spawn(|| kill_leaders(node, TAKEOVER, MEDIUM_LEASE, 10)),
-        ];
-        let mut rows = Vec::new();
-        for case in cases {
-            rows.extend(case.join().unwrap_or_else(|panic| resume_unwind(panic))?);
-        }
-        Ok(rows)
-    })
+    table.attempt_concurrently(&[
+        ("locked table", &|| lock_table(table, node)),
+        ("saturated pool", &|| {
+            saturate_pool(table, &programs.pool_member)
+        }),
+        ("frozen follower", &|| freeze_follower(table, node)),
+        ("short lease", &|| {
+            kill_leaders(table, node, TAKEOVER_SHORT, SHORT_LEASE, 100)
+        }),
+        ("medium lease", &|| {
+            kill_leaders(table, node, TAKEOVER, MEDIUM_LEASE, 10)
+        }),
+    ]);
+    Ok(())
 }
 
-fn lock_table(program: &Path) -> Result<Vec<Row>> {
+fn lock_table(table: &Table, program: &Path) -> Result<()> {
     let databases = Databases::start()?;
     let mut cluster = Cluster::new(program);
     for name in (0..10).map(|id| format!("member{id}")) {
@@ -63,10 +62,11 @@ fn lock_table(program: &Path) -> Result<Vec<Row>> {
     let leader = cluster.wait_for_agreement(0)?;
     let connections = databases.query(LOCK)?.parse()?;
     cluster.wait_for_agreement(leader.epoch)?;
-    Ok(vec![Row::new(LOCKED_TABLE, "worst of 10", connections)])
+    table.add(LOCKED_TABLE, connections, "worst of 10");
+    Ok(())
 }
 
-fn saturate_pool(program: &Path) -> Result<Vec<Row>> {
+fn saturate_pool(table: &Table, program: &Path) -> Result<()> {
     let databases = Databases::start()?;
     let mut cluster = Cluster::new(program);
     for name in ["a", "b", "c"] {
@@ -77,13 +77,12 @@ fn saturate_pool(program: &Path) -> Result<Vec<Row>> {
     sleep(FAULT_TIME);
     let busy = databases
         .query("SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(5)'")?;
-    let row = Row::new(SATURATED_POOL, "", cluster.changes_since(&leader)?);
-    Ok(vec![
-        row.details(format!("the job uses {busy} connections of 10")),
-    ])
+    let details = format!("the job uses {busy} connections of 10");
+    table.add(SATURATED_POOL, cluster.changes_since(&leader)?, &details);
+    Ok(())
 }
 
-fn freeze_follower(program: &Path) -> Result<Vec<Row>> {
+fn freeze_follower(table: &Table, program: &Path) -> Result<()> {
     let directory = build::temporary_directory()?;
     let servers = etcd::start(directory.path())?;
     let endpoints: Vec<_> = servers.iter().map(|it| it.address.to_string()).collect();
@@ -94,27 +93,29 @@ fn freeze_follower(program: &Path) -> Result<Vec<Row>> {
         .context("no follower")?
         .signal(Signal::STOP)?;
     sleep(FAULT_TIME);
-    Ok(vec![Row::new(
-        FROZEN_FOLLOWER,
-        "",
-        cluster.changes_since(&leader)?,
-    )])
+    table.add(FROZEN_FOLLOWER, cluster.changes_since(&leader)?, "");
+    Ok(())
 }
 
-fn kill_leaders(program: &Path, figure: Figure, lease: Duration, rounds: u32) -> Result<Vec<Row>> {
+fn kill_leaders(
+    table: &Table,
+    program: &Path,
+    figure: Figure,
+    lease: Duration,
+    rounds: u32,
+) -> Result<()> {
     let databases = Databases::start()?;
     // The other cases load the machine while they start.
     sleep(Duration::from_secs(10));
-    let mut rows = Vec::new();
     for (case, store) in databases.all() {
         let mut cluster = Cluster::new(program);
         cluster.lease = lease;
         let times = replace_leaders(cluster.start(&store, 5)?, &store, Signal::KILL, rounds)?;
         let [median, p99, worst] = [50, 99, 100].map(|percent| percentile(&times, percent));
-        let details = format!("median {median:.0} ms, worst {worst:.0} ms of {rounds}");
-        rows.push(Row::new(figure, case, p99).details(details));
+        let details = format!("{case}; median {median:.0} ms, worst {worst:.0} ms of {rounds}");
+        table.add(figure, p99, &details);
     }
-    Ok(rows)
+    Ok(())
 }
 
 /// Ends one leader after the other, and returns the milliseconds until there was the next one.
@@ -131,7 +132,7 @@ pub(super) fn replace_leaders(
         let leader = cluster.wait_for_agreement(0)?;
         if signal == Signal::TERM {
             // The others must have noticed the member that was started last.
-            sleep(DEFAULT_INTERVAL * 2);
+            sleep(cluster.interval * 2);
         }
         // Spreads the signals over the time between two renewals of the lease.
         sleep(cluster.lease / 4 * round / rounds);

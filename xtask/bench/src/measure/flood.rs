@@ -15,16 +15,15 @@ use crate::client;
 use crate::clock::{milliseconds, now};
 use crate::server::Server;
 use crate::statistics::percentile;
-use crate::table::Row;
+use crate::table::Table;
 
 const DURATION: Duration = Duration::from_secs(20);
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// Each of the two flooding threads closes its oldest connection beyond this number.
 const OPEN_CONNECTIONS: usize = 2_500;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::example("health-examples", "node")?;
-    let mut rows = Vec::new();
     for (case, flags) in [
         ("own thread", &["--checks", "50", "--own-thread"][..]),
         ("multi-thread", &["--checks", "50"]),
@@ -47,11 +46,14 @@ pub(crate) fn run() -> Result<Vec<Row>> {
             let counts = floods.into_iter().filter_map(|flood| flood.join().ok());
             counts.sum()
         });
-        let details = format!("{connections} connections, {} probes", latencies.len());
-        rows.push(Row::new(FLOOD_FAILURES, case, failures.into()).details(details));
-        rows.push(Row::new(FLOOD_LATENCY, case, percentile(&latencies, 99)));
+        let details = format!(
+            "{case}; {connections} connections, {} probes",
+            latencies.len()
+        );
+        table.add(FLOOD_FAILURES, failures.into(), &details);
+        table.add(FLOOD_LATENCY, percentile(&latencies, 99), case);
     }
-    Ok(rows)
+    Ok(())
 }
 
 /// Returns the number of connections.

@@ -10,12 +10,12 @@ use health_bench::cpu_time;
 use crate::budgets::IDLE;
 use crate::build;
 use crate::server::Server;
-use crate::table::Row;
+use crate::table::Table;
 
 /// Longer than the first runs, which begin at the same time.
 const WARM_UP: Duration = Duration::from_secs(15);
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::program("health_endpoint")?;
     let mut servers = Vec::new();
     for runtime in ["current-thread", "multi-thread", "own-thread"] {
@@ -29,10 +29,9 @@ pub(crate) fn run() -> Result<Vec<Row>> {
         before.push(cpu_time(server.pid())?);
     }
     sleep(Duration::from_mins(1));
-    let mut rows = Vec::new();
     for ((runtime, server), before) in servers.iter().zip(before) {
         let milliseconds = cpu_time(server.pid())? - before;
-        rows.push(Row::new(IDLE, *runtime, 100.0 * milliseconds / 60_000.0));
+        table.add(IDLE, 100.0 * milliseconds / 60_000.0, runtime);
     }
-    Ok(rows)
+    Ok(())
 }

@@ -1,32 +1,18 @@
-//! The CPU time and the memory of replication lag monitoring.
+//! The CPU time of a sample of replication lag, including its forecast.
+
+use std::process::Command;
 
 use anyhow::Result;
 
-use crate::budgets::{LAG_MEMORY, LAG_SAMPLE, LAG_STATISTICS, LAG_STATUS};
+use crate::budgets::LAG_SAMPLE;
 use crate::build;
-use crate::costs::median_cost;
-use crate::table::Row;
+use crate::table::Table;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
-    let program = build::program_with("lag_costs", "lag")?;
-    let mut rows = Vec::new();
-    // `lag_costs` prints nanoseconds and KiB.
-    for (figure, case, arguments, unit) in [
-        (LAG_SAMPLE, "10 followers", ["sample", "10"], 1e3),
-        (LAG_SAMPLE, "10,000 followers", ["sample", "10000"], 1e3),
-        (LAG_SAMPLE, "growing lag", ["sample-growing", "10000"], 1e3),
-        (
-            LAG_SAMPLE,
-            "changing level",
-            ["sample-flapping", "10000"],
-            1e3,
-        ),
-        (LAG_STATUS, "", ["status", "1000"], 1e3),
-        (LAG_STATISTICS, "", ["statistics", "10000"], 1e6),
-        (LAG_MEMORY, "", ["memory", "10000"], 1.0),
-    ] {
-        let value = median_cost(&program, &arguments)? / unit;
-        rows.push(Row::new(figure, case, value));
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let program = build::program_with("lag_cost", "lag")?;
+    for lag in ["steady", "growing", "flapping"] {
+        let cost = build::median_output(Command::new(&program).args([lag, "10000"]), 5)?;
+        table.add(LAG_SAMPLE, cost, &format!("10,000 followers, {lag}"));
     }
-    Ok(rows)
+    Ok(())
 }

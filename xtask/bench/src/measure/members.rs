@@ -1,54 +1,37 @@
-//! The CPU time of 100 members of a cluster and of their PostgreSQL server.
+//! The CPU time of 100 members of a cluster.
 
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::Result;
-use health_bench::{children, cpu_time};
+use health_bench::cpu_time;
 
-use crate::budgets::{MEMBER_CPU, SERVER_CPU};
+use crate::budgets::MEMBER_CPU;
 use crate::build;
 use crate::clock::{milliseconds, now};
 use crate::cluster::{Cluster, Databases};
-use crate::statistics::{mean, percentile};
-use crate::table::Row;
+use crate::statistics::{median, percentile};
+use crate::table::Table;
 
 const MEMBERS: u16 = 100;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::members()?.cluster_node;
     let databases = Databases::start()?;
     let cluster = Cluster::new(&program).start(&databases.postgres(), MEMBERS)?;
-    let leader = cluster.wait_for_agreement(0)?;
-    sleep(Duration::from_secs(10));
+    cluster.wait_for_agreement(0)?;
+    sleep(cluster.interval * 5);
 
-    let server_time = || -> Result<f64> {
-        let pid = databases.server.pid();
-        // A child may have ended.
-        let backends = children(pid)?
-            .into_iter()
-            .filter_map(|it| cpu_time(it).ok());
-        Ok(cpu_time(pid)? + backends.sum::<f64>())
+    let cpu_times = || -> Result<Vec<f64>> {
+        let members = cluster.members.iter();
+        members.map(|member| cpu_time(member.pid())).collect()
     };
-    let member_times = || -> Result<Vec<f64>> {
-        cluster
-            .members
-            .iter()
-            .map(|it| cpu_time(it.pid()))
-            .collect()
-    };
-    let (begin, server_before, members_before) = (now(), server_time()?, member_times()?);
+    let (begin, before) = (now(), cpu_times()?);
     sleep(Duration::from_secs(20));
-    let percent = 100.0 / milliseconds(begin.elapsed());
-    let server = (server_time()? - server_before) * percent;
-    let times = member_times()?.into_iter().zip(members_before);
-    let members: Vec<_> = times
-        .map(|(after, before)| (after - before) * percent)
-        .collect();
-    let leader = members.get(leader.index).unwrap_or(&f64::NAN);
-    let details = format!("mean {:.2} %, leader {leader:.2} %", mean(&members));
-    Ok(vec![
-        Row::new(SERVER_CPU, "", server),
-        Row::new(MEMBER_CPU, "the busiest", percentile(&members, 100)).details(details),
-    ])
+    let (elapsed, after) = (milliseconds(begin.elapsed()), cpu_times()?);
+    let percent = |(after, before)| 100.0 * (after - before) / elapsed;
+    let shares: Vec<f64> = after.into_iter().zip(before).map(percent).collect();
+    let details = format!("median {:.2} %", median(&shares));
+    table.add(MEMBER_CPU, percentile(&shares, 100), &details);
+    Ok(())
 }

@@ -1,14 +1,15 @@
 //! The CPU time of `/metrics` with 1,000 checks.
 
+use std::process::Command;
+
 use anyhow::Result;
 
 use crate::budgets::METRICS;
 use crate::build;
-use crate::costs::median_cost;
-use crate::table::Row;
+use crate::table::Table;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
-    let program = build::program_with("core_costs", "metrics")?;
-    let nanoseconds = median_cost(&program, &["metrics"])?;
-    Ok(vec![Row::new(METRICS, "", nanoseconds / 1e6)])
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let mut command = Command::new(build::program_with("metrics_cost", "metrics")?);
+    table.add(METRICS, build::median_output(&mut command, 3)?, "");
+    Ok(())
 }

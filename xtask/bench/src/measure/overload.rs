@@ -10,7 +10,7 @@ use anyhow::Result;
 use crate::budgets::OVERLOAD;
 use crate::build;
 use crate::cluster::{Cluster, Databases};
-use crate::table::Row;
+use crate::table::Table;
 
 /// `HEALTH_SOAK=1` makes it 10 minutes.
 fn duration() -> Duration {
@@ -18,7 +18,7 @@ fn duration() -> Duration {
     Duration::from_mins(minutes)
 }
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::members()?.cluster_node;
     let databases = Databases::start()?;
     let mut clusters = Vec::new();
@@ -39,10 +39,9 @@ pub(crate) fn run() -> Result<Vec<Row>> {
         sleep(duration());
         stop.store(true, Ordering::Relaxed);
     });
-    let mut rows = Vec::new();
     for (case, cluster, first) in clusters {
         let losses = cluster.changes_since(&first)?;
-        rows.push(Row::new(OVERLOAD, case, losses).details(format!("in {:?}", duration())));
+        table.add(OVERLOAD, losses, &format!("{case}; in {:?}", duration()));
     }
-    Ok(rows)
+    Ok(())
 }

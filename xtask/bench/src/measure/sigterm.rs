@@ -9,13 +9,12 @@ use crate::client::Connection;
 use crate::clock::{milliseconds, now, wait_for};
 use crate::server::Server;
 use crate::statistics::{median, percentile};
-use crate::table::Row;
+use crate::table::Table;
 
 const ROUNDS: usize = 200;
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::example("health-examples", "node")?;
-    let mut rows = Vec::new();
     for (case, flags) in [
         ("own thread", &["--checks", "50", "--own-thread"][..]),
         ("multi-thread", &["--checks", "50"]),
@@ -31,8 +30,8 @@ pub(crate) fn run() -> Result<Vec<Row>> {
             while status()? != 503 {}
             times.push(milliseconds(begin.elapsed()));
         }
-        let details = format!("median {:.2} ms of {ROUNDS}", median(&times));
-        rows.push(Row::new(SIGTERM, case, percentile(&times, 99)).details(details));
+        let details = format!("{case}; median {:.2} ms of {ROUNDS}", median(&times));
+        table.add(SIGTERM, percentile(&times, 99), &details);
     }
-    Ok(rows)
+    Ok(())
 }

@@ -7,13 +7,13 @@ use rustix::process::Signal;
 
 use crate::budgets::{THROTTLE_DURATION, THROTTLE_PEAK};
 use crate::server::free_address;
-use crate::table::Row;
+use crate::table::Table;
 use crate::{build, postgres};
 
 /// The peak of the lag ÷ the limit, and the seconds until the standby has all rows.
 type Summary = (f64, f64);
 
-pub(crate) fn run() -> Result<Vec<Row>> {
+pub(crate) fn run(table: &Table) -> Result<()> {
     let program = build::program_with("backfill", "throttle")?;
     let plot = program.with_file_name("throttle.svg");
     let directories = [build::temporary_directory()?, build::temporary_directory()?];
@@ -25,16 +25,14 @@ pub(crate) fn run() -> Result<Vec<Row>> {
     standby.end(Signal::QUIT)?;
     primary.end(Signal::QUIT)?;
 
-    let mut rows = Vec::new();
     for line in output?.lines() {
         let (case, (usual_peak, usual_time), (peak, time)): (String, Summary, Summary) =
             serde_json::from_str(line)?;
-        rows.extend([
-            Row::new(THROTTLE_PEAK, &case, peak).details(format!("usual rule: {usual_peak:.1} ×")),
-            Row::new(THROTTLE_DURATION, &case, time / usual_time)
-                .details(format!("{time:.1} s ÷ {usual_time:.1} s")),
-        ]);
+        let details = format!("{case}; usual rule {usual_peak:.1} ×");
+        table.add(THROTTLE_PEAK, peak, &details);
+        let details = format!("{case}; {time:.1} ÷ {usual_time:.1} s");
+        table.add(THROTTLE_DURATION, time / usual_time, &details);
     }
     eprintln!("the plot for docs/images is {}", plot.display());
-    Ok(rows)
+    Ok(())
 }

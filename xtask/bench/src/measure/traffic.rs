@@ -1,114 +1,104 @@
 //! The traffic of a member in a small and in a large cluster: the TCP payload in both directions, including TLS.
 
 use std::path::Path;
-use std::thread::sleep;
+use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use tokio::runtime::Runtime;
+use anyhow::{Result, anyhow, ensure};
 
-use crate::budgets::{PEER_TRAFFIC, STORE_TRAFFIC};
-use crate::build;
+use crate::budgets::{Figure, PEER_TRAFFIC, STORE_TRAFFIC};
 use crate::clock::now;
-use crate::cluster::{Cluster, DEFAULT_INTERVAL, Databases};
-use crate::proxy::Proxy;
+use crate::cluster::{Cluster, Databases};
+use crate::meter::Meter;
 use crate::server::free_address;
-use crate::statistics::mean;
-use crate::table::Row;
+use crate::table::Table;
+use crate::{build, postgres};
 
-/// Lease and interval are this many times their defaults, so that 500 members do not saturate 2 cores. All polling
-/// is proportional to them, and rates are converted to the default timings.
-const SLOWDOWN: u32 = 3;
-const INTERVAL: Duration = DEFAULT_INTERVAL.saturating_mul(SLOWDOWN);
+/// Lease and interval are this many times their defaults. All polling is proportional to them, so rates can be converted
+/// to the default timings. While members join, each member reads the whole list in every interval: with 500 members that
+/// takes about 13 s of CPU time, which must fit into an interval.
+const STORE_SLOWDOWN: u32 = 8;
+const PEER_SLOWDOWN: u32 = 3;
+/// An overloaded machine takes longer for each further member, and would not become quiet.
+const START_LIMIT: Duration = Duration::from_mins(2);
 
-pub(crate) fn run() -> Result<Vec<Row>> {
-    let program = build::members()?.cluster_node;
-    Ok(vec![store_traffic(&program)?, peer_traffic(&program)?])
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let program = &build::members()?.cluster_node;
+    let store = |size| store_traffic(program, size);
+    let peers = |size| peer_traffic(program, size);
+    table.attempt("store traffic", || {
+        compare(table, STORE_TRAFFIC, store, [500, 10])
+    });
+    table.attempt("peer traffic", || {
+        compare(table, PEER_TRAFFIC, peers, [100, 20])
+    });
+    Ok(())
 }
 
-fn store_traffic(program: &Path) -> Result<Row> {
-    let runtime = Runtime::new()?;
-    let start = |size| -> Result<_> {
-        let databases = Databases::start()?;
-        let (mut cluster, mut proxies) = (slow_cluster(program), Vec::new());
-        for id in 0..size {
-            let proxy = Proxy::start(&runtime, databases.server.address)?;
-            let store = format!("postgres://postgres@{}/postgres", proxy.address);
-            cluster.start_member(&format!("{id:03}"), &store)?;
-            proxies.push(proxy);
-        }
-        Ok((cluster, proxies, databases))
-    };
-    let (small, small_proxies, _small_store) = start(10)?;
-    let (large, large_proxies, _large_store) = start(500)?;
-    let (small_leader, large_leader) = (small.wait_for_agreement(0)?, large.wait_for_agreement(0)?);
-    sleep(INTERVAL * 5);
-    let [small_rates, large_rates] = rates([&small_proxies, &large_proxies], 9);
-    let changes = small.changes_since(&small_leader)? + large.changes_since(&large_leader)?;
+/// Measures both sizes at the same time. `traffic` returns the bytes per second of a whole cluster, at the default
+/// timings.
+fn compare(
+    table: &Table,
+    figure: Figure,
+    traffic: impl Fn(u16) -> Result<f64> + Sync,
+    [large, small]: [u16; 2],
+) -> Result<()> {
+    let per_member = |size| anyhow::Ok(traffic(size)? / f64::from(size));
+    let (small, large) = scope(|threads| {
+        let (small, large) = (threads.spawn(|| per_member(small)), per_member(large));
+        (small.join(), large)
+    });
+    let (small, large) = (small.map_err(|_| anyhow!("it panicked"))??, large?);
+    table.add(
+        figure,
+        large / small,
+        &format!("{large:.0} ÷ {small:.0} B/s"),
+    );
+    Ok(())
+}
+
+fn store_traffic(program: &Path, size: u16) -> Result<f64> {
+    let (meter, databases) = (Meter::new()?, Databases::start()?);
+    let store = postgres::url(meter.proxy(databases.server.address)?);
+    let (mut cluster, begin) = (slow_cluster(program, STORE_SLOWDOWN), now());
+    for id in 0..size {
+        ensure!(
+            begin.elapsed() < START_LIMIT,
+            "only {id} members started in {START_LIMIT:?}"
+        );
+        cluster.start_member(&format!("{id:03}"), &store)?;
+    }
+    let leader = cluster.wait_for_leader(0)?;
+    sleep(cluster.interval * 5);
+    let rate = meter.rate(cluster.interval * 9);
+    // A request to each member is expensive in a large cluster, so it waits until the members have finished joining.
+    let changes = cluster.changes_since(&leader)?;
     ensure!(
         changes < 1.0,
         "the cluster was not quiet: its leader changed"
     );
-
-    let (large, small) = (mean(&large_rates), mean(&small_rates));
-    let large_rest = mean_without_successors(large_rates, large_leader.index);
-    let small_rest = mean_without_successors(small_rates, small_leader.index);
-    Ok(Row::new(STORE_TRAFFIC, "", large / small).details(format!(
-        "{large:.0} ÷ {small:.0} B/s; without the three successors {large_rest:.0} ÷ {small_rest:.0} B/s = {:.2}",
-        large_rest / small_rest
-    )))
+    Ok(rate * f64::from(STORE_SLOWDOWN))
 }
 
-/// The first three members beside the leader poll the lease often, which weighs more in a small cluster.
-fn mean_without_successors(mut rates: Vec<f64>, leader: usize) -> f64 {
-    let leader = rates.remove(leader);
-    rates.splice(..3, [leader]);
-    mean(&rates)
-}
-
-fn peer_traffic(program: &Path) -> Result<Row> {
-    let runtime = Runtime::new()?;
-    let start = |size| -> Result<_> {
-        let databases = Databases::start()?;
-        let (mut cluster, mut proxies) = (slow_cluster(program), Vec::new());
-        for id in 0..size {
-            let listener = free_address()?;
-            let proxy = Proxy::start(&runtime, listener)?;
-            let listen = format!("--peer-listen={listener}");
-            let advertise = format!("--peer-advertise={}", proxy.address);
-            cluster.start_member_with(
-                &format!("{id:03}"),
-                &databases.postgres(),
-                &[&listen, &advertise],
-            )?;
-            proxies.push(proxy);
-        }
-        cluster.wait_for_agreement(0)?;
-        Ok((cluster, proxies, databases))
-    };
-    let (_small, small_proxies, small_store) = start(20)?;
-    let (_large, large_proxies, large_store) = start(100)?;
-    sleep(INTERVAL * 3);
-    drop((small_store, large_store));
-    sleep(INTERVAL * 2);
-    let [small, large] = rates([&small_proxies, &large_proxies], 3).map(|rates| mean(&rates));
-    Ok(Row::new(PEER_TRAFFIC, "", large / small).details(format!("{large:.0} ÷ {small:.0} B/s")))
-}
-
-fn slow_cluster(program: &Path) -> Cluster {
-    let mut cluster = Cluster::new(program);
-    cluster.lease *= SLOWDOWN;
-    cluster.interval *= SLOWDOWN;
-    cluster
-}
-
-/// Measures for some intervals. Returns the bytes per second of each member, at the default timings.
-fn rates(clusters: [&[Proxy]; 2], intervals: u32) -> [Vec<f64>; 2] {
-    for proxy in clusters.into_iter().flatten() {
-        proxy.take_bytes();
+fn peer_traffic(program: &Path, size: u16) -> Result<f64> {
+    let (meter, databases) = (Meter::new()?, Databases::start()?);
+    let (mut cluster, store) = (slow_cluster(program, PEER_SLOWDOWN), databases.postgres());
+    for id in 0..size {
+        let listener = free_address()?;
+        let listen = format!("--peer-listen={listener}");
+        let advertise = format!("--peer-advertise={}", meter.proxy(listener)?);
+        cluster.start_member_with(&format!("{id:03}"), &store, &[&listen, &advertise])?;
     }
-    let begin = now();
-    sleep(INTERVAL * intervals);
-    let seconds = (begin.elapsed() / SLOWDOWN).as_secs_f64();
-    clusters.map(|proxies| proxies.iter().map(|it| it.take_bytes() / seconds).collect())
+    cluster.wait_for_agreement(0)?;
+    sleep(cluster.interval * 3);
+    drop(databases);
+    sleep(cluster.interval * 2);
+    Ok(meter.rate(cluster.interval * 3) * f64::from(PEER_SLOWDOWN))
+}
+
+fn slow_cluster(program: &Path, slowdown: u32) -> Cluster {
+    let mut cluster = Cluster::new(program);
+    cluster.lease *= slowdown;
+    cluster.interval *= slowdown;
+    cluster
 }

@@ -1,41 +1,49 @@
-//! A TCP proxy that counts the payload in both directions.
+//! Counts the TCP payload that passes through proxies, in both directions.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::sleep;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
-pub(crate) struct Proxy {
-    pub(crate) address: SocketAddr,
+pub(crate) struct Meter {
+    runtime: Runtime,
     bytes: Arc<AtomicUsize>,
 }
 
-impl Proxy {
-    /// Forwards connections to `server` until `runtime` is dropped.
-    pub(crate) fn start(runtime: &Runtime, server: SocketAddr) -> io::Result<Self> {
-        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
-        let proxy = Self {
-            address: listener.local_addr()?,
+impl Meter {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self {
+            runtime: Runtime::new()?,
             bytes: Arc::default(),
-        };
-        let (handle, bytes) = (runtime.handle().clone(), Arc::clone(&proxy.bytes));
-        runtime.spawn(async move {
+        })
+    }
+
+    /// Returns an address that forwards to `server` until the meter is dropped.
+    pub(crate) fn proxy(&self, server: SocketAddr) -> io::Result<SocketAddr> {
+        let listener = self.runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
+        let address = listener.local_addr()?;
+        let (handle, bytes) = (self.runtime.handle().clone(), Arc::clone(&self.bytes));
+        self.runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 handle.spawn(forward(client, server, Arc::clone(&bytes)));
             }
         });
-        Ok(proxy)
+        Ok(address)
     }
 
-    /// The bytes since the last call.
+    /// Measures for `duration`, and returns the bytes per second of all proxies together.
     #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
-    pub(crate) fn take_bytes(&self) -> f64 {
-        self.bytes.swap(0, Ordering::Relaxed) as f64
+    pub(crate) fn rate(&self, duration: Duration) -> f64 {
+        self.bytes.store(0, Ordering::Relaxed);
+        sleep(duration);
+        self.bytes.load(Ordering::Relaxed) as f64 / duration.as_secs_f64()
     }
 }
 

@@ -1,0 +1,126 @@
+//! Compares a hand-written endpoint, healthkit and this toolkit. Each has its defaults and the same check of 2 ms.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::thread::{ScopedJoinHandle, scope, sleep};
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, bail, ensure};
+
+use crate::budgets::{
+    FAILURE_TO_503, HANG_TO_503, PEER_HANG_TO_503, PROBE_QUERIES, PROBE_RATE, SLOWEST_PROBE,
+};
+use crate::build;
+use crate::client::{self, Connection, TIMEOUT};
+use crate::clock::{milliseconds, now, wait_for};
+use crate::server::Server;
+use crate::table::Table;
+
+const SERVICES: [&str; 3] = ["hand-written", "healthkit", "ours"];
+const CONNECTIONS: usize = 32;
+const FLOOD_TIME: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_millis(10);
+
+pub(crate) fn run(table: &Table) -> Result<()> {
+    let program = &build::program("peer_service")?;
+    for name in SERVICES {
+        table.attempt(name, || flood(table, program, name));
+    }
+    scope(|threads| {
+        for name in SERVICES {
+            threads.spawn(move || table.attempt(name, || outages(table, program, name)));
+        }
+    });
+    Ok(())
+}
+
+fn start(program: &Path, name: &str) -> Result<Server> {
+    let service = Server::start(Command::new(program).arg(name))?;
+    let status = || Some(client::get(service.address, "/readyz").ok()?.status);
+    wait_for("readiness", || status().filter(|status| *status == 200))?;
+    Ok(service)
+}
+
+fn queries(address: SocketAddr) -> Result<u32> {
+    Ok(String::from_utf8(client::get(address, "/queries")?.body)?.parse()?)
+}
+
+/// Sends one probe after the other on each connection.
+fn flood(table: &Table, program: &Path, name: &str) -> Result<()> {
+    let service = start(program, name)?;
+    let (before, end) = (queries(service.address)?, now() + FLOOD_TIME);
+    let probe = || {
+        let (mut connection, mut count) = (Connection::open(service.address)?, 0_u32);
+        while now() < end {
+            ensure!(connection.get("/readyz")?.status == 200, "a probe failed");
+            count += 1;
+        }
+        Ok(count)
+    };
+    let requests: Result<u32> = scope(|threads| {
+        let clients = [(); CONNECTIONS].map(|()| threads.spawn(probe));
+        let counts = clients.into_iter().map(ScopedJoinHandle::join);
+        counts
+            .map(|count| count.map_err(|_| anyhow!("a client panicked"))?)
+            .sum()
+    });
+    table.add(
+        PROBE_RATE,
+        f64::from(requests?) / FLOOD_TIME.as_secs_f64(),
+        name,
+    );
+    table.add(
+        PROBE_QUERIES,
+        (queries(service.address)? - before).into(),
+        name,
+    );
+    Ok(())
+}
+
+fn outages(table: &Table, program: &Path, name: &str) -> Result<()> {
+    let (until_503, _) = outage(&start(program, name)?, "/fail")?;
+    table.add(FAILURE_TO_503, until_503, name);
+
+    let (until_503, slowest) = outage(&start(program, name)?, "/hang")?;
+    let figure = if name == "ours" {
+        HANG_TO_503
+    } else {
+        PEER_HANG_TO_503
+    };
+    let details = if slowest.is_finite() {
+        name.to_owned()
+    } else {
+        format!("{name}; no response within {TIMEOUT:?}")
+    };
+    table.add(figure, until_503, &details);
+    table.add(SLOWEST_PROBE, slowest, &details);
+    Ok(())
+}
+
+/// Breaks the database by a request to `fault`, and probes until the response is 503. Returns that time and the time of
+/// the slowest probe, in milliseconds. Both are infinite if a probe times out.
+fn outage(service: &Server, fault: &str) -> Result<(f64, f64)> {
+    let address = service.address;
+    // The outage begins right after a query. That is the worst moment for a check that runs at an interval.
+    let before = queries(address)?;
+    wait_for("a query", || {
+        client::get(address, "/readyz").ok()?;
+        queries(address).ok().filter(|count| *count > before)
+    })?;
+    client::get(address, fault)?;
+
+    let (begin, mut slowest) = (now(), Duration::ZERO);
+    while begin.elapsed() < TIMEOUT {
+        let sent = now();
+        let status = client::get(address, "/readyz").map(|response| response.status);
+        slowest = slowest.max(sent.elapsed());
+        match status {
+            Ok(503) => return Ok((milliseconds(begin.elapsed()), milliseconds(slowest))),
+            Ok(_) => sleep(PROBE_INTERVAL),
+            Err(_) if slowest >= TIMEOUT => return Ok((f64::INFINITY, f64::INFINITY)),
+            Err(error) => return Err(error),
+        }
+    }
+    bail!("the service is still ready after {TIMEOUT:?}")
+}
