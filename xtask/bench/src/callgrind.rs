@@ -2,6 +2,8 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -9,6 +11,8 @@ use crate::build;
 use crate::client::{self, Connection};
 use crate::server::Server;
 
+/// The engine scans all checks when the timeouts of their first runs pass, 5 s after the start.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 const WARM_UP: u32 = 500;
 const REQUESTS: u32 = 3_000;
 
@@ -36,6 +40,7 @@ pub(crate) fn instructions(
         .arg(server)
         .args(arguments);
     let server = Server::start(&mut command)?;
+    sleep(SETTLE_TIME);
     let mut kept = match connections {
         Connections::KeepAlive => Some(Connection::open(server.address)?),
         Connections::Fresh => None,
