@@ -108,11 +108,13 @@ pub(crate) fn failing(members: &[(&str, &JobStates)]) -> Option<String> {
 }
 
 /// Finds the jobs that the leader should run, but does not have.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct MissingJobs {
     /// The jobs that are needed even if no member has them.
     expected: Vec<String>,
     jobs: BTreeMap<String, Sighting>,
+    /// The latest result. It stands while the leader changes.
+    problem: Option<String>,
 }
 
 #[derive(Debug)]
@@ -125,8 +127,10 @@ struct Sighting {
 
 impl MissingJobs {
     pub(crate) fn new(expected: Vec<String>) -> Self {
-        let jobs = BTreeMap::new();
-        Self { expected, jobs }
+        Self {
+            expected,
+            ..Self::default()
+        }
     }
 
     /// Describes a job that no leader has had for `grace`. `leader` is `None` while the leader's jobs are unknown.
@@ -154,21 +158,24 @@ impl MissingJobs {
             job.member.take_if(|(_, at)| now > *at + REMEMBERED_FOR);
             job.member.is_some() || self.expected.contains(name)
         });
-        let leader = leader?;
+        let Some(leader) = leader else {
+            return self.problem.clone();
+        };
         for (name, job) in &mut self.jobs {
             if leader.contains_key(name) {
                 job.led_at = now;
             }
         }
-        let (name, job) = self.jobs.iter().find(|(_, job)| now > job.led_at + grace)?;
-        Some(match &job.member {
+        let overdue = self.jobs.iter().find(|(_, job)| now > job.led_at + grace);
+        self.problem = overdue.map(|(name, job)| match &job.member {
             Some((member, at)) if *at == now => {
                 format!(
                     "the job `{name}` of `{member}` does not run, because the leader does not have it"
                 )
             }
             _ => format!("the job `{name}` does not run, because no member has it"),
-        })
+        });
+        self.problem.clone()
     }
 }
 
@@ -217,6 +224,11 @@ mod tests {
             ),
             (false, &[(5, "a", Some("")), (16, "a", Some("a"))], None),
             (false, &[(5, "a", Some("")), (16, "a", None)], None),
+            (
+                false,
+                &[(5, "a", Some("")), (16, "a", Some("")), (17, "a", None)],
+                Some(ON_WORKER),
+            ),
             (
                 false,
                 &[(5, "a", Some("")), (9, "a", None), (16, "a", Some(""))],
