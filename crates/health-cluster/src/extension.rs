@@ -68,7 +68,10 @@ impl Extension for ClusterExtension {
 
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
 fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
-    let mut statuses = BTreeMap::new();
+    use CheckStatus::{Degraded, Healthy, Starting, Stopping, Unhealthy, Unknown};
+    // A count of 0 has a series too, because some exporters cannot delete one.
+    let all = [Starting, Healthy, Degraded, Unhealthy, Stopping, Unknown];
+    let mut statuses = BTreeMap::from(all.map(|status| ([status.as_str()], 0.0)));
     for member in &state.members {
         *statuses.entry([member.status.as_str()]).or_default() += 1.0;
     }

@@ -34,6 +34,10 @@ async fn the_metrics_show_the_whole_cluster() {
         samples,
         [
             "health_cluster_members{degraded} 2",
+            "health_cluster_members{healthy} 0",
+            "health_cluster_members{starting} 0",
+            "health_cluster_members{stopping} 0",
+            "health_cluster_members{unhealthy} 0",
             "health_cluster_members{unknown} 1",
             "health_cluster_ready_members{} 2",
             "health_cluster_is_leader{} 1",
