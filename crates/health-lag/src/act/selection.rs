@@ -14,7 +14,7 @@ impl LagMonitor {
     /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. If the result is
     /// empty, read from the leader. To exclude followers, see [`select`](Self::select).
     ///
-    /// The call does not wait. While it is in use, sources are polled at least four times per `limit`.
+    /// The call does not wait. It makes the next poll of each source start at most a quarter of `limit` after the last.
     ///
     /// # Errors
     ///
