@@ -10,7 +10,10 @@ mod task;
 mod worker;
 
 use std::sync::atomic::Ordering;
+use std::thread;
 use std::time::Duration;
+
+use tracing::{Dispatch, dispatcher};
 
 use crate::engine::effect::LogLine;
 use crate::health::Health;
@@ -82,6 +85,16 @@ pub fn warn_if_unstarted(health: &Health) {
         && !shared.warned_unstarted.swap(true, Ordering::Relaxed)
         && !shared.read(|engine, _| engine.is_started())
     {
-        tracing::warn!("no check runs and the node is not ready until `Health::start` is called");
+        // The log may be blocked, and a probe must not wait for it.
+        let log = dispatcher::get_default(Dispatch::clone);
+        let warn = move || {
+            let _log = dispatcher::set_default(&log);
+            tracing::warn!(
+                "no check runs and the node is not ready until `Health::start` is called"
+            );
+        };
+        let _ = thread::Builder::new()
+            .name("health-log".to_owned())
+            .spawn(warn);
     }
 }

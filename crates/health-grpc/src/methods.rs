@@ -110,6 +110,7 @@ mod tests {
     use std::time::Duration;
 
     use health_core::{Group, ReporterSpec};
+    use health_testkit::harness::until;
     use health_testkit::log::Log;
     use tokio::runtime::Runtime;
 
@@ -118,8 +119,11 @@ mod tests {
     #[test]
     fn probing_a_node_that_was_not_started_warns_once() {
         let log = Log::default();
-        let _capture = log.capture();
+        let _capture = log.capture_dispatcher();
         list(&Health::new());
+        until("the warning", || {
+            !log.lines_with("Health::start").is_empty()
+        });
         assert_eq!(log.lines_with("Health::start").len(), 1);
     }
 

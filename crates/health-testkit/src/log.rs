@@ -55,6 +55,21 @@ impl Log {
         Capture(())
     }
 
+    /// Captures at all levels what this thread logs, and what threads log that inherit its dispatcher. Each line names
+    /// its thread.
+    pub fn capture_dispatcher(&self) -> tracing::subscriber::DefaultGuard {
+        // Without the global subscriber, another test could cache that a call site is disabled.
+        drop(self.capture());
+        let log = self.clone();
+        let subscriber = tracing_subscriber::fmt()
+            .with_ansi(false)
+            .with_thread_names(true);
+        let subscriber = subscriber
+            .with_max_level(Level::TRACE)
+            .with_writer(move || LineWriter(Some(log.clone())));
+        tracing::subscriber::set_default(subscriber.finish())
+    }
+
     /// All lines captured so far.
     pub fn text(&self) -> String {
         self.text.lock().unwrap().clone()

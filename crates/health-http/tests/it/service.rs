@@ -12,11 +12,11 @@ use std::time::Duration;
 use health_core::extension::{Extension, Field, Metric, Row, Section};
 use health_core::{CheckExt, Health, Registration, ReporterSpec, blocking_fn, check_fn};
 use health_http::HealthService;
+use health_testkit::harness::until;
 use health_testkit::log::Log;
 use http_body_util::BodyExt;
 use hyper::Request;
 use serde_json::{Value, json};
-use tracing::Level;
 
 mod disclosure;
 mod events;
@@ -182,14 +182,21 @@ async fn the_json_of_an_extension_is_a_detail() {
 }
 
 #[tokio::test]
-async fn probing_a_node_that_was_not_started_warns_once() {
+async fn probing_a_node_that_was_not_started_warns_once_without_waiting_for_the_log() {
     for path in ["/health", "/ready", "/live"] {
-        let log = Log::up_to(Level::WARN);
-        let _capture = log.capture();
+        let log = Log::default();
+        let _capture = log.capture_dispatcher();
         let (_health, service) = node();
         get(&service, path).await;
         get(&service, path).await;
-        assert_eq!(log.lines_with("Health::start").len(), 1, "{path}");
+        let warnings = || log.lines_with("Health::start");
+        until("the warning", || !warnings().is_empty());
+        assert_eq!(warnings().len(), 1, "{path}");
+        assert!(
+            warnings()[0].contains("WARN health-log"),
+            "{:?}",
+            warnings()
+        );
     }
 }
 

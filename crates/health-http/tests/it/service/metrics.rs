@@ -7,8 +7,9 @@ use health_core::integration::WeakHealth;
 use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::{HealthCollector, HealthService};
 use prometheus::{IntCounter, Registry, TextEncoder};
+use tracing::Level;
 
-use super::{Level, Log, Standby, get, node};
+use super::{Log, Standby, get, node};
 
 /// The samples of a scrape in order, without those of HTTP requests and the start time.
 async fn samples(service: &HealthService) -> String {

@@ -98,8 +98,12 @@ fn a_blocked_runtime_ends_at_the_deadline_even_with_blocked_output() {
         .unwrap();
     // The output is blocked from the start.
     until("readiness", || {
-        std::os::unix::net::UnixStream::connect(&socket)
-            .is_ok_and(|stream| crate::process::exchange(stream, "/ready").0 == 200)
+        std::os::unix::net::UnixStream::connect(&socket).is_ok_and(|stream| {
+            stream
+                .set_read_timeout(Some(health_testkit::harness::WAIT_LIMIT))
+                .unwrap();
+            crate::process::exchange(stream, "/ready").0 == 200
+        })
     });
     crate::process::signal(&child, "TERM");
     assert_eq!(ended(&mut child).code(), Some(124));
