@@ -55,7 +55,8 @@ pub struct MysqlCheck {
 impl MysqlCheck {
     /// Queries through a pool of the service, or a connection of its own: see [`ConnectionSource`].
     ///
-    /// An exhausted or closed pool is unhealthy too.
+    /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
+    /// are then not checked. A closed pool is unhealthy.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -203,7 +204,8 @@ impl From<MysqlCheck> for Registration {
 #[async_trait]
 impl Check for MysqlCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        match self.query(server::deadline(cx)).await {
+        let deadline = server::deadline(cx);
+        match server::diagnose_pool(deadline, self.query(deadline), || self.source.ping()).await {
             Ok(state) => judge(NAME, self.expectations, &state),
             Err(error) => error.outcome(NAME),
         }

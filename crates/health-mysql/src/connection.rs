@@ -15,7 +15,7 @@ use std::str::FromStr;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{ErrorKind, Ping, ServerError};
 
 /// Limits how long the following statement waits for a lock. For MySQL it is a comment.
 #[cfg(feature = "lag")]
@@ -40,6 +40,11 @@ const MARIADB_LOCK_TIMEOUT: &str =
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
+    /// Returns a ping outside of the pool, if this is a pool with open connections.
+    pub(crate) fn ping(&self) -> Option<Ping> {
+        self.0.ping()
+    }
+
     /// Sends one query. Cancel safe.
     pub(crate) async fn query(
         &self,
@@ -127,6 +132,11 @@ trait Executor: Send + Sync {
         true
     }
 
+    /// Returns a ping outside of the pool, if this is a pool with open connections.
+    fn ping(&self) -> Option<Ping> {
+        None
+    }
+
     async fn query(
         &self,
         sql: &str,
@@ -175,13 +185,15 @@ pub(crate) const NO_TABLE: ErrorKind = ErrorKind::Specific("has no such table");
 
 /// Classifies a server error by its number in the error references of MySQL and MariaDB.
 #[cfg(any(feature = "mysql_async", feature = "sqlx", feature = "sqlx08"))]
-fn classify_code(code: u16) -> ErrorKind {
+fn classify_code(code: u16, message: &str) -> ErrorKind {
     match code {
         // Refused, no password, host blocked or unknown, password expired, account locked (twice).
         1045 | 1698 | 1129 | 1130 | 1820 | 1862 | 3118 | 4151 => ErrorKind::Credentials,
         1044 | 1049 => ErrorKind::NoDatabase,
         1146 => NO_TABLE,
         1040 | 1203 => ErrorKind::TooManyConnections,
+        // The same number reports the hourly quotas of an account.
+        1226 if message.contains("max_user_connections") => ErrorKind::TooManyConnections,
         1053 | 1077..=1079 => ErrorKind::NotReady,
         // Network errors as the server sees them, killed, idle for too long.
         1158..=1161 | 1927 | 4031 => ErrorKind::Ended,

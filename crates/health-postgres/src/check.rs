@@ -56,7 +56,8 @@ pub struct PostgresCheck {
 impl PostgresCheck {
     /// Queries through a pool or client of the service: see [`ConnectionSource`].
     ///
-    /// An exhausted or closed pool is unhealthy too.
+    /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
+    /// are then not checked. A closed pool is unhealthy.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -151,9 +152,9 @@ impl Check for PostgresCheck {
             PING => PING.to_owned(),
             state => format!("{state}; {}", synchronous::SQL),
         };
-        let query = self
-            .source
-            .query(&sql, target(self.expectations), server::deadline(cx));
+        let deadline = server::deadline(cx);
+        let query = self.source.query(&sql, target(self.expectations), deadline);
+        let query = server::diagnose_pool(deadline, query, || self.source.ping());
         let state = query.await.and_then(|answer| {
             self.read(&answer)
                 .ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))

@@ -20,7 +20,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::server::{self, ErrorKind, ServerError};
+use health_checks::server::{self, ErrorKind, Ping, ServerError};
 
 /// How long the server lets a check or a lag source wait for a lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,6 +53,11 @@ pub(crate) const READ_ONLY: ErrorKind =
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
+    /// Returns a ping outside of the pool, if this is a pool with open connections.
+    pub(crate) fn ping(&self) -> Option<Ping> {
+        self.0.ping()
+    }
+
     /// Sends one or more `SELECT` statements in one round trip. Cancel safe.
     ///
     /// The simple protocol needs no prepared statement, so that this works through a pooler such
@@ -138,6 +143,11 @@ trait Executor: Send + Sync {
         true
     }
 
+    /// Returns a ping outside of the pool, if this is a pool with open connections.
+    fn ping(&self) -> Option<Ping> {
+        None
+    }
+
     /// Closes the connection if the result misses `target`.
     async fn query(
         &self,
@@ -166,6 +176,7 @@ fn classify_sqlstate(code: &str, message: &str) -> ErrorKind {
         "28000" | "28P01" => ErrorKind::Credentials,
         // PgBouncer has one code for all of its errors.
         "08P01" if message.contains("authentication failed") => ErrorKind::Credentials,
+        "08P01" if message.contains("no more connections allowed") => ErrorKind::TooManyConnections,
         "3D000" => ErrorKind::NoDatabase,
         "53300" => ErrorKind::TooManyConnections,
         "57P03" => ErrorKind::NotReady,

@@ -1,7 +1,7 @@
 //! A health check, replication lag sources and a cluster store for PostgreSQL.
 //!
 //! Pass the service's pool or client to [`PostgresCheck`], so that the check sees what your queries see. Or pass a URL to
-//! give it a dedicated connection, which keeps working while the pool is exhausted.
+//! give it a dedicated connection, which the load on the pool does not affect.
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "deadpool"))]

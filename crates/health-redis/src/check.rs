@@ -25,6 +25,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// | the cluster is down | unhealthy |
 /// | a primary refuses writes (`min-replicas-to-write`, out of memory) | degraded; unhealthy if a primary is [expected](Self::expect_role) |
 /// | a replica has no link to its primary | degraded; unhealthy if a replica is expected |
+/// | the pool has no free connection, but the server responds to a separate `PING` | degraded |
 /// | the cluster serves only some slots | degraded |
 ///
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
@@ -142,11 +143,13 @@ impl From<RedisCheck> for Registration {
 impl Check for RedisCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let mut state = RedisState::default();
-        let answered = timeout_at(server::deadline(cx).into(), self.query(&mut state)).await;
-        let answered = answered.unwrap_or_else(|_elapsed| {
-            Err(ServerError::new(ErrorKind::TimedOut(self.source.stage())))
-        });
-        match answered {
+        let deadline = server::deadline(cx);
+        let queries = async {
+            let answered = timeout_at(deadline.into(), self.query(&mut state)).await;
+            answered
+                .map_err(|_elapsed| ServerError::new(ErrorKind::TimedOut(self.source.stage())))?
+        };
+        match server::diagnose_pool(deadline, queries, || self.source.ping_outside_pool()).await {
             Ok(()) => self.outcome(&state),
             Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
         }

@@ -3,18 +3,20 @@
 use std::fmt;
 use std::sync::Arc;
 
+#[cfg(feature = "deadpool")]
+use deadpool::managed::Manager as _;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, QueryFuture, ServerError, Stage, timed,
+    ErrorKind, IdleConnections, InFlight, Ping, QueryFuture, ServerError, Stage, timed,
 };
 use health_checks::tls::Tls;
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
 use redis::{Client, Cmd, FromRedisValue, RedisResult, Value};
 
 use crate::connector::{Connection, Connector, Node};
-#[cfg(feature = "deadpool")]
-use crate::error::pool_error;
 use crate::error::server_error;
+#[cfg(feature = "deadpool")]
+use crate::error::{extra_login_error, pool_error};
 
 /// How many redirections of a cluster a command follows.
 const MAX_REDIRECTS: usize = 5;
@@ -164,7 +166,9 @@ impl ConnectionSource {
             Source::Pool(pool) => {
                 // Dropped before the answer, the connection goes back to the pool, which sends a
                 // `PING` before it is used again. The client discards the late answer.
-                let mut connection = pool.get().await.map_err(pool_error)?;
+                let connection = pool.get().await;
+                let mut connection =
+                    connection.map_err(|error| pool_error(error, pool.status().size > 0))?;
                 timed(connection.req_packed_command(command)).await
             }
             Source::Shared { send, in_flight } => {
@@ -179,17 +183,29 @@ impl ConnectionSource {
         Ok((answer, latency_ms))
     }
 
+    /// Returns a ping outside of the pool, if this is a pool with open connections.
+    pub(crate) fn ping_outside_pool(&self) -> Option<Ping> {
+        match &self.0 {
+            #[cfg(feature = "deadpool")]
+            Source::Pool(pool) if pool.status().size > 0 => {
+                let pool = pool.clone();
+                Some(Box::pin(async move {
+                    let mut connection =
+                        pool.manager().create().await.map_err(extra_login_error)?;
+                    let response = redis::cmd("PING").exec_async(&mut connection).await;
+                    response.map_err(extra_login_error)
+                }))
+            }
+            _ => None,
+        }
+    }
+
     /// What an unanswered command is waiting for.
     pub(crate) fn stage(&self) -> Stage {
         match &self.0 {
             #[cfg(feature = "deadpool")]
-            Source::Pool(pool) => {
-                let status = pool.status();
-                if status.available == 0 && status.size >= status.max_size {
-                    Stage::Pool
-                } else {
-                    Stage::Query
-                }
+            Source::Pool(pool) if pool.status().available == 0 && pool.status().size > 0 => {
+                Stage::Pool
             }
             _ => Stage::Query,
         }

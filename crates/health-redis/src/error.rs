@@ -30,6 +30,7 @@ fn error_reply(code: &str, words: &str) -> ServerError {
     let kind = match code {
         "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
         "NOPERM" => ErrorKind::Permission,
+        "ERR" if words.starts_with("max number of clients") => ErrorKind::TooManyConnections,
         _ => return ServerError::new(ErrorKind::Code(code.to_owned())).quoting(words),
     };
     ServerError::new(kind).quoting(format_args!("{code} {words}"))
@@ -42,10 +43,11 @@ fn without_arguments(words: &str) -> &str {
 }
 
 #[cfg(feature = "deadpool")]
-pub(crate) fn pool_error(error: deadpool_redis::PoolError) -> ServerError {
+pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool) -> ServerError {
     use deadpool_redis::{PoolError, TimeoutType};
 
     let kind = match error {
+        PoolError::Backend(error) if has_connections => return extra_login_error(error),
         PoolError::Backend(error) => return server_error(error),
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
@@ -53,6 +55,18 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError) -> ServerError {
         _ => ErrorKind::Pool,
     };
     ServerError::with_error(kind, error)
+}
+
+/// Converts the error of a new connection to a server to which a pool has other connections.
+#[cfg(feature = "deadpool")]
+pub(crate) fn extra_login_error(error: RedisError) -> ServerError {
+    match server_error(error) {
+        // A server at `maxclients` says so and closes the connection. The client reports only the closing.
+        error if *error.kind() == ErrorKind::Ended => {
+            ServerError::new(ErrorKind::TooManyConnections)
+        }
+        error => error,
+    }
 }
 
 pub(crate) fn adapter_error(error: ServerError) -> BoxError {

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::distributed::KeyValue;
+use health_checks::server::{ErrorKind, ServerError, Stage};
 use health_core::BoxError;
 
 use crate::connection::ConnectionSource;
@@ -56,5 +57,15 @@ impl KeyValue for RedisKeyValue {
     async fn delete(&self, key: &str) -> Result<(), BoxError> {
         let command = redis::cmd("DEL").arg(key).to_owned();
         self.source.query(&command).await.map_err(adapter_error)
+    }
+
+    async fn is_busy(&self) -> bool {
+        match (self.source.stage(), self.source.ping_outside_pool()) {
+            (Stage::Pool, Some(ping)) => matches!(
+                ping.await.as_ref().map_err(ServerError::kind),
+                Ok(()) | Err(ErrorKind::TooManyConnections)
+            ),
+            _ => false,
+        }
     }
 }

@@ -3,8 +3,11 @@
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use futures_util::future::{Either, select};
-use health_checks::server::{ErrorKind, ServerError, Stage, now, timed, with_connection, within};
+use health_checks::server::{
+    ErrorKind, Ping, ServerError, Stage, finish_login, now, timed, with_connection, within,
+};
 use tokio::time::timeout;
 
 use super::raw_sql;
@@ -40,7 +43,8 @@ where
 {
     let query = with_connection(
         acquire(pool, deadline, classify).await?,
-        |connection| drop(connection.detach()),
+        // The first poll sends the logout, without which the server logs an aborted connection.
+        |connection| drop(connection.detach().close().now_or_never()),
         async |connection: &mut PoolConnection<DB>| match timed(connection.fetch_all(raw_sql(sql)))
             .await
         {
@@ -69,19 +73,37 @@ async fn acquire<DB: Database>(
         return acquired(result);
     }
     let options = pool.connect_options();
-    let connect = pin!(async { options.connect().await?.close().await });
+    let login = async move { options.connect().await?.close().await };
+    let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
+    let connect = pin!(finish_login(deadline, Box::pin(login)));
     let acquire = match within(deadline, Stage::Connect, select(acquire, connect)).await? {
         // A server that hangs also makes the pool time out.
         Either::Left((Err(Error::PoolTimedOut), connect)) => {
             let deadline = deadline.min(now() + DIAGNOSE_FOR);
-            let connected = within(deadline, Stage::Connect, connect).await?;
-            return acquired(connected.and(Err(Error::PoolTimedOut)));
+            within(deadline, Stage::Connect, connect).await??;
+            return acquired(Err(Error::PoolTimedOut));
         }
         Either::Left((result, _)) => return acquired(result),
-        Either::Right((Err(error), _)) => return Err(server_error(error, classify)),
+        Either::Right((Err(error), _)) => return Err(error),
         Either::Right((Ok(()), acquire)) => acquire,
     };
     acquired(within(deadline, Stage::Pool, acquire).await?)
+}
+
+/// Returns a ping outside of `pool`, unless the pool is empty. `sqlx` also counts connections that are being opened.
+pub fn ping<DB: Database>(pool: &Pool<DB>, classify: Classify) -> Option<Ping>
+where
+    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
+{
+    let options = (pool.size() > 0).then(|| pool.connect_options())?;
+    let ping = async move {
+        let mut connection = options.connect().await?;
+        let response = connection.execute(raw_sql("SELECT 1")).await.map(drop);
+        response.and(connection.close().await)
+    };
+    Some(Box::pin(ping.map(move |result| {
+        result.map_err(|error| server_error(error, classify))
+    })))
 }
 
 /// Converts an error of `sqlx`.

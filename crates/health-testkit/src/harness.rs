@@ -77,6 +77,11 @@ impl Monitored {
         self.run_now().await
     }
 
+    /// Whether the node passes `probe`.
+    pub fn passes(&self, probe: health_core::Probe) -> bool {
+        self.health.verdict(probe).passing
+    }
+
     pub async fn stop(self) {
         self.health.stop().await;
     }

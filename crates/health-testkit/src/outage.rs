@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, Probe, Registration, model::Cause};
 
 use crate::harness::{Monitored, WAIT_LIMIT, run_command};
 use crate::server::Server;
@@ -15,6 +15,47 @@ use crate::server::Server;
 const HANG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout of a run while the dependency is down. Only clients that wait for its return reach it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of a run on a full pool. Half of it must suffice for a login on a busy machine.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Asserts that critical checks on full pools are degraded while the server responds, also after `limit_connections`
+/// has made it refuse logins, and unhealthy while it hangs and after it was killed.
+pub async fn only_an_outage_fails_full_pools(
+    server: &mut Server,
+    checks: impl IntoIterator<Item = Registration>,
+    limit_connections: impl Future<Output = ()>,
+) {
+    let start = |check: Registration| {
+        Monitored::start(check.critical().timeout(BUSY_TIMEOUT).thresholds(1, 1))
+    };
+    let checks: Vec<_> = checks.into_iter().map(start).collect();
+    all_become(&checks, CheckStatus::Degraded).await;
+    server.suspend();
+    all_become(&checks, CheckStatus::Unhealthy).await;
+    server.resume();
+    limit_connections.await;
+    all_become(&checks, CheckStatus::Degraded).await;
+    server.kill();
+    all_become(&checks, CheckStatus::Unhealthy).await;
+    join_all(checks.into_iter().map(Monitored::stop)).await;
+}
+
+async fn all_become(checks: &[Monitored], status: CheckStatus) {
+    join_all(checks.iter().enumerate().map(async |(index, check)| {
+        let what = format!("check {index} to be {status:?}");
+        check.run_until(&what, |state| state.status == status).await;
+        assert_eq!(
+            check.passes(Probe::Ready),
+            status == CheckStatus::Degraded,
+            "{what}"
+        );
+        assert!(
+            check.passes(Probe::Startup) && check.passes(Probe::Live),
+            "{what}"
+        );
+    }))
+    .await;
+}
 
 /// A server or a file that a test can make unavailable.
 pub trait Dependency {

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout_at};
 
 use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
@@ -50,6 +50,12 @@ pub trait KeyValue: Send + Sync + 'static {
     ///
     /// The client's error.
     async fn delete(&self, key: &str) -> Result<(), BoxError>;
+
+    /// Whether the client's pool has no free connection although the server responds; false by default. The check
+    /// calls this after an operation has failed or timed out, and is then only degraded.
+    async fn is_busy(&self) -> bool {
+        false
+    }
 }
 
 #[async_trait]
@@ -65,6 +71,10 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
     async fn delete(&self, key: &str) -> Result<(), BoxError> {
         self.as_ref().delete(key).await
     }
+
+    async fn is_busy(&self) -> bool {
+        self.as_ref().is_busy().await
+    }
 }
 
 /// Puts a unique value under a new key, waits until the store returns it, and deletes the key.
@@ -76,6 +86,7 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 /// | the value is not returned within 100 ms | unhealthy, cause `timeout` |
 /// | putting or getting times out | unhealthy, cause `timeout` |
 /// | putting or getting fails | unhealthy |
+/// | an operation fails or times out because the pool [is busy](KeyValue::is_busy) | degraded |
 /// | only deleting the key fails | degraded |
 /// | deleting the key of an earlier run times out | unhealthy, cause `timeout`; no new key is put |
 /// | deleting the key of an earlier run fails | unhealthy; no new key is put |
@@ -89,7 +100,7 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 /// when it is older than the timeout of the check.
 ///
 /// Registered as `key-value`, every 90 s, with a timeout of 20 s. Its details are
-/// `result` (`ok`, `corrupt`, `timeout`, `failed`), `looks` (how often the value was read), and those of
+/// `result` (`ok`, `corrupt`, `timeout`, `failed`, `busy`), `looks` (how often the value was read), and those of
 /// the [module](super). `latency_ms` is the time from the put until the value was returned.
 ///
 /// # Examples
@@ -205,19 +216,29 @@ impl Check for KeyValueRunner {
         };
         let deadline = before(DELETE_TIME_DIVISOR);
         let mut reads = 0;
-        let (result, delete_error) = match self.delete(deadline, true).await {
-            Ok(()) => {
-                let result = self.round_trip(deadline, &mut reads).await;
-                // A put without an answer may still take effect, so the next run deletes the key again.
-                let is_put = !matches!(
-                    result,
-                    Err(RoundTripError::Timeout(RoundTripStep::Put, _)
-                        | RoundTripError::Failed(RoundTripStep::Put, _))
-                );
-                let deleted = self.delete(before(clock::ONE_TWENTIETH), is_put).await;
-                (result, deleted.err())
-            }
-            Err(failure) => (Err(failure), None),
+        let end = before(clock::ONE_TWENTIETH);
+        let earlier_key = self.delete(deadline, true).await;
+        let has_new_key = earlier_key.is_ok();
+        let result = match earlier_key {
+            Ok(()) => self.round_trip(deadline, &mut reads).await,
+            Err(failure) => Err(failure),
+        };
+        if result.as_ref().is_err_and(RoundTripError::is_of_client)
+            && timeout_at(end.at.into(), self.check.store.is_busy()).await == Ok(true)
+        {
+            return Outcome::degraded("the store responds, but the pool has no free connection")
+                .detail("result", "busy");
+        }
+        // A put without an answer may still take effect, so the next run deletes the key again.
+        let is_put = !matches!(
+            result,
+            Err(RoundTripError::Timeout(RoundTripStep::Put, _)
+                | RoundTripError::Failed(RoundTripStep::Put, _))
+        );
+        let delete_error = if has_new_key {
+            self.delete(end, is_put).await.err()
+        } else {
+            None
         };
         let outcome = self.check.outcome(&result, delete_error.is_none());
         let latency = result.as_ref().ok().copied();

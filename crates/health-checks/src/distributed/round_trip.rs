@@ -94,6 +94,11 @@ impl RoundTripError {
         }
     }
 
+    /// Whether a call of the client failed or timed out, as opposed to returning a wrong result.
+    pub(super) fn is_of_client(&self) -> bool {
+        matches!(self, Self::Timeout(step, _) | Self::Failed(step, _) if *step != RoundTripStep::Wait)
+    }
+
     /// The value of the detail `result`.
     pub(super) fn result(&self) -> &'static str {
         match self {

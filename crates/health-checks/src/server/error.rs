@@ -41,6 +41,8 @@ pub enum ErrorKind {
     UnexpectedAnswer,
     /// The service closed the pool.
     PoolClosed,
+    /// The pool has no free connection, but the server responds. This is load, so a check is only degraded.
+    PoolBusy,
     /// Another error of the pool.
     Pool,
     /// There was no result in time.
@@ -94,6 +96,7 @@ impl ErrorKind {
             }
             Self::Tls => return format!("{name}: no TLS connection"),
             Self::Code(code) => return format!("{name} answers with {code}"),
+            Self::PoolBusy => "responds, but the pool has no free connection",
             Self::Permission => "denies this user the permission",
             Self::Refused => "accepts no connection",
             Self::Unreachable => "cannot be reached",
@@ -158,6 +161,12 @@ impl ServerError {
         self
     }
 
+    /// Reports a server's limit of connections as load, and keeps the server's words.
+    pub(super) fn into_busy(mut self) -> Self {
+        self.kind = ErrorKind::PoolBusy;
+        self
+    }
+
     fn message(&self, name: &str) -> String {
         let observed = self.kind.describe(name);
         match &self.quote {
@@ -191,6 +200,7 @@ impl ServerError {
     pub fn outcome(self, name: &str) -> Outcome {
         let message = self.message(name);
         let outcome = match self.kind {
+            ErrorKind::PoolBusy => Outcome::degraded(message),
             ErrorKind::TimedOut(_) => Outcome::timeout(message),
             _ => Outcome::unhealthy(message),
         };

@@ -66,6 +66,7 @@ mod credentials;
 mod endpoints;
 mod error;
 mod expectations;
+mod pool;
 mod query;
 
 use std::time::Instant;
@@ -81,6 +82,7 @@ pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{
     Assessment, ConnectionUsage, DatabaseRole, Expectations, ServerState, judge, worst,
 };
+pub use pool::{Ping, diagnose_pool, finish_login};
 pub use query::{CustomClient, Query, QueryResult};
 
 use crate::clock;

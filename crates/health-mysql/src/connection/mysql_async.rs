@@ -2,14 +2,15 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Once;
+use std::sync::atomic::Ordering;
+use std::sync::{Once, OnceLock};
 use std::time::Instant;
 
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    ErrorKind, IdleConnections, Resolver, ServerError, Stage, connect_to_any, timed,
+    ErrorKind, IdleConnections, Ping, Resolver, ServerError, Stage, connect_to_any, timed,
     with_connection, within,
 };
 use mysql_async::prelude::Queryable;
@@ -21,7 +22,10 @@ use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code}
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
-        Self(Box::new(pool))
+        Self(Box::new(SharedPool {
+            pool,
+            opts: OnceLock::new(),
+        }))
     }
 }
 
@@ -69,28 +73,77 @@ impl ConnectionSource {
     }
 }
 
+struct SharedPool {
+    pool: Pool,
+    /// A pool does not expose its options, so they are copied from the first connection that it lends.
+    opts: OnceLock<Opts>,
+}
+
 #[async_trait]
-impl Executor for Pool {
+impl Executor for SharedPool {
     async fn query(
         &self,
         sql: &str,
         deadline: Instant,
         keep: Keep,
     ) -> Result<ResultSet, ServerError> {
-        let connection = within(deadline, Stage::Pool, self.get_conn()).await?;
+        let connection = within(deadline, Stage::Pool, self.pool.get_conn()).await?;
+        let connection = connection.map_err(server_error)?;
+        self.opts.get_or_init(|| connection.opts().clone());
         let query = with_connection(
-            connection.map_err(server_error)?,
+            connection,
             close,
             async |connection: &mut Conn| send(connection, sql).await,
             keep,
         );
         within(deadline, Stage::Query, query).await?
     }
+
+    fn ping(&self) -> Option<Ping> {
+        let in_use = self
+            .pool
+            .metrics()
+            .connections_in_use
+            .load(Ordering::Relaxed);
+        let opts = (in_use > 0).then(|| self.opts.get().cloned())?;
+        Some(Box::pin(async move {
+            let opts = opts.ok_or_else(|| ServerError::new(ErrorKind::TimedOut(Stage::Pool)))?;
+            let connection = Conn::new(opts).await.map_err(server_error)?;
+            Session::from(connection).send("SELECT 1").await.map(drop)
+        }))
+    }
 }
 
-/// The first poll marks the connection as closed, so that its pool discards it.
+/// The first poll sends `COM_QUIT`, and marks the connection as closed, so that its pool discards it.
 fn close(connection: Conn) {
     connection.disconnect().now_or_never();
+}
+
+/// A connection that logs out when it is dropped. A bare `Conn` does not, and the server logs "Aborted connection".
+struct Session(Option<Conn>);
+
+impl From<Conn> for Session {
+    fn from(connection: Conn) -> Self {
+        Self(Some(connection))
+    }
+}
+
+impl Session {
+    async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+        let connection = self
+            .0
+            .as_mut()
+            .ok_or_else(|| ServerError::new(ErrorKind::Ended))?;
+        send(connection, sql).await
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if let Some(connection) = self.0.take() {
+            close(connection);
+        }
+    }
 }
 
 struct OwnConnection {
@@ -99,7 +152,7 @@ struct OwnConnection {
     is_tls_optional: bool,
     warning: Once,
     resolver: Resolver,
-    idle: IdleConnections<Conn>,
+    idle: IdleConnections<Session>,
 }
 
 #[async_trait]
@@ -118,7 +171,7 @@ impl Executor for OwnConnection {
                 Some(connection) => connection,
                 None => within(deadline, Stage::Connect, self.connect()).await??,
             };
-            let result = within(deadline, Stage::Query, send(&mut connection, sql)).await?;
+            let result = within(deadline, Stage::Query, connection.send(sql)).await?;
             match result.as_ref().map_err(ServerError::kind) {
                 Ok(_) | Err(ErrorKind::Locked | ErrorKind::Cancelled) => {
                     if keep(&result) {
@@ -145,17 +198,18 @@ impl OwnConnection {
         }
     }
 
-    async fn connect(&self) -> Result<Conn, ServerError> {
+    async fn connect(&self) -> Result<Session, ServerError> {
         let opts = self.resolved().await;
         let opts = opts.map_err(|error| ServerError::new(ErrorKind::Unreachable).quoting(error))?;
         let Some(addresses) = opts.resolved_ips() else {
-            return self.open(opts).await;
+            return self.open(opts).await.map(Session::from);
         };
         connect_to_any(addresses, |address| {
             let opts = OptsBuilder::from_opts(opts.clone()).resolved_ips(Some(vec![*address]));
             self.open(opts.into())
         })
         .await
+        .map(Session::from)
     }
 
     async fn open(&self, opts: Opts) -> Result<Conn, ServerError> {
@@ -231,7 +285,8 @@ fn row(row: &mysql_async::Row) -> TextRow {
 fn server_error(error: Error) -> ServerError {
     let kind = match error {
         Error::Server(error) => {
-            return ServerError::new(classify_code(error.code)).quoting(error.message);
+            return ServerError::new(classify_code(error.code, &error.message))
+                .quoting(error.message);
         }
         Error::Io(IoError::Io(error)) => return error.into(),
         Error::Io(IoError::Tls(error)) => return ServerError::new(ErrorKind::Tls).quoting(error),

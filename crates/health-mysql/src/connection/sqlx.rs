@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{ErrorKind, Ping, ServerError};
 
 use super::version;
 use super::version::sqlx::error::DatabaseError;
@@ -31,11 +31,15 @@ impl Executor for MySqlPool {
         };
         version::query_and_keep_if(self, sql, deadline, classify, parse, keep).await
     }
+
+    fn ping(&self) -> Option<Ping> {
+        version::ping(self, classify)
+    }
 }
 
 fn classify(error: &dyn DatabaseError) -> ErrorKind {
     match error.try_downcast_ref::<MySqlDatabaseError>() {
-        Some(error) => classify_code(error.number()),
+        Some(error) => classify_code(error.number(), error.message()),
         None => ErrorKind::Other,
     }
 }

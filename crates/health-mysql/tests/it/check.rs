@@ -37,7 +37,7 @@ pub(super) fn sqlx(address: &str, size: u32) -> MySqlPool {
     pool.connect_lazy(address).unwrap()
 }
 
-fn sqlx08(address: &str, size: u32) -> sqlx08::MySqlPool {
+pub(super) fn sqlx08(address: &str, size: u32) -> sqlx08::MySqlPool {
     let pool = sqlx08::mysql::MySqlPoolOptions::new().max_connections(size);
     pool.test_before_acquire(false)
         .connect_lazy(address)

@@ -1,14 +1,14 @@
 //! A pool of the service without a free connection, and one whose connections hang.
 
-use health_core::{CheckExt, CheckState, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, model::Cause};
 use health_mysql::MysqlCheck;
 use mysql_async::prelude::Queryable;
 
-use crate::check::{SHORT, pool, sqlx};
+use crate::check::{SHORT, connect, pool, pooled, sqlx, sqlx08};
 use health_testkit::assertions::{assert_failed_with, failed_with};
-use health_testkit::harness::Monitored;
-use health_testkit::mysql::address;
-use health_testkit::outage::suspend_until_timeout;
+use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
+use health_testkit::mysql::{self, address};
+use health_testkit::outage::{only_an_outage_fails_full_pools, suspend_until_timeout};
 use health_testkit::server::Server;
 
 const EXHAUSTED: &str = "no free connection in the pool";
@@ -22,7 +22,9 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let pool = pool(&address, 1);
     let taken = pool.get_conn().await.unwrap();
     let check = watch(MysqlCheck::new(pool.clone()));
-    exhausted(&check).await;
+    // The check does not know the server before the pool has lent it a connection.
+    let state = check.run_until(EXHAUSTED, |state| failed_with(state, EXHAUSTED));
+    assert_eq!(state.await.cause, Cause::Timeout);
     drop(taken);
     check.run_until("the pool", CheckState::healthy).await;
     pool.disconnect().await.unwrap();
@@ -31,16 +33,76 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let pool = sqlx(&address, 1);
     let taken = pool.acquire().await.unwrap();
     let check = watch(MysqlCheck::new(pool.clone()));
-    exhausted(&check).await;
+    let words = "mysql responds, but the pool has no free connection";
+    check.run_until(words, |state| state.message == words).await;
     drop(taken);
     check.run_until("the pool", CheckState::healthy).await;
     pool.close().await;
     closed(check).await;
 }
 
-async fn exhausted(check: &Monitored) {
-    let state = check.run_until(EXHAUSTED, |state| failed_with(state, EXHAUSTED));
-    assert_eq!(state.await.cause, Cause::Timeout);
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_is_degraded_until_the_server_fails() {
+    let mut server = mysql::start().await;
+    let mut admin = mysql::admin(server.port).await;
+    admin
+        .query_drop("SET GLOBAL max_connections = 50")
+        .await
+        .unwrap();
+    let address = address("app", server.port);
+    let (native, new, old) = (pool(&address, 1), sqlx(&address, 1), sqlx08(&address, 1));
+    let check = std::sync::Arc::new(MysqlCheck::new(native.clone()));
+    // The first connection tells the check where the server is.
+    let registration = || health_core::Registration::new("mysql", check.clone());
+    assert!(result(registration()).await.healthy());
+    let _taken = (
+        native.get_conn().await.unwrap(),
+        new.acquire().await.unwrap(),
+        old.acquire().await.unwrap(),
+    );
+    let checks = [
+        registration(),
+        MysqlCheck::new(new).into(),
+        MysqlCheck::new(old).into(),
+    ];
+    only_an_outage_fails_full_pools(&mut server, checks, async {
+        // MariaDB refuses every login at this limit.
+        let limit = "ALTER USER app@'%' WITH MAX_USER_CONNECTIONS -1";
+        admin.query_drop(limit).await.unwrap();
+        // A pool without any connection serves no request.
+        for empty in pooled(&address, 1) {
+            let state = result(empty).await;
+            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn checks_log_out_before_they_close_a_connection() {
+    let server = mysql::start().await;
+    let mut admin = mysql::admin(server.port).await;
+    admin.query_drop("SET GLOBAL read_only = 1").await.unwrap();
+    let renewed = Monitored::start(connect(server.port));
+    assert!(renewed.run_now().await.healthy());
+    assert!(renewed.run_after_a_minute().await.healthy());
+    renewed.stop().await;
+    // A connection to a read-only server is closed, so that the next one follows a failover.
+    for check in pooled(&address("app", server.port), 1) {
+        let check = Monitored::start(check.expect_writable());
+        assert_failed_with(&*check.run_now().await, "read_only is on");
+        check.stop().await;
+    }
+    let open = "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'app'";
+    let closed = async {
+        while admin.query_first(open).await.unwrap() != Some(0) {
+            tokio::time::sleep(SHORT / 10).await;
+        }
+    };
+    tokio::time::timeout(WAIT_LIMIT, closed).await.unwrap();
+    let log = server.log();
+    assert!(!log.contains("user: 'app'"), "{log}");
+    mysql::end(server);
 }
 
 async fn closed(check: Monitored) {

@@ -3,13 +3,14 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use deadpool_postgres::{Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{ErrorKind, ServerError, Stage, timed, with_connection, within};
+use deadpool::managed::Manager as _;
+use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
+use health_checks::server::{ErrorKind, Ping, ServerError, Stage, timed, with_connection, within};
 use tokio::time::timeout_at;
 use tokio_postgres::Client;
 
 use super::client::{rows, server_error};
-use super::{ConnectionSource, Executor, ResultSet, Target};
+use super::{ConnectionSource, Executor, PING, ResultSet, Target};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -39,6 +40,21 @@ impl Executor for Pool {
         );
         within(deadline, Stage::Query, query).await?
     }
+
+    fn ping(&self) -> Option<Ping> {
+        let pool = (self.status().size > 0).then(|| self.clone())?;
+        Some(Box::pin(async move {
+            let client = open(&pool).await?;
+            send(&client, PING).await.map(drop)
+        }))
+    }
+}
+
+/// Opens a connection that does not belong to the pool.
+async fn open(pool: &Pool) -> Result<ClientWrapper, ServerError> {
+    let mut client = pool.manager().create().await.map_err(server_error)?;
+    pool.manager().detach(&mut client);
+    Ok(client)
 }
 
 async fn send(client: &Client, sql: &str) -> Result<ResultSet, ServerError> {
@@ -67,10 +83,9 @@ fn pool_error(error: PoolError) -> ServerError {
 mod connector {
     use std::sync::Arc;
 
-    use deadpool::managed::Manager as _;
     use deadpool_postgres::ClientWrapper;
 
-    use super::{Pool, ResultSet, ServerError, Target, async_trait, send, server_error};
+    use super::{Pool, ResultSet, ServerError, Target, async_trait, open, send};
     use crate::connection::dedicated::{Connect, PostgresConnector, Session};
 
     impl From<Pool> for PostgresConnector {
@@ -82,9 +97,7 @@ mod connector {
     #[async_trait]
     impl Connect for Pool {
         async fn connect(&self, _: Target) -> Result<Box<dyn Session>, ServerError> {
-            let mut client = self.manager().create().await.map_err(server_error)?;
-            self.manager().detach(&mut client);
-            Ok(Box::new(client))
+            Ok(Box::new(open(self).await?))
         }
     }
 

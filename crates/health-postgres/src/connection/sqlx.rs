@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{ErrorKind, Ping, ServerError};
 
 use super::version;
 use super::version::sqlx::Row as _;
@@ -29,6 +29,10 @@ impl Executor for PgPool {
     ) -> Result<ResultSet, ServerError> {
         let keep = |result: &_| !target.is_missed(result);
         version::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
+    }
+
+    fn ping(&self) -> Option<Ping> {
+        version::ping(self, classify)
     }
 }
 

@@ -5,16 +5,16 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckExt, CheckState, model::Cause};
+use health_core::{CheckExt, CheckState, CheckStatus, model::Cause};
 use health_postgres::PostgresCheck;
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
-use health_testkit::outage::suspend_until_timeout;
+use health_testkit::outage::{only_an_outage_fails_full_pools, suspend_until_timeout};
 use health_testkit::postgres::{self, address};
 use health_testkit::raw;
 use health_testkit::server::Server;
 
-use crate::{connect, deadpool, pools, run, sqlx};
+use crate::{connect, deadpool, pools, run, sqlx, sqlx08};
 
 /// Starts a check with a short timeout, whose status follows each run.
 fn watch(check: PostgresCheck) -> Monitored {
@@ -117,12 +117,9 @@ async fn exhausted_and_closed_pools(server: &Server) {
         watch(PostgresCheck::new(sqlx.clone())),
     ];
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
-    let words = "no free connection in the pool";
+    let words = "postgres responds, but the pool has no free connection";
     for check in &checks {
-        let state = check
-            .run_until(words, |state| failed_with(state, words))
-            .await;
-        assert_eq!(state.cause, Cause::Timeout);
+        check.run_until(words, |state| state.message == words).await;
     }
     drop(taken);
     for check in &checks {
@@ -136,6 +133,47 @@ async fn exhausted_and_closed_pools(server: &Server) {
         assert_eq!(state.cause, Cause::Reported);
         check.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_is_degraded_until_the_server_fails() {
+    let mut server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let address = address("app", server.port);
+    let manager = deadpool_postgres::Manager::new(address.parse().unwrap(), tokio_postgres::NoTls);
+    let never_waits = deadpool_postgres::Pool::builder(manager).max_size(1);
+    let never_waits = never_waits
+        .wait_timeout(Some(Duration::ZERO))
+        .runtime(deadpool_postgres::Runtime::Tokio1);
+    let deadpools = [deadpool(&address, 1), never_waits.build().unwrap()];
+    let impatient = ::sqlx::postgres::PgPoolOptions::new().max_connections(1);
+    let impatient = impatient.acquire_timeout(Duration::from_millis(800));
+    let sqlx_pools = [sqlx(&address, 1), impatient.connect_lazy(&address).unwrap()];
+    let old = sqlx08(&address, 1);
+    let mut taken = (Vec::new(), Vec::new(), old.acquire().await.unwrap());
+    let mut checks = vec![PostgresCheck::new(old).into()];
+    for (deadpool, sqlx) in deadpools.into_iter().zip(sqlx_pools) {
+        taken.0.push(deadpool.get().await.unwrap());
+        taken.1.push(loop {
+            // On a busy machine the login may take longer than the pool waits.
+            if let Ok(connection) = sqlx.acquire().await {
+                break connection;
+            }
+        });
+        checks.extend([
+            PostgresCheck::new(deadpool).into(),
+            PostgresCheck::new(sqlx).into(),
+        ]);
+    }
+    only_an_outage_fails_full_pools(&mut server, checks, async {
+        run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+        // A pool without any connection serves no request.
+        for empty in pools(&address, 1) {
+            let state = result(PostgresCheck::new(empty)).await;
+            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+        }
+    })
+    .await;
 }
 
 async fn killed(server: &mut Server) {

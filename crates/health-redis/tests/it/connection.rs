@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use health_core::{CheckExt, CheckState, Registration, model::Cause};
-use health_redis::RedisCheck;
+use health_checks::distributed::KeyValueCheck;
+use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 use health_redis::lag::RedisPrimary;
+use health_redis::{RedisCheck, RedisKeyValue};
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::lag::as_check;
+use health_testkit::outage::only_an_outage_fails_full_pools;
 use health_testkit::server::{Server, free_port};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, InfoDict};
@@ -83,14 +85,39 @@ async fn calls(other: &mut MultiplexedConnection, command: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_pool_without_a_connection_is_unhealthy() {
+async fn a_full_pool_is_degraded_until_the_server_fails() {
+    let mut server = start(&[]);
+    let mut admin = connection(&server).await;
+    let (full, with_room, empty) = (pool(&server, 1), pool(&server, 2), pool(&server, 1));
+    let _taken = (full.get().await.unwrap(), with_room.get().await.unwrap());
+    let checks = [
+        RedisCheck::new(full.clone()).into(),
+        KeyValueCheck::new(RedisKeyValue::new(full)).into(),
+    ];
+    only_an_outage_fails_full_pools(&mut server, checks, async {
+        let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
+        assert_eq!(
+            result(RedisCheck::new(with_room.clone())).await.status,
+            CheckStatus::Degraded
+        );
+        assert_eq!(
+            result(RedisCheck::new(empty)).await.status,
+            CheckStatus::Unhealthy
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_busy_pool_recovers_and_a_closed_one_is_unhealthy() {
     let server = start(&[]);
     let pool = pool(&server, 1);
     let taken = pool.get().await.unwrap();
     let monitored = Monitored::start(without_hysteresis(RedisCheck::new(pool.clone())));
-    let state = monitored.run_now().await;
-    assert_unhealthy(&state, "no free connection in the pool");
-    assert_eq!(state.cause, Cause::Timeout);
+    let words = "redis responds, but the pool has no free connection";
+    monitored
+        .run_until(words, |state| state.message == words)
+        .await;
     drop(taken);
     monitored.run_until("the pool", CheckState::healthy).await;
     pool.close();
