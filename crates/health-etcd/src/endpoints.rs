@@ -2,7 +2,7 @@
 
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 use health_checks::InvalidCheck;
-use health_checks::server::Credentials;
+use health_checks::server::{Credentials, describe_parameter};
 use health_checks::tls::Tls;
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;
@@ -113,9 +113,10 @@ fn tls_options(query: &str) -> Result<TlsOptions, InvalidCheck> {
             "cert" => &mut certificate,
             "key" => &mut key,
             _ => {
-                return Err(invalid(
-                    "cannot use the parameters; give cacert, cert and key",
-                ));
+                let parameter = describe_parameter(name);
+                return Err(invalid(format!(
+                    "cannot use {parameter}; give cacert, cert and key"
+                )));
             }
         };
         let read = std::fs::read(&*percent_decode_str(path).decode_utf8_lossy());
@@ -191,6 +192,12 @@ mod tests {
             let parsed = parsed.map(|read| (&*read.user, read.password.as_deref().unwrap()));
             assert_eq!(parsed, login, "{text}");
         }
+    }
+
+    #[test]
+    fn a_refused_parameter_is_named() {
+        let refused = tls_options("password=swordfish").err().unwrap();
+        assert!(refused.to_string().contains("`password`"), "{refused}");
     }
 
     #[test]

@@ -156,6 +156,8 @@ mod tests {
             );
             assert!(!text.contains("swordfish"), "{text}");
         }
+        let refused = NatsCheck::connect("nats://localhost?tls=true").unwrap_err();
+        assert!(refused.to_string().contains("`tls`"), "{refused}");
         let options = ConnectOptions::with_token("swordfish".to_owned());
         for source in [
             ConnectionSource::connect_with("nats://localhost,other:4223", options),

@@ -12,7 +12,7 @@ use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, 
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    Credentials, IdleConnections, Resolver, ServerError, connect_to_any, timed,
+    Credentials, IdleConnections, Resolver, ServerError, connect_to_any, describe_parameter, timed,
 };
 use health_checks::tls::Tls;
 
@@ -167,6 +167,15 @@ impl Connection {
 
 impl Connector {
     fn parse(urls: &str, mut options: ConnectOptions) -> Result<Self, InvalidCheck> {
+        // The client would ignore a parameter such as `tls=true`.
+        if let Some((_, query)) = urls.split_once('?') {
+            let (name, _) = query.split_once('=').unwrap_or_default();
+            let problem = format!(
+                "cannot use the URL; give it without {}, and write `?` in a password as %3F",
+                describe_parameter(name)
+            );
+            return Err(InvalidCheck::new(NAME, problem));
+        }
         // The error must not repeat the URL, which may contain a password.
         let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
         let servers = servers.ok_or_else(|| {
@@ -228,8 +237,8 @@ impl ServerConfig {
             (user, password) => Some(Credentials::decode(user.unwrap_or_default(), password)?),
         };
         let mut url = address.into_inner();
-        // The client would connect to `wss://` in plain text, and ignore a parameter such as `tls=true`.
-        if !matches!(url.scheme(), "nats" | "tls") || url.query().is_some() {
+        // The client would connect to `wss://` in plain text.
+        if !matches!(url.scheme(), "nats" | "tls") {
             return None;
         }
         // `async-nats` ignores credentials in URLs, and logs them.

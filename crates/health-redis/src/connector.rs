@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use health_checks::InvalidCheck;
-use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any};
+use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
 use health_checks::tls::Tls;
 use redis::aio::{MultiplexedConnection, PubSub};
 use redis::io::AsyncDNSResolver;
@@ -22,6 +22,9 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::NAME;
 use crate::error::server_error;
+
+const EXPECTED: &str =
+    "give redis://[[user]:password@]host[:port][/database], or rediss://…[#insecure] for TLS";
 
 /// The host and port of a server.
 pub(crate) type Node = (String, u16);
@@ -55,22 +58,24 @@ impl From<Client> for Connector {
 impl Connector {
     /// The error does not repeat the URL, which may contain a password.
     pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidCheck> {
-        let invalid = || {
-            InvalidCheck::new(
-                NAME,
-                "cannot use the URL; give redis://[[user]:password@]host[:port][/database], or rediss://…[#insecure] for TLS",
-            )
-        };
+        let invalid = || InvalidCheck::new(NAME, format!("cannot use the URL; {EXPECTED}"));
         let mut url = redis::parse_redis_url(url).ok_or_else(invalid)?;
         let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
         // The client would ignore a parameter such as `ssl=true`, and send the password in plain text.
         let is_about_tls = |name: &str| name.contains("ssl") || name.contains("tls");
-        if !is_tls
-            && url
-                .query_pairs()
-                .any(|(name, _)| is_about_tls(&name.to_lowercase()))
+        let is_refused = |name: &str, value: &str| match name {
+            "protocol" => !matches!(value, "2" | "resp2" | "3" | "resp3"),
+            _ => !is_tls && is_about_tls(&name.to_lowercase()),
+        };
+        if let Some((name, _)) = url
+            .query_pairs()
+            .find(|(name, value)| is_refused(name, value))
         {
-            return Err(invalid());
+            let problem = format!(
+                "cannot use {} of the URL; {EXPECTED}",
+                describe_parameter(&name)
+            );
+            return Err(InvalidCheck::new(NAME, problem));
         }
         let tls = match (is_tls, url.fragment(), tls) {
             (false, _, None) => None,
@@ -236,12 +241,23 @@ mod tests {
     }
 
     #[test]
+    fn a_refused_parameter_is_named() {
+        for name in ["ssl", "protocol"] {
+            let url = format!("redis://:swordfish@localhost?{name}=swordfish");
+            let text = Connector::parse(&url, None).err().unwrap().to_string();
+            assert!(
+                text.contains(&format!("`{name}`")) && !text.contains("swordfish"),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
     fn urls_that_cannot_be_used_are_not_repeated() {
         for url in [
             "",
             "redis",
             "http://:swordfish@localhost/",
-            "redis://:swordfish@localhost?ssl=true",
             "redis://:swordfish@localhost/zero",
             "redis://:swordfish@",
             "rediss://:swordfish@localhost/#secure",

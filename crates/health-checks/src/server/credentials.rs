@@ -1,4 +1,4 @@
-//! User and password of a URL.
+//! Reads the user and password of a URL, and keeps them out of errors.
 
 use std::fmt;
 
@@ -41,6 +41,20 @@ impl Credentials {
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
+    }
+}
+
+/// Describes a parameter of a URL for an error, as ``the parameter `name` `` or `a parameter`.
+///
+/// A password with unescaped characters can be mistaken for a parameter, so only a plausible name is shown.
+pub fn describe_parameter(name: &str) -> String {
+    let is_word = name
+        .bytes()
+        .all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(&byte));
+    if is_word && (1..=32).contains(&name.len()) {
+        format!("the parameter `{name}`")
+    } else {
+        "a parameter".to_owned()
     }
 }
 

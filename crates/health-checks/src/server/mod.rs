@@ -76,7 +76,7 @@ use health_core::{Check, CheckContext, CheckExt, Registration};
 pub use crate::limits::{StatusLimits, percent, to_f64};
 pub use crate::resolver::Resolver;
 pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
-pub use credentials::Credentials;
+pub use credentials::{Credentials, describe_parameter};
 pub use endpoints::connect_to_any;
 pub use error::{ErrorKind, ServerError, Stage, timed, within};
 pub use expectations::{

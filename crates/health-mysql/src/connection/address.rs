@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use health_checks::InvalidCheck;
+use health_checks::server::describe_parameter;
 use health_checks::tls::Tls;
-use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
+use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts, UrlError};
 use tokio_rustls::rustls::RootCertStore;
 use url::Url;
 
@@ -47,11 +48,19 @@ struct TlsSettings {
     key: Option<PathBuf>,
 }
 
-/// Parses a URL, and validates the files that it names. Errors quote nothing, because any part may be a password.
+/// Parses a URL, and validates the files that it names. Errors quote no value, because any may be a password.
 pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidCheck> {
     let mut url = Url::parse(url).map_err(|_| malformed())?;
     let tls = take_parameters(&mut url)?;
-    let opts = Opts::from_url(url.as_str()).map_err(|_| malformed())?;
+    let opts = Opts::from_url(url.as_str()).map_err(|error| match error {
+        UrlError::UnknownParameter { param }
+        | UrlError::InvalidParamValue { param, .. }
+        | UrlError::FeatureRequired { param, .. } => invalid(format!(
+            "cannot use the URL: {} is unknown, or has an unsupported value",
+            describe_parameter(&param)
+        )),
+        _ => malformed(),
+    })?;
     let mode = match tls.mode {
         _ if opts.socket().is_some() => Mode::Disabled,
         Some(mode) => mode,
@@ -81,7 +90,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
             ("sslcert", _) => tls.certificate = Some(value.into()),
             ("sslkey", _) => tls.key = Some(value.into()),
             ("sslmode" | "ssl" | "sslaccept" | "tls" | "usessl", _) => {
-                tls.mode = tls.mode.max(Some(parse_mode(&key, &word)?));
+                tls.mode = tls.mode.max(Some(parse_mode(&name, &key, &word)?));
             }
             // The parameters of `mysql_async`, which verifies everything unless they say otherwise.
             ("requiressl", "true") => requires_ssl = true,
@@ -103,7 +112,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
 }
 
 /// Parses `ssl-mode`, or its equivalent in the clients of Go, Java, Node.js and Prisma.
-fn parse_mode(key: &str, word: &str) -> Result<Mode, InvalidCheck> {
+fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidCheck> {
     Ok(match (key, word) {
         (_, "disabled" | "disable" | "false") => Mode::Disabled,
         (_, "preferred" | "prefer") => Mode::Preferred,
@@ -122,9 +131,10 @@ fn parse_mode(key: &str, word: &str) -> Result<Mode, InvalidCheck> {
             "verifyidentity" | "verifyfull" | "true" | "strict" | r#"{"rejectunauthorized":true}"#,
         ) => Mode::VerifyIdentity,
         _ => {
-            return Err(invalid(
-                "ssl-mode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY",
-            ));
+            return Err(invalid(format!(
+                "{} must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY",
+                describe_parameter(name)
+            )));
         }
     })
 }
@@ -180,14 +190,25 @@ fn invalid(problem: impl Into<String>) -> InvalidCheck {
 }
 
 fn malformed() -> InvalidCheck {
-    invalid(
-        "cannot use the URL: it is malformed, or has an unknown parameter; give mysql://user:password@host:port/database",
-    )
+    invalid("cannot use the URL: it is malformed; give mysql://user:password@host:port/database")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_parameter_is_named() {
+        for name in ["ssl-crl", "pool_min", "tls"] {
+            let text = parse(&format!("mysql://db?{name}=swordfish"))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                text.contains(&format!("`{name}`")) && !text.contains("swordfish"),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn parameters_select_the_mode_or_are_refused() {

@@ -1,10 +1,13 @@
-//! Reads the parameters of an address that `tokio-postgres` does not know: those of TLS, and those of other clients.
+//! Parses an address as libpq does, with the parameters of TLS and of other clients that `tokio-postgres` lacks.
 
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::fs;
 
 use health_checks::InvalidCheck;
+use health_checks::server::describe_parameter;
 use health_checks::tls::Tls;
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 use tokio_postgres::config::SslNegotiation;
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -32,9 +35,15 @@ const IGNORED: [&str; 17] = [
     "workaround",
 ];
 
-/// The environment variables of libpq that concern security, and the parameters whose defaults they are.
-const VARIABLES: [(&str, &str); 8] = [
+/// The environment variables of libpq that concern the server, the login or security, and their parameters.
+const VARIABLES: [(&str, &str); 16] = [
     ("PGCHANNELBINDING", "channel_binding"),
+    ("PGDATABASE", "dbname"),
+    ("PGHOST", "host"),
+    ("PGHOSTADDR", "hostaddr"),
+    ("PGOPTIONS", "options"),
+    ("PGPASSWORD", "password"),
+    ("PGPORT", "port"),
     ("PGREQUIREAUTH", "require_auth"),
     ("PGREQUIRESSL", "requiressl"),
     ("PGSSLCERT", "sslcert"),
@@ -42,7 +51,18 @@ const VARIABLES: [(&str, &str); 8] = [
     ("PGSSLKEY", "sslkey"),
     ("PGSSLMODE", "sslmode"),
     ("PGSSLROOTCERT", "sslrootcert"),
+    ("PGTARGETSESSIONATTRS", "target_session_attrs"),
+    ("PGUSER", "user"),
 ];
+
+/// The values of libpq's `target_session_attrs` that `tokio-postgres` lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Any,
+    Primary,
+    Standby,
+    PreferStandby,
+}
 
 /// libpq's `sslmode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,29 +115,34 @@ fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidCheck> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
-/// Parses an address. `variable` reads the environment. Errors quote nothing, because any part may be a password.
+/// Parses an address. `variable` reads the environment. Errors quote no value, because any may be a password.
 pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
-) -> Result<(Config, TlsSettings), InvalidCheck> {
-    let (url, parameters) = split(address).ok_or_else(malformed)?;
+) -> Result<(Config, TlsSettings, Role), InvalidCheck> {
+    let parameters = match address.split_once("://") {
+        Some(("postgres" | "postgresql", rest)) => split_url(rest),
+        _ => split_keywords(address),
+    };
+    let parameters = parameters.ok_or_else(malformed)?;
     let defaults = VARIABLES.iter().filter_map(|(variable_name, name)| {
         let value = variable(variable_name).filter(|it| !it.is_empty())?;
         Some(((*name).to_owned(), value))
     });
     let (mut mode, mut root, mut certificate, mut key) = (None, None, None, None);
     let (mut requires_tls, mut sends_host_name) = (false, true);
-    let mut for_client = Vec::new();
+    // A later value replaces an earlier one. The client would add a second host or port instead.
+    let mut for_client = BTreeMap::from([("port".to_owned(), "5432".to_owned())]);
     for (name, value) in defaults.chain(parameters) {
         // The names with a hyphen are those of sqlx.
         match (name.as_str(), value.as_str()) {
-            ("sslmode" | "ssl-mode", _) => mode = Some(value),
+            ("sslmode" | "ssl-mode", _) => mode = Some(value.to_lowercase()),
             ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => root = Some(value),
             ("sslcert" | "ssl-cert", _) => certificate = Some(value),
             ("sslkey" | "ssl-key", _) => key = Some(value),
             ("sslsni", _) => sends_host_name = value == "1",
             ("ssl", "true") | ("requiressl", "1") => requires_tls = true,
-            ("keepalives_count", _) => for_client.push(("keepalives_retries".into(), value)),
+            ("keepalives_count", _) => _ = for_client.insert("keepalives_retries".into(), value),
             // These values demand nothing that is missing here.
             ("ssl", "false")
             | ("requiressl", "0")
@@ -137,18 +162,16 @@ pub(super) fn parse(
                 | "ssl_max_protocol_version",
                 _,
             ) => {
-                return Err(invalid(format!(
-                    "the address sets {name} to a value that is not supported"
-                )));
+                return Err(unsupported(&name));
             }
             // The client would skip the rest of the address.
             ("", _) => return Err(malformed()),
             (name, _) if IGNORED.contains(&name) => {}
-            _ => for_client.push((name, value)),
+            _ => _ = for_client.insert(name, value),
         }
     }
-    let mut config: Config = join(url, &for_client).parse().map_err(|_| malformed())?;
-    complete_login(&mut config, variable);
+    let role = take_role(&mut for_client);
+    let config = client_config(for_client)?;
     let [root, certificate, key] =
         [root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
     let has_system_roots = root.as_deref() == Some("system");
@@ -170,19 +193,42 @@ pub(super) fn parse(
         key,
         sends_host_name,
     };
-    Ok((config, tls))
+    Ok((config, tls, role))
 }
 
-fn complete_login(config: &mut Config, variable: impl Fn(&str) -> Option<String>) {
-    if let (None, Some(user)) = (config.get_user(), variable("PGUSER")) {
-        config.user(user);
+fn take_role(parameters: &mut BTreeMap<String, String>) -> Role {
+    let role = match parameters.get("target_session_attrs").map(String::as_str) {
+        Some("primary") => Role::Primary,
+        Some("standby") => Role::Standby,
+        Some("prefer-standby") => Role::PreferStandby,
+        _ => return Role::Any,
+    };
+    parameters.remove("target_session_attrs");
+    role
+}
+
+fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, InvalidCheck> {
+    let (mut keywords, mut settings) = (String::new(), String::new());
+    for (name, value) in parameters {
+        let value = value.replace('\\', r"\\");
+        // sqlx has `options[search_path]=shop` for `options=-c search_path=shop`.
+        if let Some(setting) = name
+            .strip_prefix("options[")
+            .and_then(|it| it.strip_suffix(']'))
+        {
+            let _ = write!(settings, " -c {setting}={}", value.replace(' ', r"\ "));
+        } else if !value.is_empty() {
+            let keyword = format!("{name}='{}' ", value.replace('\'', r"\'"));
+            // The client's error may quote a part of a password, so each parameter is tried alone.
+            keyword.parse::<Config>().map_err(|_| unsupported(&name))?;
+            keywords.push_str(&keyword);
+        }
     }
-    if let (None, Some(password)) = (config.get_password(), variable("PGPASSWORD")) {
-        config.password(password);
+    let mut config: Config = keywords.parse().map_err(|_| malformed())?;
+    if !settings.is_empty() {
+        config.options(config.get_options().unwrap_or_default().to_owned() + &settings);
     }
-    if let (None, Some(database)) = (config.get_dbname(), variable("PGDATABASE")) {
-        config.dbname(database);
-    }
+    Ok(config)
 }
 
 fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, InvalidCheck> {
@@ -206,21 +252,45 @@ fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, Invali
 /// A name and its decoded value.
 type Parameter = (String, String);
 
-/// Splits an address into the URL without its query, if it is a URL, and the parameters.
-fn split(address: &str) -> Option<(Option<&str>, Vec<Parameter>)> {
-    let Some(("postgres" | "postgresql", rest)) = address.split_once("://") else {
-        return Some((None, split_keywords(address)?));
-    };
-    // A password may contain `?`.
-    let host = rest.split('/').next()?.find('@').unwrap_or(0);
-    let (_, query) = rest.get(host..)?.split_once('?').unwrap_or_default();
-    let url = address.strip_suffix(query)?.trim_end_matches('?');
-    let decode = |text| Some(percent_decode_str(text).decode_utf8().ok()?.into_owned());
-    let parameters = query.split_terminator('&').map(|parameter| {
-        let (name, value) = parameter.split_once('=')?;
-        Some((decode(name)?, decode(value)?))
+/// Converts `user:password@host:port,host:port/database?name=value` into parameters.
+fn split_url(url: &str) -> Option<Vec<Parameter>> {
+    // A password may contain `?` or `/`.
+    let after_password = url.split('/').next()?.find('@').unwrap_or(0);
+    let (url, query) = split_after(url, after_password, '?')?;
+    let (authority, database) = split_after(url, url.find('@').unwrap_or(0), '/')?;
+    let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    let servers = servers.split(',').map(|server| {
+        // An IPv6 address is in brackets.
+        let (host, port) = split_after(server, server.find(']').unwrap_or(0), ':')?;
+        Some((host.trim_matches(['[', ']']), port))
     });
-    Some((Some(url), parameters.collect::<Option<_>>()?))
+    let (hosts, ports): (Vec<_>, Vec<_>) = servers.collect::<Option<_>>()?;
+    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let mut parameters = vec![
+        ("user", user),
+        ("password", password),
+        ("host", &hosts),
+        ("port", &ports),
+        ("dbname", database),
+    ];
+    parameters.retain(|(_, value)| !value.is_empty());
+    for parameter in query.split_terminator('&') {
+        parameters.push(parameter.split_once('=')?);
+    }
+    let decode = |text| Some(percent_decode_str(text).decode_utf8().ok()?.into_owned());
+    let decoded = parameters
+        .into_iter()
+        .map(|(name, value)| Some((decode(name)?, decode(value)?)));
+    decoded.collect()
+}
+
+/// Splits `text` at the first `separator` from the byte `start` on. Without one, the second part is empty.
+fn split_after(text: &str, start: usize, separator: char) -> Option<(&str, &str)> {
+    match text.get(start..)?.split_once(separator) {
+        Some((before, after)) => Some((text.get(..start + before.len())?, after)),
+        None => Some((text, "")),
+    }
 }
 
 /// Parses `name=value name = 'a value'`. A backslash escapes the next character.
@@ -246,25 +316,20 @@ fn split_keywords(mut rest: &str) -> Option<Vec<Parameter>> {
     Some(parameters)
 }
 
-/// The inverse of [`split`].
-fn join(url: Option<&str>, parameters: &[Parameter]) -> String {
-    let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
-    let quote = |text: &str| text.replace('\\', r"\\").replace('\'', r"\'");
-    let parameters = parameters.iter().map(|(name, value)| match url {
-        Some(_) => format!("{}={}&", encode(name), encode(value)),
-        None => format!("{name}='{}' ", quote(value)),
-    });
-    let start = url.map(|url| format!("{url}?"));
-    start.into_iter().chain(parameters).collect()
-}
-
 fn invalid(problem: impl Into<String>) -> InvalidCheck {
     InvalidCheck::new(NAME, problem)
 }
 
+fn unsupported(name: &str) -> InvalidCheck {
+    let parameter = describe_parameter(name);
+    invalid(format!(
+        "cannot use the address: {parameter} is unknown, or has an unsupported value"
+    ))
+}
+
 fn malformed() -> InvalidCheck {
     invalid(
-        "cannot use the address: it is malformed, or has an unknown parameter; \
+        "cannot use the address: it is malformed; \
          give postgres://user:password@host:port/database, or host=… user=… dbname=…; \
          in a URL, write special characters of a password as %XX",
     )
@@ -301,7 +366,9 @@ mod tests {
             ("sslrootcert=system&sslmode=require", Err("needs sslmode")),
             ("sslnegotiation=direct", Err("needs sslmode")),
             ("sslmode=sw0rdfish", Err("sslmode must be")),
-            ("sslmod=require", Err("unknown parameter")),
+            ("sslmod=require", Err("`sslmod` is unknown")),
+            ("port=sw0rdfish", Err("`port`")),
+            ("sw0rdfish=1", Err("a parameter is unknown")),
             ("gssencmode=require", Err("gssencmode")),
             ("sslcrl=revoked.pem", Err("sslcrl")),
             ("require_auth=scram-sha-256", Err("require_auth")),
@@ -316,7 +383,7 @@ mod tests {
                 format!("host=db {keywords}"),
             ] {
                 match (parse(&address, |_| None), expected) {
-                    (Ok((_, tls)), _) => assert_eq!(Ok(tls.mode), expected, "{address}"),
+                    (Ok((_, tls, _)), _) => assert_eq!(Ok(tls.mode), expected, "{address}"),
                     (Err(error), Err(words)) => {
                         let error = error.to_string();
                         assert!(
@@ -340,9 +407,43 @@ mod tests {
             r"postgres://a%40b:?'%20\&@db?sslmode=allow&sslrootcert=a%20b",
             r"postgresql://db/?user=a@b&password=?'%20\%26&sslmode=allow&sslrootcert=a%20b",
         ] {
-            let (config, tls) = parse(address, |_| None).unwrap();
+            let (config, tls, _) = parse(address, |_| None).unwrap();
             assert_eq!(config, expected, "{address}");
             assert_eq!((tls.mode, tls.root.as_deref()), (Mode::Allow, Some("a b")));
+        }
+    }
+
+    #[test]
+    fn parameters_override_the_url_which_overrides_the_environment() {
+        let variable = |name: &str| match name {
+            "PGHOST" => Some("env".to_owned()),
+            "PGPORT" => Some("7".to_owned()),
+            _ => None,
+        };
+        for (address, expected) in [
+            ("postgres://", "host=env port=7"),
+            ("dbname=shop", "host=env port=7 dbname=shop"),
+            ("postgres://db/shop", "host=db port=7 dbname=shop"),
+            ("postgres://:1", "host=env port=1"),
+            ("postgres://db?port=2", "host=db port=2"),
+            (
+                "postgres://db:1/a?host=b&port=2&dbname=c",
+                "host=b port=2 dbname=c",
+            ),
+            ("postgres://[::1]:1,db", "host=::1,db port=1,5432"),
+            ("postgres://%2Frun:1", "host=/run port=1"),
+            (
+                "postgres://a:b@c@db/d@e",
+                "host=db port=7 user=a password=b@c dbname=d@e",
+            ),
+            ("postgres://a:b/c@db", "host=db port=7 user=a password=b/c"),
+            (
+                "postgres://?options=-ca=b&options[c]=d%20e",
+                r"host=env port=7 options='-ca=b -c c=d\\ e'",
+            ),
+        ] {
+            let (config, ..) = parse(address, variable).unwrap();
+            assert_eq!(config, expected.parse().unwrap(), "{address}");
         }
     }
 
@@ -355,12 +456,12 @@ mod tests {
         assert!(parse("postgres://db?sslmode=", variable).is_err());
 
         let variable = |name: &str| (name == "PGCHANNELBINDING").then(|| "require".to_owned());
-        let (config, _) = parse("postgres://db", variable).unwrap();
+        let (config, ..) = parse("postgres://db", variable).unwrap();
         let required = tokio_postgres::config::ChannelBinding::Require;
         assert_eq!(config.get_channel_binding(), required);
 
         let variable = |name: &str| (name == "PGPASSWORD").then(|| "secret".to_owned());
-        let (config, _) = parse("postgres://alice@db", variable).unwrap();
+        let (config, ..) = parse("postgres://alice@db", variable).unwrap();
         assert_eq!(config.get_password(), Some(&b"secret"[..]));
     }
 }

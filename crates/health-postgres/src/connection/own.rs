@@ -6,6 +6,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 use std::{env, io};
 
 use async_trait::async_trait;
@@ -13,15 +14,19 @@ use health_checks::InvalidCheck;
 use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any, timed};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
 
-use super::address::{self, Mode, TlsSettings};
+use super::address::{self, Mode, Role, TlsSettings};
 use super::client::{TLS_ERROR, rows, server_error};
 use super::dedicated::{Connect, DedicatedConnection, Session};
 use super::{ConnectionSource, ResultSet, Target};
 use crate::NAME;
+
+/// How long `prefer-standby` looks for a standby before it accepts any server.
+const STANDBY_SEARCH: Duration = Duration::from_secs(1);
 
 impl ConnectionSource {
     /// A dedicated connection to `postgres://user:password@host:port/database?…`, or to
@@ -38,8 +43,11 @@ impl ConnectionSource {
     ///
     /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's roots, and verify
     /// the host name. `sslcert` and `sslkey` are the PEM files of a client certificate. The files are read for each
-    /// new connection. Variables such as `PGSSLMODE` and `PGPASSWORD` give the defaults, but the host and the port
-    /// come only from the address. `~/.postgresql` is not read. A Unix socket uses no TLS.
+    /// new connection. `~/.postgresql` is not read. A Unix socket uses no TLS.
+    ///
+    /// As in libpq, a parameter such as `?port=` overrides the URL, and variables such as `PGHOST`, `PGPORT`,
+    /// `PGPASSWORD` and `PGSSLMODE` give the defaults. There is no default host. Service files and `.pgpass`
+    /// are not read.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
     /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees
@@ -48,8 +56,8 @@ impl ConnectionSource {
     /// nor its shutdown.
     ///
     /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
-    /// next by 250 ms. The first that accepts, and has the role that the check or lag source expects,
-    /// is used.
+    /// next by 250 ms. The first that accepts, and has the role that `target_session_attrs` and the check
+    /// or lag source expect, is used.
     ///
     /// # Errors
     ///
@@ -81,6 +89,7 @@ impl ConnectionSource {
 pub(crate) struct HostConnector {
     /// Each host has a resolver, so that a lookup that hangs does not block the others.
     hosts: Vec<(Config, Resolver)>,
+    role: Role,
     /// Connects to one address.
     open: Box<dyn Fn(Config) -> QueryFuture<Result<Connection, ServerError>> + Send + Sync>,
 }
@@ -88,14 +97,15 @@ pub(crate) struct HostConnector {
 impl HostConnector {
     /// Connects with rustls, as `address` says.
     pub(crate) fn parse(address: &str) -> Result<Self, InvalidCheck> {
-        let (config, tls) = address::parse(address, |name| env::var(name).ok())?;
+        let (config, tls, role) = address::parse(address, |name| env::var(name).ok())?;
         if !config.get_hosts().iter().all(is_socket) || !config.get_hostaddrs().is_empty() {
             tls.connector()?;
         }
         let tls = Arc::new(tls);
-        Self::with_opener(config, move |config| {
+        let connector = Self::with_opener(config, move |config| {
             open_with_fallback(config, Arc::clone(&tls))
-        })
+        })?;
+        Ok(Self { role, ..connector })
     }
 
     pub(crate) fn new<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
@@ -128,6 +138,7 @@ impl HostConnector {
         let hosts = split_by_host(&config)?.into_iter();
         Ok(Self {
             hosts: hosts.map(|host| (host, Resolver::default())).collect(),
+            role: Role::Any,
             open: Box::new(move |config| Box::pin(open(config))),
         })
     }
@@ -135,6 +146,7 @@ impl HostConnector {
     async fn connect_to_host(
         &self,
         (host, resolver): &(Config, Resolver),
+        required: Target,
         target: Target,
     ) -> Result<Connection, ServerError> {
         let addresses = resolve(host, resolver)
@@ -143,7 +155,7 @@ impl HostConnector {
         let has_choice = self.hosts.len() > 1 || addresses.len() > 1;
         let target = if has_choice { target } else { Target::Any };
         connect_to_any(&addresses, |address| {
-            self.connect_to_address(address, target)
+            self.connect_to_address(address, [required, target])
         })
         .await
     }
@@ -151,10 +163,10 @@ impl HostConnector {
     async fn connect_to_address(
         &self,
         address: &Config,
-        target: Target,
+        targets: [Target; 2],
     ) -> Result<Connection, ServerError> {
         let mut connection = (self.open)(address.clone()).await?;
-        if target != Target::Any {
+        for target in targets.into_iter().filter(|it| *it != Target::Any) {
             let response = connection.send(target.sql()).await;
             if target.is_missed(&response) {
                 return Err(ServerError::new(target.mismatch()));
@@ -168,8 +180,21 @@ impl HostConnector {
 #[async_trait]
 impl Connect for HostConnector {
     async fn connect(&self, target: Target) -> Result<Box<dyn Session>, ServerError> {
-        let connection = connect_to_any(&self.hosts, |host| self.connect_to_host(host, target));
-        Ok(Box::new(connection.await?))
+        let connect = |required| {
+            connect_to_any(&self.hosts, move |host| {
+                self.connect_to_host(host, required, target)
+            })
+        };
+        let connection = match self.role {
+            Role::Any => connect(Target::Any).await,
+            Role::Primary => connect(Target::Primary).await,
+            Role::Standby => connect(Target::Standby).await,
+            Role::PreferStandby => match timeout(STANDBY_SEARCH, connect(Target::Standby)).await {
+                Ok(Ok(standby)) => Ok(standby),
+                _ => connect(Target::Any).await,
+            },
+        };
+        Ok(Box::new(connection?))
     }
 }
 

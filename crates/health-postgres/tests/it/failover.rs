@@ -6,6 +6,7 @@ use std::time::Duration;
 use health_cluster::{Store, StoreError, keys::LEADER};
 use health_core::{CheckExt, CheckState};
 use health_lag::LagSource;
+use health_postgres::DatabaseRole::{Primary, Replica};
 use health_postgres::lag::PostgresSlots;
 use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::assertions::assert_failed_with;
@@ -76,6 +77,21 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
         check.run_until("the primary", CheckState::healthy).await;
     };
     all_work().await;
+    for (attribute, role) in [("primary", Primary), ("standby", Replica)] {
+        let check = PostgresCheck::connect(&format!("{url}?target_session_attrs={attribute}"));
+        // This option reports the role, and expects none.
+        let check = Monitored::start(check.unwrap().connections());
+        let state = check
+            .run_until(attribute, |state| {
+                state
+                    .details
+                    .as_ref()
+                    .is_some_and(|it| it.contains_key("role"))
+            })
+            .await;
+        assert_eq!(state.details.as_ref().unwrap()["role"], role.to_string());
+        check.stop().await;
+    }
     let version = store.put(LEADER, None, b"a").await.unwrap();
     let service = postgres::client(primary.port).await;
     let row = service.query_one("SELECT pg_current_wal_flush_lsn()::text", &[]);
@@ -85,6 +101,10 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     postgres::end(primary);
     run(&admin, "SELECT pg_promote()").await;
     all_work().await;
+    let any = PostgresCheck::connect(&format!("{url}?target_session_attrs=prefer-standby"));
+    let any = Monitored::start(any.unwrap());
+    any.run_until("the only server", CheckState::healthy).await;
+    any.stop().await;
     store.put(LEADER, Some(&version), b"b").await.unwrap();
     check.stop().await;
     postgres::end(standby);
