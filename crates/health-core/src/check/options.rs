@@ -82,7 +82,9 @@ pub trait CheckExt: Into<Registration> {
 
     /// Runs the check once every `interval`; 5 s by default.
     ///
-    /// Until its first success, a critical or startup check is also retried after 1 s, 2 s, 4 s and so on, up to 16 s.
+    /// While its status is unhealthy, the check is also retried after 1 s, 2 s, 4 s and so on, up to `interval` or a
+    /// minute, whichever is shorter. Each pause is up to a quarter shorter, so that replicas do not retry at the same
+    /// time. [`min_interval`](Self::min_interval) still applies.
     fn interval(self, interval: Duration) -> Registration {
         edit(self, |spec| spec.interval = interval)
     }
@@ -102,7 +104,7 @@ pub trait CheckExt: Into<Registration> {
     ///
     /// By default a check that counts for liveness is not repeated quickly: it has time to
     /// recover before a restart. To disable the repetition for any check, set it to the check's
-    /// interval.
+    /// interval. An unhealthy check is [retried](Self::interval) in either case.
     fn confirm_interval(self, interval: Duration) -> Registration {
         edit(self, |spec| spec.confirm_interval = Some(interval))
     }

@@ -75,6 +75,9 @@ pub(super) struct Entry {
     pub(super) validity: Validity,
     heartbeat: Heartbeat,
     hysteresis: Hysteresis,
+    /// How many runs in a row have left its status unhealthy. A success below the threshold counts too, so that a
+    /// flapping check backs off.
+    pub(super) unhealthy_runs: u32,
     /// The cause of the latest result.
     cause: Cause,
     /// The private error of the latest result, for the log.
@@ -121,6 +124,7 @@ impl Entry {
             validity: Validity::Pending(Moment::NEVER),
             heartbeat: Heartbeat::NotExpected,
             hysteresis: Hysteresis::default(),
+            unhealthy_runs: 0,
             cause: Cause::Pending,
             error: None,
             has_passed: false,
@@ -247,6 +251,7 @@ impl Entry {
         if self.ending.is_none() && !lasts {
             self.heartbeat = Heartbeat::NotExpected;
             self.hysteresis = Hysteresis::default();
+            self.unhealthy_runs = 0;
             self.validity = Validity::Pending(Moment::NEVER);
         }
     }
@@ -272,6 +277,10 @@ impl Entry {
         }
         let thresholds = self.spec.thresholds;
         self.hysteresis = self.hysteresis.observe(status, thresholds);
+        self.unhealthy_runs = match self.hysteresis.effective() {
+            Some(Status::Unhealthy) => self.unhealthy_runs.saturating_add(1),
+            _ => 0,
+        };
         self.validity = self.validity_from(now.mono);
         self.expect_heartbeat(now.mono);
         self.has_passed |= status != Status::Unhealthy;

@@ -205,15 +205,12 @@ fn next_start(entry: &Entry, began: Moment, seed: u64, now: Moment) -> Moment {
     let (spec, key) = (&entry.spec, entry.key.0);
     let jitter = |max| schedule::jitter(seed ^ key, entry.started_runs, max);
     let regular = schedule::next_slot(entry.index, spec.interval, now).after(jitter(spec.jitter));
-    // Replicas that see the same outage must not confirm it at the same time.
-    let confirming = entry.confirms_after().map_or(Moment::NEVER, |interval| {
-        now.after(interval.saturating_sub(jitter(interval / 4)))
+    let retry = schedule::backoff(entry.unhealthy_runs, spec.interval);
+    let pause = entry.confirms_after().into_iter().chain(retry).min();
+    // Replicas that see the same outage must not repeat the check at the same time.
+    let repeated = pause.map_or(Moment::NEVER, |pause| {
+        now.after(pause.saturating_sub(jitter(pause / 4)))
     });
-    let retry = if entry.holds_readiness() {
-        now.after(schedule::backoff(entry.state.consecutive_failures))
-    } else {
-        Moment::NEVER
-    };
     let earliest = began.after(spec.min_interval);
-    regular.min(confirming).min(retry).max(earliest)
+    regular.min(repeated).max(earliest)
 }

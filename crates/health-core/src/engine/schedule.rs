@@ -12,6 +12,8 @@ const FIRST_SLOTS: u64 = 5;
 const MORE_SLOTS: u64 = 50;
 const MORE_SLOTS_FROM: u64 = 500;
 
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
 /// The offset of the node's `index`-th check within an interval.
 fn offset(index: u64, interval: u64) -> u64 {
     let slots = if index < MORE_SLOTS_FROM {
@@ -34,9 +36,11 @@ pub(crate) fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
     Moment(periods.saturating_mul(interval).saturating_add(offset))
 }
 
-/// The pause before a check that has never passed runs again: 1 s after the first failure, doubling up to 16 s.
-pub(crate) fn backoff(failures: u64) -> Duration {
-    Duration::from_secs(1 << failures.saturating_sub(1).min(4))
+/// The pause before a check is retried, if its status has been unhealthy for `runs` runs: 1 s, doubling up to a
+/// minute. `None` if the check runs as scheduled, because it is not unhealthy or the pause has reached its interval.
+pub(crate) fn backoff(runs: u32, interval: Duration) -> Option<Duration> {
+    let pause = Duration::from_secs(2_u64.saturating_pow(runs.checked_sub(1)?)).min(MAX_BACKOFF);
+    (pause < interval).then_some(pause)
 }
 
 /// A pseudorandom delay in `0..max`, different for each run.
@@ -90,6 +94,24 @@ mod tests {
             "{:?}",
             spread(10_000)
         );
+    }
+
+    #[test]
+    fn the_backoff_doubles_up_to_the_interval_or_a_minute() {
+        for (runs, interval, expected) in [
+            (0, 3_600, None),
+            (1, 3_600, Some(1)),
+            (6, 3_600, Some(32)),
+            (7, 3_600, Some(60)),
+            (u32::MAX, 3_600, Some(60)),
+            (3, 5, Some(4)),
+            (4, 5, None),
+            (1, 1, None),
+        ] {
+            let pause = backoff(runs, Duration::from_secs(interval));
+            let expected = expected.map(Duration::from_secs);
+            assert_eq!(pause, expected, "{runs} runs, every {interval} s");
+        }
     }
 
     #[test]

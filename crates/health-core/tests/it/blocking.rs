@@ -150,5 +150,6 @@ async fn further_runs_report_how_long_a_check_has_been_blocked() {
     let state = check(&health, "stuck");
     assert!(state.reason().ends_with("60 s ago"), "{}", state.reason());
     assert_eq!((state.cause, meter.runs()), (Cause::Timeout, 1));
-    assert_eq!(state.runs, 7, "each further run reports at once");
+    // Seven runs of the schedule, and three retries.
+    assert_eq!(state.runs, 10, "each further run reports at once");
 }

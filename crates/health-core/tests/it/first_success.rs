@@ -2,10 +2,10 @@
 
 use std::future::pending;
 
-use health_core::{CheckExt, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, Probe, ReporterSpec, check_fn};
 use tokio::time::sleep;
 
-use crate::support::{ManualCheck, Meter, metered, secs, settle};
+use crate::support::{Meter, metered, secs, settle};
 
 fn started() -> Health {
     let health = Health::new();
@@ -98,28 +98,6 @@ async fn a_missing_first_result_does_not_fail_liveness() {
     let _silent = health.reporter(spec).unwrap();
     sleep(secs(600)).await;
     assert_eq!(passing(&health), [false, false, true, true]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_check_that_has_never_passed_is_retried_with_backoff() {
-    let (health, meter) = (started(), Meter::default());
-    let db = ManualCheck::new(|| Outcome::unhealthy("connection refused"));
-    let outcomes = db.clone();
-    let check = metered("db", &meter, move || std::future::ready(outcomes.next()));
-    health
-        .register(check.critical().interval(secs(3_600)))
-        .unwrap();
-    sleep(secs(50)).await;
-    // The first pause, of 1 s, is not among the gaps.
-    assert_eq!(meter.gaps(), [2, 4, 8, 16, 16].map(secs));
-    assert_eq!(health.verdict(Probe::Ready).status, NodeStatus::Unhealthy);
-
-    db.set(Outcome::healthy);
-    sleep(secs(16)).await;
-    assert!(is_ready(&health));
-    let runs = meter.runs();
-    sleep(secs(600)).await;
-    assert_eq!(meter.runs(), runs, "the interval applies again");
 }
 
 #[tokio::test(start_paused = true)]

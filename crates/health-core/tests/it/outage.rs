@@ -2,7 +2,7 @@
 
 use std::future::pending;
 
-use health_core::{CheckExt, CheckStatus, Health, Outcome, Probe, Registration, Status};
+use health_core::{CheckExt, CheckStatus, EventKind, Health, Outcome, Probe, Registration, Status};
 use tokio::time::{Instant, advance, sleep};
 
 use crate::support::{ManualCheck, Meter, check, metered, ms, secs, settle};
@@ -19,6 +19,13 @@ async fn until_ready(health: &Health, passing: bool) -> std::time::Duration {
         assert!(begin.elapsed() < secs(600), "readiness does not change");
         sleep(ms(100)).await;
     }
+    begin.elapsed()
+}
+
+/// How long it takes until `db` has its next result.
+async fn until_next_run(health: &Health) -> std::time::Duration {
+    let (begin, mut events) = (Instant::now(), health.subscribe());
+    while !matches!(events.next().await.unwrap().kind, EventKind::Result { .. }) {}
     begin.elapsed()
 }
 
@@ -131,9 +138,15 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
     for (what, results, register, expected) in [
         ("healthy", &[H][..], same, regular.clone()),
         (
-            "unhealthy from the first result on",
+            "unhealthy from the first result on: six retries while it backs off",
             &[U],
             same,
+            17..=18,
+        ),
+        (
+            "the least interval holds for retries",
+            &[U],
+            |it| it.min_interval(secs(60)),
             regular.clone(),
         ),
         ("every second result fails", &[H, U], same, 20..=23),
@@ -213,4 +226,50 @@ async fn evidence_lasts_while_a_result_is_confirmed() {
         }
     }
     assert_eq!(observed, [CheckStatus::Healthy, CheckStatus::Unhealthy]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unhealthy_check_is_retried_with_backoff() {
+    for (what, passes_at_first, down, pauses) in [
+        ("it has passed", true, 1, &[1, 2, 4, 8, 16, 32, 60, 60][..]),
+        ("it has never passed", false, 3, &[1, 2, 4, 8, 16, 32, 60]),
+        ("two runs confirm the failure", true, 3, &[2, 2, 1, 2, 4]),
+    ] {
+        let health = Health::new();
+        let manual = ManualCheck::new(move || passes_at_first.into());
+        let db = database(&manual).thresholds(down, 2).interval(secs(3_600));
+        health.register(db).unwrap();
+        health.start().unwrap();
+        settle().await;
+        if passes_at_first {
+            manual.set(|| false.into());
+            until_next_run(&health).await;
+        }
+        for pause in pauses.iter().copied().map(secs) {
+            let took = until_next_run(&health).await;
+            let expected = pause * 3 / 4..=pause + ms(20);
+            assert!(expected.contains(&took), "{what}: {took:?} for {pause:?}");
+        }
+        manual.set(Outcome::healthy);
+        assert!(until_ready(&health, true).await <= secs(63), "{what}");
+        assert!(until_next_run(&health).await > secs(3_000), "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_continue_until_the_threshold_of_successes_is_reached() {
+    let health = Health::new();
+    let manual = ManualCheck::new(Outcome::healthy);
+    // A liveness check has no confirmation interval.
+    let db = database(&manual).live().thresholds(1, 3);
+    health.register(db.interval(secs(3_600))).unwrap();
+    health.start().unwrap();
+    settle().await;
+    // Each outage begins with the shortest pause.
+    for _ in 0..2 {
+        manual.set(|| false.into());
+        until_next_run(&health).await;
+        manual.set(Outcome::healthy);
+        assert!(until_ready(&health, true).await <= ms(7_100));
+    }
 }

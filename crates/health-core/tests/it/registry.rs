@@ -95,7 +95,7 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
         .register(slow.interval(secs(10)).timeout(secs(10)))
         .unwrap();
     health.start().unwrap();
-    sleep(secs(12)).await;
+    sleep(secs(8)).await;
     assert_eq!(old.inside(), 1);
     let fresh = metered("db", &new, || async { sleep(ms(100)).await });
     health.replace(fresh.interval(secs(1))).unwrap();

@@ -55,7 +55,7 @@ pub(super) fn node() -> Node {
         check_fn("replica", |_| async { true }).disabled(),
     ];
     for check in checks {
-        health.register(check.interval(LONG)).unwrap();
+        health.register(check.min_interval(LONG)).unwrap();
     }
     let mut parts = Vec::new();
     let live = |name| ReporterSpec::new(name).live();

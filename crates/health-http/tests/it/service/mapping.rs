@@ -42,7 +42,7 @@ async fn node() -> (Health, Vec<Reporter>) {
         check_fn("unknown-disabled", |_| async { true }).disabled(),
     ];
     for check in checks {
-        health.register(check.interval(LONG)).unwrap();
+        health.register(check.min_interval(LONG)).unwrap();
     }
     let component = |name: &str| health.reporter(ReporterSpec::new(name)).unwrap();
     let silent = component("starting-pending");

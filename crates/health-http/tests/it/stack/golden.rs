@@ -36,7 +36,7 @@ fn native_responses_match_the_golden_files() {
         check_fn("replica", |_| async { true }).disabled(),
     ];
     for check in checks {
-        health.register(check.interval(LONG)).unwrap();
+        health.register(check.min_interval(LONG)).unwrap();
     }
     let ingest = health
         .reporter(ReporterSpec::new("ingest").critical().live())
