@@ -172,10 +172,10 @@ struct Cleaner<'a> {
 
 impl Cleaner<'_> {
     fn entry(&mut self, key: &str, value: Value, depth: usize) -> (String, Value) {
-        let is_secret = self.redaction.is_secret(key);
         let value = match value {
             Value::Null | Value::Bool(_) => value,
-            value if is_secret => {
+            Value::Number(_) if !self.redaction.is_secret_number(key) => value,
+            value if self.redaction.is_secret(key) => {
                 drop_iteratively(value);
                 Value::from(MASK)
             }
@@ -312,6 +312,30 @@ mod tests {
             text.contains("\"token\":null") && text.contains("\"password_set\":true"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_number_is_shown_if_its_key_only_mentions_a_secret() {
+        let redaction = Redaction::default().secret_key("ssn");
+        for (key, value, is_shown) in [
+            ("tokens_available", Value::from(42), true),
+            ("passwordAgeDays", Value::from(1.5), true),
+            ("max_tokens", Value::from(42), true),
+            ("tokens_available", Value::from("42"), false),
+            ("tokens", Value::from(vec![42]), false),
+            ("access_token", Value::from(42), false),
+            ("pin", Value::from(42), false),
+            ("token_pin", Value::from(42), false),
+            ("secret_key", Value::from(42), false),
+            ("DB_PASS", Value::from(42), false),
+            ("ssn_of_user", Value::from(42), false),
+            ("ssn_tokens", Value::from(42), false),
+        ] {
+            let outcome = Outcome::healthy().detail(key, value.clone());
+            let details = Sanitized::new(outcome, &redaction).outcome.details;
+            let expected = if is_shown { value } else { MASK.into() };
+            assert_eq!(details[key], expected, "{key}");
+        }
     }
 
     #[test]

@@ -71,6 +71,9 @@ impl HealthBuilder {
     /// Redaction is best effort. It finds the user info of URLs, secret keys in `KEY=value`, in JSON and before a quoted
     /// value, and authorization headers. Other text is left alone.
     ///
+    /// In details, a number is shown if its key contains a built-in secret word but does not end in one, such as
+    /// `tokens_available`. Under a key that you add here, numbers are always masked.
+    ///
     /// # Examples
     ///
     /// ```

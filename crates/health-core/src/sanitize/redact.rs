@@ -77,14 +77,21 @@ impl Redaction {
 
     /// Whether a value under `key` is to be masked.
     pub(crate) fn is_secret(&self, key: &str) -> bool {
+        has_secret_part(&fold(key)) || self.is_secret_number(key)
+    }
+
+    /// Whether a number under `key` is to be masked. A key such as `tokens_available` only mentions a secret, so its
+    /// number is a measurement.
+    pub(crate) fn is_secret_number(&self, key: &str) -> bool {
         let folded = fold(key);
-        let ends_with = |endings: [&str; 2]| endings.iter().any(|end| folded.ends_with(end));
+        let ends_with = |endings: &[&str]| endings.iter().any(|end| folded.ends_with(end));
         SECRET_WORDS.contains(&folded.as_str())
-            || SECRET_PARTS.iter().any(|part| folded.contains(part))
+            || ends_with(&SECRET_PARTS)
+            || has_secret_part(&folded) && (ends_with(&SECRET_WORDS) || folded.ends_with("key"))
             || self.extra.iter().any(|part| folded.contains(part))
             || VARIABLE_ENDINGS.iter().any(|end| key.ends_with(end))
             // As in `DB_PASS` and `requirepass`.
-            || ends_with(["pass", "pw"]) && !ends_with(["bypass", "compass"])
+            || ends_with(&["pass", "pw"]) && !ends_with(&["bypass", "compass"])
     }
 
     /// `text` without credentials; borrowed when there were none.
@@ -144,6 +151,10 @@ impl Redaction {
         };
         Some(start..start + length)
     }
+}
+
+fn has_secret_part(folded: &str) -> bool {
+    SECRET_PARTS.iter().any(|part| folded.contains(part))
 }
 
 /// Whether `value` begins with the scheme of an authorization header.
