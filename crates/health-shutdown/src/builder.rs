@@ -218,7 +218,10 @@ impl ShutdownBuilder {
             prints: self.print_report,
             termination_log: path.exists().then(|| Arc::new(Mutex::new(path))),
         });
-        if let (Some(_), Ok(runtime)) = (&self.policy, Handle::try_current()) {
+        // A stall of a watched runtime fails probes, which a dry run must not do.
+        if self.policy.as_ref().is_some_and(|it| !it.is_dry_run)
+            && let Ok(runtime) = Handle::try_current()
+        {
             // One task that blocks its thread can stop all timers of an idle runtime, and with them the policy.
             watch_runtime(&self.health, runtime).map_err(Error::Watchdog)?;
         }

@@ -137,6 +137,9 @@ impl Shutdown {
     /// suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime is detected
     /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
+    /// With a worker, the runtime is watched as well. If any task stalls the runtime of a running node for 3 s,
+    /// readiness fails; after 10 s liveness fails too.
+    ///
     /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout`, but at
     /// least 5 s, to return, as far as the deadline of the shutdown allows. A consumer of a broker stops sooner with
     /// [`Worker::stop_at_signal`].

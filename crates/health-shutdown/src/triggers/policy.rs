@@ -19,6 +19,10 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// maintenance ends. A failed worker still ends the process.
 /// A cluster member that waits for its shared configuration is not restarted for that.
 ///
+/// A policy cannot act while the tokio runtime is blocked, so it also has a thread watch the runtime. If the runtime of
+/// a running node stalls for 3 s, readiness fails; after 10 s liveness fails too. A [dry run](Self::dry_run) does not
+/// watch the runtime.
+///
 /// **If all replicas check the same database, its outage restarts all of them**, which repairs nothing. Leave such
 /// a check out with [`except`](Self::except), or join a cluster of `health-cluster`: its restart guard limits how
 /// many replicas restart at a time.
@@ -35,7 +39,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 #[must_use = "pass it to `ShutdownBuilder::on_critical_failure`"]
 pub struct CriticalPolicy {
     pub(super) after: Duration,
-    pub(super) is_dry_run: bool,
+    pub(crate) is_dry_run: bool,
     pub(super) grace: Duration,
     jitter: Option<Duration>,
     pub(super) veto_timeout: Duration,
@@ -62,7 +66,7 @@ impl CriticalPolicy {
         }
     }
 
-    /// Only logs and counts the failures of checks. A failed worker still ends the process.
+    /// Only logs and counts the failures of checks, and fails no probe. A failed worker still ends the process.
     pub fn dry_run(mut self) -> Self {
         self.is_dry_run = true;
         self

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{
-    CheckExt, Group, Health, Registration, ReporterSpec, check_fn,
+    CheckExt, Group, Health, Probe, Registration, ReporterSpec, check_fn,
     extension::{CriticalFailure, Extension, Guard, Veto},
-    integration::{forbid_restart, keep_ready},
+    integration::{forbid_restart, keep_ready, runtime_stall},
     model::KeptReady,
 };
 use health_shutdown::{CriticalPolicy, Reason, Shutdown};
 
-use crate::journal::{counter, in_process};
+use crate::journal::{counter, in_process, running};
 use crate::log::VetoingGuard;
 use crate::secs;
 
@@ -326,4 +326,20 @@ async fn an_extension_can_veto_but_only_delays_a_restart_for_liveness() {
             assert_eq!(begins_within(&shutdown, secs(30)).await.is_some(), begins);
         }
     }
+}
+
+#[tokio::test]
+async fn a_stalled_runtime_fails_readiness_with_a_policy_but_not_in_a_dry_run() {
+    let [(dry, _dry_shutdown), (armed, _shutdown)] = [policy().dry_run(), policy()].map(|policy| {
+        let (health, shutdown) = running();
+        let shutdown = shutdown.on_critical_failure(policy).install().unwrap();
+        (health, shutdown)
+    });
+    // Blocks the only thread of the runtime, for a second longer than readiness tolerates.
+    let mut ticks = 0..600;
+    while runtime_stall(&armed) < secs(4) && ticks.next().is_some() {
+        std::thread::sleep(secs(1) / 10);
+    }
+    assert!(!armed.verdict(Probe::Ready).passing);
+    assert!(dry.verdict(Probe::Ready).passing);
 }
