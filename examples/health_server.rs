@@ -12,7 +12,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
 
     let health = Health::builder().node_id("node-1").version("1.0.0").build();
-    health.register(MemoryCheck::new().critical())?;
+    health.register(MemoryCheck::of_container().critical())?;
     let shutdown = Shutdown::new(&health)?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}", server.local_addr());

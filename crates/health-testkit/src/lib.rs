@@ -17,6 +17,7 @@
 
 pub mod assertions;
 pub mod authority;
+pub mod cgroup;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 #[cfg(unix)]

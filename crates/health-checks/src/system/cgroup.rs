@@ -73,13 +73,9 @@ struct CgroupMount {
 /// Of the groups that hold this process, the one that is closest to its limit. `None` if no visible group has a
 /// limit below `machine`, the memory of the machine. `root` is `/`, or a temporary directory in tests.
 pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    let membership = read(&root.join("proc/self/cgroup"))?;
-    let mounts = read(&root.join("proc/self/mountinfo"))?;
-    let mounts = visible(mounts.lines().filter_map(parse_mount));
-    let Some((point, group, version)) = locate_group(&membership, &mounts) else {
+    let Some((point, group, version)) = locate(root)? else {
         return Ok(None);
     };
-    let point = root.join(point.strip_prefix("/").unwrap_or(point));
     let mut fullest = None;
     for group in group.ancestors() {
         if let Some(group) = group_memory(&point.join(group), version, machine)?
@@ -89,6 +85,24 @@ pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<Grou
         }
     }
     Ok(fullest)
+}
+
+/// Like [`fullest_group`], but only the innermost group. The outer ones also hold other services.
+pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
+    match locate(root)? {
+        Some((point, group, version)) => group_memory(&point.join(group), version, machine),
+        None => Ok(None),
+    }
+}
+
+/// Applies [`locate_group`] to the files below `root`.
+fn locate(root: &Path) -> io::Result<Option<(PathBuf, PathBuf, Version)>> {
+    let membership = read(&root.join("proc/self/cgroup"))?;
+    let mounts = read(&root.join("proc/self/mountinfo"))?;
+    let mounts = visible(mounts.lines().filter_map(parse_mount));
+    let below_root = |point: &Path| root.join(point.strip_prefix("/").unwrap_or(point));
+    let located = locate_group(&membership, &mounts);
+    Ok(located.map(|(point, group, version)| (below_root(point), group, version)))
 }
 
 /// The memory of one group, if it has a limit below `machine`.
@@ -254,6 +268,22 @@ mod tests {
         fs::write(own.join("cgroup"), membership).unwrap();
         fs::write(own.join("mountinfo"), mounts.join("\n")).unwrap();
         machine
+    }
+
+    #[test]
+    fn the_own_group_ignores_a_full_outer_group() {
+        let files = "sys/fs/cgroup/pods/memory.max = 1000
+                     sys/fs/cgroup/pods/memory.current = 990
+                     sys/fs/cgroup/pods/app/memory.max = 500
+                     sys/fs/cgroup/pods/app/memory.current = 100";
+        let limited = GroupMemory {
+            used: 100,
+            limit: 500,
+        };
+        for (membership, own) in [("0::/pods/app", Some(limited)), ("0::/pods/other", None)] {
+            let machine = machine_with_process(membership, &[MOUNT_2], files);
+            assert_eq!(own_group(machine.path(), MACHINE).unwrap(), own);
+        }
     }
 
     /// The memory and the limit of the fullest group.

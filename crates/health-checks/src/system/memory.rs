@@ -20,6 +20,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// |---|---|---|
 /// | [`new`](Self::new), if a cgroup limits the memory | the memory of the cgroup (the container) | its limit |
 /// | [`new`](Self::new) otherwise, and [`of_machine`](Self::of_machine) | the memory of all programs | the machine's memory |
+/// | [`of_container`](Self::of_container) | the memory that a restart of the service frees | the container's limit |
 /// | [`of_process`](Self::of_process) | the heap and stacks of this process | a number of bytes |
 ///
 /// The page cache does not count, because the kernel frees it when programs need memory.
@@ -48,6 +49,7 @@ pub struct MemoryCheck {
 #[derive(Clone, Copy, Debug)]
 enum Scope {
     CgroupOrMachine,
+    Container,
     Machine,
     Process { limit_bytes: u64 },
 }
@@ -66,6 +68,16 @@ impl MemoryCheck {
     /// because the kernel throttles the processes there.
     pub fn new() -> Self {
         Self::of(Scope::CgroupOrMachine)
+    }
+
+    /// Watches only the memory that a restart frees. Use it for a critical check, because the memory of other programs
+    /// cannot make it fail.
+    ///
+    /// It compares the process's own cgroup, which is its container or its systemd unit, with the limit of that
+    /// cgroup. Without such a limit, it compares this process with the machine's memory. If the memory cannot be
+    /// measured, for example because the process has no free file descriptor, the check is only degraded.
+    pub fn of_container() -> Self {
+        Self::of(Scope::Container)
     }
 
     /// Watches the memory of the whole machine, even in a container.
@@ -116,13 +128,17 @@ impl MemoryCheck {
             return Err(io::Error::other("the system reports no memory"));
         }
         // `System::cgroup_limits` reads only the topmost cgroup, and counts the page cache as used.
-        if matches!(self.scope, Scope::CgroupOrMachine)
-            && let Some(group) = cgroup::fullest_group(root, total)?
-        {
-            return Ok(("cgroup", group.used, group.limit));
-        }
+        let group = match self.scope {
+            Scope::CgroupOrMachine => cgroup::fullest_group(root, total)?,
+            Scope::Container => cgroup::own_group(root, total)?,
+            _ => None,
+        };
         let used = total.saturating_sub(system.available_memory());
-        Ok(("machine", used, total))
+        Ok(match (group, self.scope) {
+            (Some(group), _) => ("cgroup", group.used, group.limit),
+            (None, Scope::Container) => ("process", process::memory()?, total),
+            (None, _) => ("machine", used, total),
+        })
     }
 
     fn outcome(&self, measured: io::Result<(&'static str, u64, u64)>) -> Outcome {
@@ -130,7 +146,10 @@ impl MemoryCheck {
             Ok(measured) => measured,
             Err(error) => {
                 let message = format!("memory cannot be measured: {error}");
-                return Outcome::unhealthy(message).with_error(error);
+                return match self.scope {
+                    Scope::Container => Outcome::degraded(message).with_error(error),
+                    _ => Outcome::unhealthy(message).with_error(error),
+                };
             }
         };
         let used = to_f64(used_bytes) / to_f64(limit_bytes);
@@ -196,14 +215,25 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_measurement_is_unhealthy() {
+    fn a_failed_measurement_is_unhealthy_but_restarts_no_container() {
         let root = tempfile::tempdir().unwrap();
         // A directory, so that the file cannot be read.
         std::fs::create_dir_all(root.path().join("proc/self/cgroup")).unwrap();
-        let check = MemoryCheck::new();
-        let outcome = check.outcome(check.measure(root.path()));
-        assert_eq!(outcome.status(), Unhealthy);
-        assert!(outcome.error().is_some());
+        for (check, status) in [
+            (MemoryCheck::new(), Unhealthy),
+            (MemoryCheck::of_container(), Degraded),
+        ] {
+            let outcome = check.outcome(check.measure(root.path()));
+            assert_eq!(outcome.status(), status);
+            assert!(outcome.error().is_some());
+        }
+    }
+
+    #[test]
+    fn other_programs_do_not_count_for_a_container_without_a_limit() {
+        let nowhere = Path::new("/no/such/root");
+        let (scope, ..) = MemoryCheck::of_container().measure(nowhere).unwrap();
+        assert_eq!(scope, "process");
     }
 
     #[test]

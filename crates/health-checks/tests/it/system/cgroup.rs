@@ -2,74 +2,25 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use health_checks::system::MemoryCheck;
 use health_core::CheckStatus;
+use health_testkit::cgroup::Cgroup;
 
-use crate::harness::{Monitored, alone, until};
+use crate::harness::{Monitored, alone};
 use crate::support::detail;
 
 const LIMIT: u64 = 256 << 20;
 /// More than half of the limit, and too little for the kernel to kill the process.
 const ALLOCATED: usize = 160 << 20;
 
-/// A cgroup with a memory limit.
-struct Cgroup {
-    path: PathBuf,
-    limit_file: &'static str,
-}
-
-impl Cgroup {
-    /// The group that the process `id` creates.
-    fn for_process(id: u32) -> Self {
-        let one = Path::new("/sys/fs/cgroup/memory");
-        let (top, limit_file) = if one.join("cgroup.procs").exists() {
-            (one, "memory.limit_in_bytes")
-        } else {
-            (Path::new("/sys/fs/cgroup"), "memory.max")
-        };
-        Self {
-            path: top.join(format!("health-checks-test-{id}")),
-            limit_file,
-        }
-    }
-
-    fn create(&self) -> std::io::Result<()> {
-        fs::create_dir(&self.path)?;
-        self.limit(LIMIT)
-    }
-
-    fn limit(&self, bytes: u64) -> std::io::Result<()> {
-        fs::write(self.path.join(self.limit_file), bytes.to_string())
-    }
-
-    fn join(&self) {
-        let me = std::process::id().to_string();
-        fs::write(self.path.join("cgroup.procs"), me).unwrap();
-    }
-
-    fn remove(&self) {
-        until("the group to be left", || {
-            fs::remove_dir(&self.path).is_ok() || !self.path.exists()
-        });
-    }
-}
-
 #[test]
 fn the_limit_of_a_real_cgroup_holds() {
     // Set in the process that `alone` starts below. The group belongs to its parent.
     let child = std::env::var_os("HEALTH_CHECKS_TEST_ALONE").is_some();
     let group = Cgroup::for_process(std::process::id());
-    if !child && let Err(error) = group.create() {
-        let _ = fs::remove_dir(&group.path);
-        // The test harness would hide `eprintln!`.
-        let _ = writeln!(
-            std::io::stderr(),
-            "skipped: no cgroup with a memory limit can be made at {} ({error}); run as root, \
-             where the memory controller is available",
-            group.path.display()
-        );
+    if !child && !group.create(LIMIT) {
         return;
     }
     let ended = std::panic::catch_unwind(|| {
@@ -90,7 +41,7 @@ async fn inside() {
     let outside = memory.run_now().await;
     assert_ne!(detail(&outside, "limit_bytes"), LIMIT, "{outside:?}");
 
-    group.join();
+    fs::write(group.processes(), std::process::id().to_string()).unwrap();
     let moved = memory.run_now().await;
     assert_eq!(moved.status, CheckStatus::Healthy, "{moved:?}");
     assert_eq!(detail(&moved, "limit_of"), "cgroup");
