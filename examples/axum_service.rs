@@ -64,7 +64,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 
     let (orders, queue) = mpsc::channel(64);
     let file = journal.try_clone().await?;
-    shutdown.spawn_worker("orders", Duration::from_secs(10), |worker| {
+    shutdown.spawn_worker("orders", Duration::from_mins(1), |worker| {
         write_orders(worker, queue, file)
     })?;
     let flush = Step::new("journal", |_| async move { Ok(journal.sync_all().await?) });

@@ -25,7 +25,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     standby.push(Sample::new(0, 0))?;
 
     let shutdown = Shutdown::new(&health)?;
-    shutdown.spawn_worker("replication", Duration::from_secs(10), |worker| {
+    shutdown.spawn_worker("replication", Duration::from_mins(1), |worker| {
         replicate(worker, standby)
     })?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;

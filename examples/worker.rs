@@ -9,7 +9,7 @@ use health_core::Health;
 use health_shutdown::{Shutdown, ShutdownReport, Worker};
 use tokio::sync::mpsc::{self, Receiver};
 
-/// How long one job may take.
+/// How long one job may take. In production, allow more than the longest wait of a client, such as 60 s.
 const JOB_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[tokio::main]

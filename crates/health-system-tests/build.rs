@@ -4,13 +4,30 @@ use std::error::Error;
 use std::path::Path;
 use std::{env, fs};
 
+/// How the tested program differs from that of the README.
+const README_CHANGES: [(&str, &str); 4] = [
+    (r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#),
+    ("from_secs(30)", "from_secs(2)"),
+    (
+        "of_container()",
+        "of_container().interval(Duration::from_secs(1))",
+    ),
+    ("Router::new()", "faults(pool)"),
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let out = env::var("OUT_DIR")?;
     let write = |file: &str, code: String| fs::write(Path::new(&out).join(file), code);
-    let readme = block("README.md", "fn main")?
-        .replace(r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#)
-        .replace("from_secs(30)", "from_secs(2)");
+    let mut readme = block("README.md", "fn main")?;
+    for (shown, tested) in README_CHANGES {
+        if !readme.contains(shown) {
+            return Err(format!("the README's program no longer contains `{shown}`").into());
+        }
+        readme = readme.replace(shown, tested);
+    }
     write("readme.rs", readme)?;
+    write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
+    write("tracker.rs", block("docs/shutdown.md", "TaskTracker")?)?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
     write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
     write("opentelemetry.rs", block("docs/metrics.md", "Meter")?)?;

@@ -30,7 +30,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let health = Health::new();
     let store = PostgresStore::connect(&url, "everything")?;
     let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
-    cluster.while_leader("announce", secs(20), |_job, epoch| async move {
+    cluster.while_leader("announce", secs(60), |_job, epoch| async move {
         tracing::info!("leading in epoch {epoch}");
         Ok(())
     })?;
@@ -42,7 +42,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let shutdown = Shutdown::builder(&health)
         .on_critical_failure(CriticalPolicy::after(secs(20)))
         .install()?;
-    shutdown.spawn_worker("cleanup", secs(20), clean_up)?;
+    shutdown.spawn_worker("cleanup", secs(60), clean_up)?;
 
     // The database user needs the role `pg_monitor`.
     let lag = LagMonitor::new(&health)?;

@@ -22,13 +22,13 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let file = std::env::temp_dir().join("health-leader.sqlite");
     let store = SqliteStore::open(file, "reminders").await?;
     let cluster = Cluster::join(&health, store).await?;
-    // A round that takes more than 20 s counts as hung. The epoch is a fencing token. A job that writes to PostgreSQL
+    // A round that takes more than 60 s counts as hung. The epoch is a fencing token. A job that writes to PostgreSQL
     // bounds its transaction, so that the locks of a dead leader do not block the next one:
     //
     //     SET LOCAL idle_in_transaction_session_timeout = '5s';
     //     SET LOCAL lock_timeout = '8s';
     //     UPDATE reminders SET sent = true, epoch = $1 WHERE id = $2 AND epoch <= $1;
-    let timeout = Duration::from_secs(20);
+    let timeout = Duration::from_mins(1);
     cluster.while_leader("reminders", timeout, |mut job, epoch| async move {
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         // `idle` returns `None` when another replica is to take over.

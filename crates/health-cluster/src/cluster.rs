@@ -30,7 +30,7 @@ use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
 /// # use health_cluster::{Cluster, MemoryStore};
 /// # async fn example(health: health_core::Health, store: MemoryStore) -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = Cluster::join(&health, store).await?;
-/// cluster.while_leader("import", std::time::Duration::from_secs(20), |_job, epoch| async move {
+/// cluster.while_leader("import", std::time::Duration::from_secs(60), |_job, epoch| async move {
 ///     println!("leading in epoch {epoch}");
 ///     Ok(())
 /// })?;
@@ -80,7 +80,7 @@ impl Cluster {
     /// # use std::time::Duration;
     /// # async fn send_invoices(_epoch: u64) -> std::io::Result<()> { Ok(()) }
     /// # fn example(cluster: health_cluster::Cluster) -> Result<(), health_core::Error> {
-    /// cluster.while_leader("billing", Duration::from_secs(20), |mut job, epoch| async move {
+    /// cluster.while_leader("billing", Duration::from_secs(60), |mut job, epoch| async move {
     ///     let mut ticks = tokio::time::interval(Duration::from_secs(60));
     ///     while job.idle(ticks.tick()).await.is_some() {
     ///         send_invoices(epoch).await?;

@@ -19,7 +19,7 @@
 //! let health = Health::builder().node_id("node-1").build();
 //! health.start()?;
 //! let cluster = Cluster::join(&health, MemoryStore::new()).await?;
-//! cluster.while_leader("import", std::time::Duration::from_secs(20), |_job, epoch| async move {
+//! cluster.while_leader("import", std::time::Duration::from_secs(60), |_job, epoch| async move {
 //!     println!("this node leads, in epoch {epoch}");
 //!     Ok(())
 //! })?;

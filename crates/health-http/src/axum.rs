@@ -52,7 +52,8 @@ pub trait RouterExt {
     ///
     /// Call it last. Like [`Router::layer`], it applies to what the router has so far: those routes are drained, and
     /// those layers, such as authentication or a concurrency limit, do not apply to the endpoints. That includes the
-    /// `fallback`. `with_state` may come before or after it.
+    /// `fallback`. `with_state` may come before or after it. So call it on the application's router:
+    /// `app.merge(Router::new().with_health(..))` serves the endpoints, but does not drain the routes of `app`.
     ///
     /// If the application has a `GET` route at the path of an endpoint, it keeps that route, and the first request to
     /// it logs a warning.

@@ -132,7 +132,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # use health_postgres::{PostgresCheck, PostgresStore};
 /// # async fn run_scheduler(_job: health_cluster::Worker, _epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-/// cluster.while_leader("scheduler", std::time::Duration::from_secs(20), run_scheduler)?;
+/// cluster.while_leader("scheduler", std::time::Duration::from_secs(60), run_scheduler)?;
 /// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
 /// # Ok(()) }
 /// ```

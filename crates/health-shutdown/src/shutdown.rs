@@ -137,6 +137,9 @@ impl Shutdown {
     /// suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime is detected
     /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
+    /// `timeout` must exceed the longest wait of any client that the worker uses. For example, sqlx waits 30 s for a
+    /// connection, so a shorter timeout would restart the service in each outage of its database.
+    ///
     /// With a worker, the runtime is watched as well. If any task stalls the runtime of a running node for 3 s,
     /// readiness fails; after 10 s liveness fails too.
     ///
@@ -155,7 +158,7 @@ impl Shutdown {
     /// # use std::time::Duration;
     /// # fn example(shutdown: health_shutdown::Shutdown) -> Result<(), health_shutdown::Error> {
     /// let (jobs, mut queue) = tokio::sync::mpsc::channel::<String>(64);
-    /// shutdown.spawn_worker("ingest", Duration::from_secs(20), |mut worker| async move {
+    /// shutdown.spawn_worker("ingest", Duration::from_secs(60), |mut worker| async move {
     ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
     ///         println!("{job}");
     ///     }

@@ -1,3 +1,18 @@
-//! The README's program. It listens on `ADDRESS`, and its policy waits 2 s instead of 30 s.
+//! The README's program. It listens on `ADDRESS`, checks its memory each second, and its policy waits 2 s instead of
+//! 30 s.
 
 include!(concat!(env!("OUT_DIR"), "/readme.rs"));
+
+/// Routes by which a test overloads the pool, or leaks 1 MiB.
+fn faults(pool: sqlx::PgPool) -> Router {
+    let slow = || async move {
+        let result = sqlx::query("SELECT pg_sleep(1)").execute(&pool).await;
+        result.map_or_else(|error| error.to_string(), |_| "done".to_owned())
+    };
+    let leak = || async {
+        std::hint::black_box(vec![1_u8; 1 << 20].leak());
+    };
+    Router::new()
+        .route("/slow", get(slow))
+        .route("/leak", get(leak))
+}

@@ -23,9 +23,9 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// a running node stalls for 3 s, readiness fails; after 10 s liveness fails too. A [dry run](Self::dry_run) does not
 /// watch the runtime.
 ///
-/// **If all replicas check the same database, its outage restarts all of them**, which repairs nothing. Leave such
-/// a check out with [`except`](Self::except), or join a cluster of `health-cluster`: its restart guard limits how
-/// many replicas restart at a time.
+/// Use [`only`](Self::only) to name the faults that a restart repairs. **If the policy covers a database that all
+/// replicas share, its outage restarts all of them**, unless they form a cluster of `health-cluster`, whose restart
+/// guard limits how many restart at a time.
 ///
 /// # Examples
 ///
@@ -33,7 +33,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// use std::time::Duration;
 /// use health_shutdown::CriticalPolicy;
 ///
-/// let policy = CriticalPolicy::after(Duration::from_secs(30)).except(["postgres"]);
+/// let policy = CriticalPolicy::after(Duration::from_secs(30)).only(["memory"]);
 /// ```
 #[derive(Clone)]
 #[must_use = "pass it to `ShutdownBuilder::on_critical_failure`"]

@@ -21,4 +21,9 @@ mod process;
 mod rate;
 mod readme;
 mod recovery;
+#[allow(
+    clippy::duration_suboptimal_units,
+    reason = "the guides support Rust 1.88"
+)]
+mod shutdown_guide;
 mod streams;

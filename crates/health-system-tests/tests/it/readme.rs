@@ -1,8 +1,11 @@
-//! The README's program through a SIGTERM and an outage, with real PostgreSQL.
+//! The README's program through a SIGTERM, an outage, an overload and a memory leak, with real PostgreSQL.
 
 use std::net::TcpStream;
 use std::process::Command;
+use std::thread;
+use std::time::Duration;
 
+use health_testkit::cgroup::Cgroup;
 use health_testkit::postgres;
 use health_testkit::server::{Server, free_port};
 
@@ -13,9 +16,13 @@ const README: &str = include_str!("../../../../README.md");
 
 /// Starts the program, and returns it with its address once it is ready.
 fn start(database: &Server) -> (Example, String) {
+    start_by(&mut Command::new(binary("readme")), database)
+}
+
+fn start_by(command: &mut Command, database: &Server) -> (Example, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let service = Example::start(
-        Command::new(binary("readme"))
+        command
             .env("DATABASE_URL", postgres::admin_address(database.port))
             .env("ADDRESS", &address),
     );
@@ -45,13 +52,62 @@ async fn it_responds_as_shown_and_keeps_serving_after_sigterm() {
 }
 
 #[tokio::test]
-async fn an_outage_fails_readiness_and_exits_with_70() {
+async fn an_outage_fails_readiness_and_restarts_nothing() {
     let mut database = postgres::start().await;
     let (service, address) = start(&database);
     database.kill();
     until("503", || get(&address, "/readyz").0 == 503);
+    service.wait_for("postgres accepts no connection: Connection refused");
+    // A policy that covered the database would begin a shutdown within this time.
+    tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(get(&address, "/livez").0, 200);
-    service.assert_exit(70, "postgres accepts no connection: Connection refused");
+
     database.restart();
+    until("readiness", || get(&address, "/readyz").0 == 200);
+    signal(&service.child, "INT");
+    service.assert_clean_exit();
+    postgres::end(database);
+}
+
+#[tokio::test]
+async fn an_overload_only_degrades_it() {
+    let database = postgres::start().await;
+    let (service, address) = start(&database);
+    let mut was_degraded = false;
+    thread::scope(|scope| {
+        // The pool has 10 connections, so each query waits for 9 s, and all take 30 s.
+        let client = || (0..3).all(|_| get(&address, "/slow").1 == "done");
+        let clients: Vec<_> = (0..100).map(|_| scope.spawn(client)).collect();
+        until("the end of the load", || {
+            assert_eq!(get(&address, "/readyz").0, 200, "{}", service.output());
+            was_degraded |= get(&address, "/health").1.contains("degraded");
+            clients.iter().all(thread::ScopedJoinHandle::is_finished)
+        });
+        assert!(clients.into_iter().all(|client| client.join().unwrap()));
+    });
+    assert!(was_degraded, "{}", service.output());
+    signal(&service.child, "INT");
+    service.assert_clean_exit();
+    postgres::end(database);
+}
+
+#[tokio::test]
+async fn a_leak_that_fills_the_container_exits_with_70() {
+    const LIMIT_MIB: u64 = 256;
+    let group = Cgroup::for_process(std::process::id());
+    if !group.create(LIMIT_MIB << 20) {
+        return;
+    }
+    let database = postgres::start().await;
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"echo $$ > "$0" && exec "$1""#]);
+    command.args([group.processes(), binary("readme")]);
+    let (service, address) = start_by(&mut command, &database);
+    // The program itself needs less than the remaining 5 %.
+    for _ in 0..LIMIT_MIB * 95 / 100 + 1 {
+        assert_eq!(get(&address, "/leak").0, 200);
+    }
+    service.assert_exit(70, "memory of the cgroup");
+    group.remove();
     postgres::end(database);
 }
