@@ -1,4 +1,5 @@
-//! A service that migrates its database before it is ready. Meanwhile `/readyz` is 503 and names the migration.
+//! A service that migrates its database before it is ready. Meanwhile `/readyz` is 503 and names the migration,
+//! and `/users` is 503 with `Retry-After`.
 //!
 //! The argument is how long the migration takes, 20 s by default. With a second argument, `fail`, the migration
 //! fails, and the process exits with code 70. A stop signal abandons the migration.
@@ -8,9 +9,11 @@ use std::error::Error;
 use std::time::Duration;
 use std::{env, io};
 
+use axum::{Router, routing::get};
 use health_core::Health;
-use health_http::HealthServer;
+use health_http::{HealthService, axum::RouterExt};
 use health_shutdown::{Shutdown, ShutdownReport};
+use tokio::net::TcpListener;
 
 #[tokio::main]
 async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
@@ -24,11 +27,13 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         Ok(())
     })?;
 
-    let server = HealthServer::builder(&health)
-        .bind("127.0.0.1:0")?
-        .serve()?;
-    println!("listening on http://{}", server.local_addr());
-    Ok(shutdown.run().await)
+    let app = Router::new()
+        .route("/users", get(|| async { "alice, bob" }))
+        .with_health(HealthService::builder(&health).details());
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    println!("listening on http://{}", listener.local_addr()?);
+    let server = |stop| axum::serve(listener, app).with_graceful_shutdown(stop);
+    Ok(shutdown.serve(server).await)
 }
 
 async fn migrate(time: Duration, fails: bool) -> io::Result<()> {

@@ -18,6 +18,7 @@ use crate::model::event::Event;
 use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
 use crate::sanitize::redact::Redaction;
+use crate::startup_gate::StartupGate;
 use crate::verdict::Verdicts;
 
 /// How many events are kept for a slow subscriber.
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) streams_closed: watch::Sender<bool>,
     /// Each request that is in flight holds a receiver.
     pub(crate) requests: watch::Sender<()>,
+    pub(crate) startup_gate: StartupGate,
 }
 
 impl Shared {
@@ -74,6 +76,7 @@ impl Shared {
             wake_sweeper: Notify::new(),
             streams_closed: watch::Sender::new(false),
             requests: watch::Sender::new(()),
+            startup_gate: StartupGate::default(),
         }
     }
 

@@ -40,6 +40,7 @@ pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
+pub use crate::startup_gate::StartupGate;
 pub use crate::validate::validate_name;
 
 /// Like [`Health::begin_shutdown_within`], but returns the log lines instead of writing them. For a caller that
@@ -76,6 +77,11 @@ pub fn raw_status(check: &CheckState) -> Option<Status> {
 /// The node's redaction, for code that keeps no handle on the node.
 pub fn redaction(health: &Health) -> Redaction {
     health.shared().redaction.clone()
+}
+
+/// The node's startup gate.
+pub fn startup_gate(health: &Health) -> &StartupGate {
+    &health.shared().startup_gate
 }
 
 /// Logs one warning if the node was not started. Servers call this when they respond to a probe.

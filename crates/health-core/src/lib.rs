@@ -68,6 +68,7 @@ mod log;
 pub mod model;
 mod reporter;
 mod sanitize;
+mod startup_gate;
 mod validate;
 mod verdict;
 

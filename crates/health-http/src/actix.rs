@@ -11,12 +11,16 @@ use actix_web::dev::{Service, ServiceRequest, ServiceResponse, Transform, forwar
 use actix_web::{Error, HttpResponse};
 
 use crate::service::HealthService;
+use crate::startup;
 
 /// Serves the [health endpoints](crate), and prepares the application's requests for a graceful shutdown.
 ///
 /// The endpoints come before scopes and wildcard routes. If the application has a route with exactly the same path, it
 /// keeps that route, and a warning is logged. As the last call of `wrap`, the endpoints also come before other
 /// middleware, such as authentication.
+///
+/// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
+/// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves them.
 ///
 /// In a shutdown it closes connections and ends silent event streams, as [`DrainLayer`](crate::DrainLayer) does.
 /// `Shutdown::serve_actix` of `health-shutdown` waits for the requests that pass through this middleware.
@@ -45,9 +49,13 @@ impl HealthMiddleware {
         }
     }
 
-    /// The response of a health endpoint; `None` if the request is for the application.
+    /// The response of an endpoint, or a refusal during the startup; `None` if the request is for the application.
     fn respond(&self, request: &ServiceRequest) -> Option<HttpResponse> {
         let path = request.match_info().unprocessed();
+        let (health, is_safe) = (self.service.health(), request.method().is_safe());
+        if !startup::admits(health, Some(&self.service), is_safe, path) {
+            return Some(convert::response(startup::unavailable()));
+        }
         if !self.service.is_mounted_at(path) {
             return None;
         }

@@ -55,6 +55,10 @@ pub trait RouterExt {
     /// `fallback`. `with_state` may come before or after it. So call it on the application's router:
     /// `app.merge(Router::new().with_health(..))` serves the endpoints, but does not drain the routes of `app`.
     ///
+    /// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
+    /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves
+    /// them.
+    ///
     /// If the application has a `GET` route at the path of an endpoint, it keeps that route, and the first request to
     /// it logs a warning.
     ///
@@ -94,7 +98,9 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
                 router = router.route(&path, any_service(service.clone()));
             }
         }
-        router.layer(DrainLayer::new(service.health()))
+        let mut layer = DrainLayer::new(service.health());
+        layer.endpoints = Some(service);
+        router.layer(layer)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Releases the connections of an application while its node shuts down.
+//! The tower layer that refuses requests while a node starts, and releases connections while it shuts down.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,12 +13,17 @@ use http_body_util::combinators::UnsyncBoxBody;
 use tower_layer::Layer;
 use tower_service::Service;
 
+use crate::service::HealthService;
+use crate::startup;
+
 /// How long an event stream may be silent once intake has stopped.
 const MAX_SILENCE: Duration = Duration::from_secs(2);
 
-/// Prepares a tower service, such as a tonic or hyper server, for a graceful shutdown. `with_health` in axum and
-/// `HealthMiddleware` in actix-web already do the same.
+/// Prepares a tower service, such as a tonic or hyper server, for a slow start and a graceful shutdown. `with_health`
+/// in axum and `HealthMiddleware` in actix-web already do the same.
 ///
+/// - Until the startup tasks of `health-shutdown` have succeeded, requests get 503 with `Retry-After`. The gRPC health
+///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`.
 /// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
 ///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
 ///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels stay as they are.
@@ -36,6 +41,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub struct DrainLayer {
     health: Health,
+    /// The endpoints inside the layer, if they are known.
+    pub(crate) endpoints: Option<HealthService>,
 }
 
 impl DrainLayer {
@@ -43,6 +50,7 @@ impl DrainLayer {
     pub fn new(health: &Health) -> Self {
         Self {
             health: health.clone(),
+            endpoints: None,
         }
     }
 }
@@ -53,6 +61,7 @@ impl<S> Layer<S> for DrainLayer {
     fn layer(&self, inner: S) -> Drain<S> {
         Drain {
             health: self.health.clone(),
+            endpoints: self.endpoints.clone(),
             inner,
         }
     }
@@ -62,6 +71,7 @@ impl<S> Layer<S> for DrainLayer {
 #[derive(Clone, Debug)]
 pub struct Drain<S> {
     health: Health,
+    endpoints: Option<HealthService>,
     inner: S,
 }
 
@@ -82,6 +92,10 @@ where
         let is_http1 = request.version() < Version::HTTP_2;
         let is_connect = request.method() == Method::CONNECT;
         let health = self.health.clone();
+        let (is_safe, path) = (request.method().is_safe(), request.uri().path());
+        if !startup::admits(&health, self.endpoints.as_ref(), is_safe, path) {
+            return Box::pin(async { Ok(startup::unavailable()) });
+        }
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;

@@ -18,7 +18,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A tonic or plain hyper server should also add [`DrainLayer`], which releases its connections during a shutdown.
+//! A tonic or plain hyper server should also add [`DrainLayer`], which refuses requests during startup tasks, and
+//! releases its connections during a shutdown.
 //!
 //! # Endpoints
 //!
@@ -97,6 +98,7 @@ mod response;
 #[cfg(feature = "server")]
 pub mod server;
 mod service;
+mod startup;
 
 pub use body::Body;
 pub use drain::{Drain, DrainLayer};

@@ -125,8 +125,8 @@ impl HealthService {
 }
 
 /// What the integrations with web frameworks need.
-#[cfg(any(feature = "actix", feature = "axum"))]
 impl HealthService {
+    #[cfg(any(feature = "actix", feature = "axum"))]
     pub(crate) fn health(&self) -> &Health {
         &self.inner.health
     }
@@ -157,6 +157,7 @@ impl HealthService {
     }
 
     /// Logs once that the application has a route at the path of an endpoint.
+    #[cfg(any(feature = "actix", feature = "axum"))]
     pub(crate) fn warn_hidden(&self, path: &str) {
         self.inner.warned_hidden.call_once(|| {
             tracing::warn!(

@@ -104,7 +104,12 @@ impl Shutdown {
     /// dropped.
     ///
     /// Startup tasks run one after the other, in the order of the calls. A [worker](Self::spawn_worker) waits for
-    /// the startup tasks that were spawned before it. Servers do not wait, because they respond to the probes.
+    /// the startup tasks that were spawned before it.
+    ///
+    /// Servers start at once, because they respond to the probes. Until all startup tasks have succeeded,
+    /// `with_health`, `HealthMiddleware` and `DrainLayer` of `health-http` respond to the application's other requests
+    /// with 503 and `Retry-After`. So a warm-up cannot call the service's own routes. Spawn the tasks before you
+    /// serve: once the routes are open, a later task does not close them.
     ///
     /// # Errors
     ///

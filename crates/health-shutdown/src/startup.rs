@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use health_core::ReporterSpec;
-use health_core::integration::{TaskOutput, catch_panic, error_chain};
+use health_core::integration::{TaskOutput, catch_panic, error_chain, startup_gate};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +20,12 @@ pub(crate) fn spawn(
 ) -> Result<(), Error> {
     let spec = ReporterSpec::new(&name).startup();
     let reporter = shutdown.health.reporter(spec)?;
+    let gate = startup_gate(&shutdown.health);
+    if shutdown.run_called.is_completed() {
+        // A service that is serving keeps its routes open, even if it has had no request yet.
+        gate.try_open();
+    }
+    gate.add_task();
     let succeeded = CancellationToken::new();
     let previous = shutdown.startup().replace(succeeded.clone());
     let work = catch_panic(|| async {
@@ -44,6 +50,10 @@ pub(crate) fn spawn(
         };
         match result {
             Some(Ok(Ok(()))) => {
+                // The routes come first, so that a ready node refuses no request.
+                if let Some(shutdown) = handle.upgrade() {
+                    startup_gate(&shutdown.health).complete_task();
+                }
                 reporter.set_healthy();
                 succeeded.cancel();
             }

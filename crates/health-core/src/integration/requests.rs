@@ -23,8 +23,8 @@ impl RequestGuard {
     }
 }
 
-/// An HTTP response extension that marks the response of a health endpoint, so that a middleware can tell probes from
-/// the application's requests.
+/// An HTTP response extension that marks the response of a health endpoint or a refusal during the startup, so that a
+/// middleware can tell them from the application's responses.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthResponse;
 

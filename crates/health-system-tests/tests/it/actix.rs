@@ -104,6 +104,31 @@ async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
 }
 
 #[tokio::test]
+async fn the_routes_wait_for_a_startup_task_and_the_probes_do_not() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let (finish, finished) = oneshot::channel();
+    let migrations = async { finished.await.unwrap() };
+    shutdown.spawn_startup("migrations", migrations).unwrap();
+    let endpoints = HealthMiddleware::new(HealthService::builder(&health).prefix("/api"));
+    let address = serve(&shutdown, endpoints, |app| {
+        app.route("/{any:.*}", web::to(|| async { "own route" }));
+    });
+    for (request, expected) in [
+        ("GET /", "503 Service"),
+        ("POST /jobs", "retry-after: 5"),
+        ("GET /api/livez", r#""live":true"#),
+        ("GET /healthz", "own route"),
+    ] {
+        expect(send(address, request, "").await, expected).await;
+    }
+    let mut events = health.subscribe();
+    finish.send(()).unwrap();
+    events.next().await.unwrap();
+    expect(send(address, "GET /", "").await, "own route").await;
+}
+
+#[tokio::test]
 async fn a_stopping_node_ends_keep_alive_except_for_upgrades() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();

@@ -80,6 +80,7 @@ fn a_slow_start_is_named_by_the_probes_and_abandoned_by_a_signal() {
         (service.get("/startupz").0, service.get("/livez").0),
         (503, 200)
     );
+    assert_eq!(service.get("/users").0, 503);
     service.signal("TERM");
     assert_eq!(service.end().0.code(), Some(0));
 }

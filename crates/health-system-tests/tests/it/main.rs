@@ -26,4 +26,5 @@ mod recovery;
     reason = "the guides support Rust 1.88"
 )]
 mod shutdown_guide;
+mod startup;
 mod streams;
