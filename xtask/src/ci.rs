@@ -3,6 +3,7 @@
 mod api_server;
 mod lint;
 mod readme;
+mod services;
 mod smoke;
 mod test;
 
@@ -53,13 +54,14 @@ const STEPS: &[Step] = &[
     step("features", debian::BUILD, lint::features),
     step("docs", debian::BUILD, lint::docs),
     step("fuzz", &[], fuzz::check),
+    step("services", debian::PEERS, services::run),
     step("test", debian::BUILD, test::test),
     step("examples", debian::BUILD, smoke::run),
     step("readme", &[], readme::run),
 ];
 
 /// The steps that run beside the later ones, with the CPU time that those leave.
-const BACKGROUND: [&str; 3] = ["features", "docs", "fuzz"];
+const BACKGROUND: [&str; 4] = ["features", "docs", "fuzz", "services"];
 
 /// The steps with these names, in the order of CI. Without names, all steps.
 fn select(names: &[String]) -> Vec<&'static Step> {

@@ -41,6 +41,9 @@
 //! | `passive` | the [error rate and response times](passive::RateCheck) that the service records |
 //! | `distributed` | round trips through a [broker](distributed::PubSubCheck) or a [key-value store](distributed::KeyValueCheck); `testing` adds in-memory versions of both |
 //!
+//! TLS needs a crypto provider: enable `ring` or `aws-lc-rs`, whichever your service has. Plain HTTP and the service's
+//! own reqwest client need neither.
+//!
 //! Databases and brokers have separate crates: `health-postgres`, `health-mysql`, `health-redis`, `health-etcd`,
 //! `health-nats` and `health-sqlite`. To combine checks, as in "two of three replicas", use a [`Group`](health_core::Group).
 //!

@@ -8,7 +8,7 @@ pub use tokio_rustls::rustls;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, CryptoProvider, ring};
+use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -19,22 +19,50 @@ use rustls::{
 
 use crate::invalid::InvalidCheck;
 
-/// The provider is named, because rustls has no default in a program that is built with two.
-#[allow(
-    deprecated,
-    reason = "the alternative, aws-lc-rs, takes much longer to build"
-)]
-pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-    LazyLock::new(|| ring::default_provider().into());
+/// The crypto providers of this crate's features, in the order of preference.
+const PROVIDERS: &[fn() -> CryptoProvider] = &[
+    #[cfg(feature = "provider-aws-lc-rs")]
+    crypto::aws_lc_rs::default_provider,
+    #[cfg(feature = "provider-ring")]
+    crypto::ring::default_provider,
+];
 
 static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
     LazyLock::new(|| Roots::new(rustls_native_certs::load_native_certs().certs));
+
+/// Returns the crypto provider that the process has installed, or else that of a feature.
+#[doc(hidden)]
+pub fn provider() -> Result<Arc<CryptoProvider>, InvalidCheck> {
+    let installed = CryptoProvider::get_default().cloned();
+    let enabled = || PROVIDERS.first().map(|create| create().into());
+    installed.or_else(enabled).ok_or_else(missing_provider)
+}
+
+/// Installs [`provider`] for the process, unless one is installed. Only for a client that takes no provider: it would
+/// panic in a program that is built with two.
+#[doc(hidden)]
+pub fn install_provider() -> Result<(), InvalidCheck> {
+    let _ = Arc::unwrap_or_clone(provider()?).install_default();
+    Ok(())
+}
+
+/// The error of a client that may need TLS, but has no crypto provider.
+#[doc(hidden)]
+pub fn missing_provider() -> InvalidCheck {
+    invalid(
+        "no crypto provider; enable the feature `ring` or `aws-lc-rs` of the health crate that connects, \
+         or connect without TLS (for PostgreSQL and MySQL: `sslmode=disable`)",
+    )
+}
 
 /// The TLS settings of a client.
 ///
 /// By default, the server's certificate must match the host name and be issued under one of the
 /// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are read
 /// once per process.
+///
+/// TLS uses the crypto provider of rustls that the process has installed, or else that of the feature `aws-lc-rs` or
+/// `ring`.
 ///
 /// # Examples
 ///
@@ -104,7 +132,8 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// Fails if the certificate or the key is malformed, or if they do not belong together.
+    /// Fails if the certificate or the key is malformed, or if they do not belong together. Also fails without a
+    /// crypto provider.
     pub fn client_certificate_pem(
         mut self,
         certificate: impl AsRef<[u8]>,
@@ -113,7 +142,7 @@ impl Tls {
         let chain = certificates(certificate.as_ref(), "the client certificate")?;
         let key = PrivateKeyDer::from_pem_slice(key.as_ref())
             .map_err(|_| invalid("the client key is not an unencrypted private key in PEM"))?;
-        let identity = CertifiedKey::from_der(chain, key, &PROVIDER)
+        let identity = CertifiedKey::from_der(chain, key, &*provider()?)
             .map_err(|error| invalid(format!("cannot use the client certificate: {error}")))?;
         self.identity = Some(Arc::new(identity.into()));
         Ok(self)
@@ -123,7 +152,7 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// Fails if the system's root certificates are needed, and there are none.
+    /// Fails without a crypto provider, or if the system's root certificates are needed and there are none.
     pub fn client_config(&self) -> Result<ClientConfig, InvalidCheck> {
         let mut config = match &self.trust {
             Trust::System if SYSTEM_ROOTS.store.is_empty() => {
@@ -141,11 +170,13 @@ impl Tls {
     }
 
     fn verifying(&self, roots: Option<&Arc<Roots>>) -> Result<ClientConfig, InvalidCheck> {
+        let provider = provider()?;
         let verifier = Verifier {
+            algorithms: provider.signature_verification_algorithms,
             roots: roots.cloned(),
             any_host_name: self.any_host_name,
         };
-        Ok(ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
+        Ok(ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid(error.to_string()))?
             .dangerous()
@@ -235,6 +266,7 @@ impl Roots {
 /// Verifies as rustls does, but can skip the roots or the host name.
 #[derive(Debug)]
 struct Verifier {
+    algorithms: WebPkiSupportedAlgorithms,
     roots: Option<Arc<Roots>>,
     any_host_name: bool,
 }
@@ -257,7 +289,7 @@ impl ServerCertVerifier for Verifier {
             &roots.store,
             intermediates,
             now,
-            PROVIDER.signature_verification_algorithms.all,
+            self.algorithms.all,
         ) {
             // The user trusts this very certificate, and webpki has verified its dates.
             Err(error) if is_untrusted(&error) && roots.certificates.contains(end_entity) => {}
@@ -276,10 +308,9 @@ impl ServerCertVerifier for Verifier {
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         if self.cannot_parse(cert) {
-            return verify_with_key_alone(message, cert, dss);
+            return verify_with_key_alone(message, cert, dss, &self.algorithms);
         }
-        let algorithms = &PROVIDER.signature_verification_algorithms;
-        crypto::verify_tls12_signature(message, cert, dss, algorithms)
+        crypto::verify_tls12_signature(message, cert, dss, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -289,15 +320,13 @@ impl ServerCertVerifier for Verifier {
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         if self.cannot_parse(cert) {
-            return verify_with_key_alone(message, cert, dss);
+            return verify_with_key_alone(message, cert, dss, &self.algorithms);
         }
-        let algorithms = &PROVIDER.signature_verification_algorithms;
-        crypto::verify_tls13_signature(message, cert, dss, algorithms)
+        crypto::verify_tls13_signature(message, cert, dss, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let algorithms = &PROVIDER.signature_verification_algorithms;
-        algorithms.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
@@ -313,6 +342,7 @@ fn verify_with_key_alone(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     dss: &DigitallySignedStruct,
+    algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
     // webpki reads version 1 only as a trust anchor, whose key lacks the header of its DER sequence.
     let anchor =
@@ -326,7 +356,7 @@ fn verify_with_key_alone(
     let key = [header, key].concat().into();
     let key =
         webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
-    let mapping = PROVIDER.signature_verification_algorithms.mapping.iter();
+    let mapping = algorithms.mapping.iter();
     mapping
         .filter(|(scheme, _)| *scheme == dss.scheme)
         .flat_map(|(_, algorithms)| *algorithms)
@@ -360,6 +390,23 @@ mod tests {
             let error = Tls::with_roots_pem(bad).unwrap_err().to_string();
             assert!(error.contains("root certificate") && !error.contains("hunter2"));
         }
+    }
+
+    #[test]
+    fn the_installed_provider_wins_and_then_aws_lc_rs() {
+        let test = "tls::tests::the_installed_provider_wins_and_then_aws_lc_rs";
+        health_testkit::harness::alone(test, || {
+            let used = || {
+                let config = Tls::not_verified().client_config().unwrap();
+                format!("{:?}", config.crypto_provider().secure_random)
+            };
+            let has_aws_lc_rs = cfg!(feature = "provider-aws-lc-rs");
+            assert_eq!(used(), if has_aws_lc_rs { "AwsLcRs" } else { "Ring" });
+            // Fails if the line above has installed a provider.
+            crypto::ring::default_provider().install_default().unwrap();
+            install_provider().unwrap();
+            assert_eq!(used(), "Ring");
+        });
     }
 
     #[test]

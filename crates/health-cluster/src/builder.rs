@@ -131,6 +131,9 @@ impl ClusterBuilder {
     /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in the
     /// store. So a process that has never reached the store has no peers. A member without a listener takes part in
     /// everything else; while the store is down, the others cannot see it.
+    ///
+    /// TLS uses the crypto provider of rustls that the process has installed, or else that of the feature `aws-lc-rs`
+    /// or `ring`. Without one, joining fails.
     #[cfg(feature = "peers")]
     pub fn peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());

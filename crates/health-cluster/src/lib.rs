@@ -88,6 +88,7 @@
 //! - `config` adds `Cluster::config`, for configuration documents that all members validate and share.
 //! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
 //! - `peers` adds `ClusterBuilder::peers`, so that members can query each other over mutual TLS while the store is down.
+//!   It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
 //! - `recovery` adds `Cluster::recover`, which runs recovery actions, and `Cluster::serve_agent`, which gives HAProxy a
 //!   weight for each member.
 #![cfg_attr(docsrs, feature(doc_cfg))]

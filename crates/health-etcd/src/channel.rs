@@ -1,8 +1,10 @@
 //! An HTTP/2 channel that resolves names on threads of its own. The resolver of `etcd-client` would block the
 //! runtime's pool while a name server hangs.
+//!
+//! The channel also does the TLS handshake. tonic takes no crypto provider, and the TLS features of `etcd-client`
+//! conflict with a service that uses OpenSSL.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,12 +13,19 @@ use std::task::{Poll, ready};
 
 use etcd_client::{BalancedChannelBuilder, Channel, Error};
 use futures_util::stream;
+use health_core::BoxError;
 use http::Uri;
+use http::uri::Scheme;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::{self, Sender};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::transport::Endpoint;
 use tonic::transport::channel::Change;
+use tower::ServiceExt as _;
 use tower::balance::p2c::Balance;
 use tower::buffer::Buffer;
 use tower::discover;
@@ -51,10 +60,18 @@ impl Resolvers {
         addresses.rotate_left(first);
         Ok(addresses.into_iter())
     }
+}
 
-    /// The channel that tonic would make, but with our resolver. It connects when it is first used.
-    fn channel(&self, endpoint: &Endpoint) -> tonic::transport::Channel {
-        let resolvers = self.clone();
+/// Connects to one endpoint.
+pub(crate) struct Connector {
+    pub(crate) resolvers: Resolvers,
+    pub(crate) tls: Option<TlsConnector>,
+}
+
+impl Connector {
+    /// The channel that tonic would make, but with our resolver and TLS. It connects when it is first used.
+    fn channel(&self, endpoint: Endpoint) -> Result<tonic::transport::Channel, BoxError> {
+        let resolvers = self.resolvers.clone();
         let resolver = tower::service_fn(move |name| resolvers.clone().addresses(name));
         let mut connector = HttpConnector::new_with_resolver(resolver);
         connector.enforce_http(false);
@@ -63,11 +80,25 @@ impl Resolvers {
         connector.set_keepalive_interval(endpoint.get_tcp_keepalive_interval());
         connector.set_keepalive_retries(endpoint.get_tcp_keepalive_retries());
         connector.set_connect_timeout(endpoint.get_connect_timeout());
-        endpoint.connect_with_connector_lazy(connector)
+        let Some(tls) = self.tls.clone() else {
+            return Ok(endpoint.connect_with_connector_lazy(connector));
+        };
+        let host = endpoint.uri().host().unwrap_or_default();
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
+        let tcp = connector.map_err(BoxError::from);
+        let connector = tcp.and_then(move |stream: TokioIo<TcpStream>| {
+            let handshake = tls.connect(name, stream.into_inner());
+            async { Ok::<_, BoxError>(TokioIo::new(handshake.await?)) }
+        });
+        // etcd reads the client certificate only for requests with this scheme.
+        let mut origin = endpoint.uri().clone().into_parts();
+        origin.scheme = Some(Scheme::HTTPS);
+        let endpoint = endpoint.origin(origin.try_into()?);
+        Ok(endpoint.connect_with_connector_lazy(connector))
     }
 }
 
-impl BalancedChannelBuilder for Resolvers {
+impl BalancedChannelBuilder for Connector {
     type Error = Error;
 
     fn balanced_channel(
@@ -81,9 +112,9 @@ impl BalancedChannelBuilder for Resolvers {
             let Some(change) = change else {
                 return Poll::Pending;
             };
-            Poll::Ready(Some(Ok::<_, Infallible>(match change {
+            Poll::Ready(Some(Ok::<_, BoxError>(match change {
                 Change::Insert(uri, endpoint) => {
-                    discover::Change::Insert(uri, Constant::new(self.channel(&endpoint), 0))
+                    discover::Change::Insert(uri, Constant::new(self.channel(endpoint)?, 0))
                 }
                 Change::Remove(uri) => discover::Change::Remove(uri),
             })))

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use etcd_client::{Client, ConnectOptions, Error};
 use health_checks::InvalidCheck;
 use tokio::sync::OnceCell;
+use tokio_rustls::TlsConnector;
 
-use crate::channel::Resolvers;
+use crate::channel::{Connector, Resolvers};
 use crate::endpoints::{Address, Endpoints};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
@@ -48,7 +49,8 @@ struct Members {
 }
 
 struct Endpoint {
-    url: String,
+    address: Address,
+    tls: Option<TlsConnector>,
     options: ConnectOptions,
     client: Mutex<Arc<OnceCell<Client>>>,
 }
@@ -92,7 +94,9 @@ impl ConnectionSource {
     ///
     /// # Errors
     ///
-    /// Fails if an endpoint is malformed, or a file cannot be used. An unreachable server is not an error here.
+    /// Fails if an endpoint is malformed, or a file cannot be used. TLS also fails without a crypto provider: one that
+    /// the process has installed, or that of the feature `ring` or `aws-lc-rs`. An unreachable server is not an
+    /// error here.
     ///
     /// # Examples
     ///
@@ -106,8 +110,9 @@ impl ConnectionSource {
         Self::connect_with(endpoints, |options| options)
     }
 
-    /// Like [`connect`](Self::connect), but `configure` changes the options of each endpoint, which already
-    /// have its TLS settings. Credentials in the endpoints replace those in the options.
+    /// Like [`connect`](Self::connect), but `configure` changes the options of each endpoint. Credentials in the
+    /// endpoints replace those in the options. `with_tls` replaces the TLS settings of the endpoints. For OpenSSL, pass
+    /// the service's client instead: `with_openssl_tls` has no effect here.
     ///
     /// # Errors
     ///
@@ -130,12 +135,13 @@ impl ConnectionSource {
     ) -> Result<Self, InvalidCheck> {
         let endpoints = Endpoints::parse(endpoints)?;
         let endpoint = |address: &Address| {
-            let mut options = configure(endpoints.options(address));
+            let mut options = configure(ConnectOptions::new());
             if let Some(login) = endpoints.credentials.clone() {
                 options = options.with_user(login.user, login.password.unwrap_or_default());
             }
             Endpoint {
-                url: address.url(),
+                address: address.clone(),
+                tls: endpoints.tls(address),
                 options,
                 client: Mutex::default(),
             }
@@ -193,6 +199,24 @@ impl Members {
         &self.endpoints[cursor % self.endpoints.len()]
     }
 
+    async fn connect(&self, endpoint: &Endpoint) -> Result<Client, Error> {
+        let connect = |url: String, tls| {
+            let resolvers = self.resolvers.clone();
+            let options = Some(endpoint.options.clone());
+            Client::connect_with_balanced_channel([url], options, Connector { resolvers, tls })
+        };
+        if endpoint.tls.is_some() {
+            // Our connector does the handshake, so the client must not.
+            let url = format!("http://{}", endpoint.address.authority);
+            match connect(url, endpoint.tls.clone()).await {
+                // The client refuses that URL if the service has given it TLS options, which then apply instead.
+                Err(Error::InvalidArgs(_)) => {}
+                result => return result,
+            }
+        }
+        connect(endpoint.address.url(), None).await
+    }
+
     async fn send<T, F>(&self, cursor: usize, request: &impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -206,10 +230,7 @@ impl Members {
                 result => return result,
             }
         }
-        let connect = || {
-            let (options, resolvers) = (Some(endpoint.options.clone()), self.resolvers.clone());
-            Client::connect_with_balanced_channel([endpoint.url.clone()], options, resolvers)
-        };
+        let connect = || self.connect(endpoint);
         let client = endpoint.client().clone();
         send(client.get_or_try_init(connect).await?, request).await
     }

@@ -1,11 +1,13 @@
 //! Parses the endpoints of a cluster, with their credentials and TLS files.
 
-use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
+use std::sync::Arc;
+
 use health_checks::InvalidCheck;
 use health_checks::server::{Credentials, describe_parameter};
 use health_checks::tls::Tls;
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;
+use tokio_rustls::TlsConnector;
 
 use crate::NAME;
 
@@ -17,9 +19,10 @@ pub(crate) struct Endpoints {
     /// Never empty.
     pub(crate) addresses: Vec<Address>,
     pub(crate) credentials: Option<Credentials>,
-    tls: Option<TlsOptions>,
+    tls: Option<TlsConnector>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Address {
     /// Empty if the endpoint has no scheme.
     scheme: &'static str,
@@ -52,22 +55,15 @@ impl Endpoints {
         }
         let has_tls = any_has(HTTPS) || !query.is_empty();
         Ok(Self {
-            tls: has_tls.then(|| tls_options(query)).transpose()?,
+            tls: has_tls.then(|| tls_connector(query)).transpose()?,
             addresses,
             credentials,
         })
     }
 
-    /// The options for one endpoint. An endpoint without a scheme uses TLS if another one does.
-    pub(crate) fn options(&self, address: &Address) -> ConnectOptions {
-        match self.tls.clone() {
-            Some(tls) if address.scheme != HTTP => {
-                // tonic would verify an IPv6 address with its brackets.
-                let name = address.authority.host().trim_matches(['[', ']']);
-                ConnectOptions::new().with_tls(tls.domain_name(name))
-            }
-            _ => ConnectOptions::new(),
-        }
+    /// The TLS of one endpoint. An endpoint without a scheme uses TLS if another one does.
+    pub(crate) fn tls(&self, address: &Address) -> Option<TlsConnector> {
+        self.tls.clone().filter(|_| address.scheme != HTTP)
     }
 }
 
@@ -104,7 +100,7 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
 }
 
 /// Reads the files of `cacert=FILE&cert=FILE&key=FILE`.
-fn tls_options(query: &str) -> Result<TlsOptions, InvalidCheck> {
+fn tls_connector(query: &str) -> Result<TlsConnector, InvalidCheck> {
     let (mut roots, mut certificate, mut key) = (None, None, None);
     for parameter in query.split_terminator('&') {
         let (name, path) = parameter.split_once('=').unwrap_or_default();
@@ -122,22 +118,15 @@ fn tls_options(query: &str) -> Result<TlsOptions, InvalidCheck> {
         let read = std::fs::read(&*percent_decode_str(path).decode_utf8_lossy());
         *content = Some(read.map_err(|error| invalid(format!("cannot read `{name}`: {error}")))?);
     }
-    // `Tls` validates the files now. tonic would ignore a wrong one, or fail in each run.
-    let options = match roots {
-        Some(roots) => {
-            Tls::with_roots_pem(&roots)?;
-            TlsOptions::new().ca_certificate(Certificate::from_pem(roots))
-        }
-        None => TlsOptions::new().with_native_roots(),
+    let tls = roots.map_or_else(|| Ok(Tls::default()), Tls::with_roots_pem)?;
+    let tls = match (certificate, key) {
+        (None, None) => tls,
+        (Some(certificate), Some(key)) => tls.client_certificate_pem(certificate, key)?,
+        _ => return Err(invalid("cannot use only one of `cert` and `key`")),
     };
-    match (certificate, key) {
-        (None, None) => Ok(options),
-        (Some(certificate), Some(key)) => {
-            Tls::default().client_certificate_pem(&certificate, &key)?;
-            Ok(options.identity(Identity::from_pem(certificate, key)))
-        }
-        _ => Err(invalid("cannot use only one of `cert` and `key`")),
-    }
+    let mut config = tls.client_config()?;
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(Arc::new(config).into())
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use health_core::{BoxError, Health};
 use hyper::service::service_fn;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
 use crate::server::{Address, BindError, Limits, Listener, Server, ServerHandle};
@@ -49,7 +49,7 @@ pub enum AdminError {
     /// The operators file is unreadable or malformed. The message contains no token.
     #[error("the operators file {0}: {1}")]
     Operators(PathBuf, String),
-    /// The certificate or its key is invalid.
+    /// The certificate or its key is invalid, or there is no crypto provider.
     #[error("cannot use the certificate and key of the admin service: {0}")]
     Tls(BoxError),
     /// Tokens would cross the network in plain text.
@@ -92,7 +92,8 @@ impl AdminServer {
     ///
     /// # Errors
     ///
-    /// One of them is malformed, or they do not match.
+    /// One of them is malformed, or they do not match. Or there is no crypto provider: the process has installed
+    /// none, and neither of the features `ring` and `aws-lc-rs` is enabled.
     pub fn tls(mut self, chain: &[u8], key: &[u8]) -> Result<Self, AdminError> {
         self.tls = Some(Arc::new(tls_config(chain, key).map_err(AdminError::Tls)?));
         Ok(self)
@@ -122,16 +123,22 @@ impl AdminServer {
     }
 }
 
-#[allow(
-    deprecated,
-    reason = "the alternative, aws-lc-rs, takes much longer to build"
-)]
+/// The crypto providers of this crate's features, in the order of preference.
+const PROVIDERS: &[fn() -> CryptoProvider] = &[
+    #[cfg(feature = "aws-lc-rs")]
+    tokio_rustls::rustls::crypto::aws_lc_rs::default_provider,
+    #[cfg(feature = "ring")]
+    tokio_rustls::rustls::crypto::ring::default_provider,
+];
+
 fn tls_config(chain: &[u8], key: &[u8]) -> Result<ServerConfig, BoxError> {
+    let installed = CryptoProvider::get_default().cloned();
+    let provider = installed
+        .or_else(|| PROVIDERS.first().map(|create| create().into()))
+        .ok_or("no crypto provider; enable the feature `ring` or `aws-lc-rs` of health-http")?;
     let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>()?;
-    Ok(
-        ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key)?)?,
-    )
+    Ok(ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key)?)?)
 }

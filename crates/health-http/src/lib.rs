@@ -72,6 +72,7 @@
 //! |---|---|---|
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
 //! | `admin` | the `admin` module, with commands for operators; enables `server` | `ring`, `tokio-rustls` |
+//! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that provider of `rustls` |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
 //! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |
 //! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |

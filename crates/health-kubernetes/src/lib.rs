@@ -32,6 +32,9 @@
 //!
 //! `k8s-openapi` requires a program to select exactly one API version. The default feature `latest` selects the newest,
 //! so disable it if your service selects another. This crate sends the same requests with every version.
+//!
+//! [`infer_client`] needs `ring` or `aws-lc-rs`, which also enable rustls in `kube`. The service's own client needs
+//! neither.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod client;

@@ -10,7 +10,7 @@
 //!
 //! let check = MysqlCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
 //! let check = MysqlCheck::new(pool); // `mysql_async::Pool`, feature `mysql_async`
-//! let check = MysqlCheck::connect("mysql://health:secret@db/shop")?; // feature `mysql_async`
+//! let check = MysqlCheck::connect("mysql://health:secret@db/shop")?; // and `ring` or `aws-lc-rs`
 //! # Ok(())
 //! # }
 //! ```

@@ -1,20 +1,20 @@
 //! The client of the service, or a client of our own.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_nats::connection::State;
-use async_nats::rustls::crypto::{CryptoProvider, ring};
-use async_nats::rustls::{ClientConfig, RootCertStore};
 use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
 use futures_util::StreamExt;
 use health_checks::InvalidCheck;
 use health_checks::server::{
-    Credentials, IdleConnections, Resolver, ServerError, connect_to_any, describe_parameter, timed,
+    Credentials, ErrorKind, IdleConnections, Resolver, ServerError, connect_to_any,
+    describe_parameter, timed,
 };
-use health_checks::tls::Tls;
+use health_checks::tls::{self, Tls};
 
 use crate::NAME;
 use crate::error::{ClientError, server_error};
@@ -41,9 +41,8 @@ enum Source {
 /// The servers, of which the first that accepts the connection is used.
 struct Connector {
     servers: Vec<ServerConfig>,
-    options: ConnectOptions,
-    /// Whether `async-nats` may create the TLS configuration, which needs a default crypto provider.
-    needs_provider: bool,
+    /// The service's options, from which `async-nats` creates the TLS configuration.
+    options: Option<ConnectOptions>,
 }
 
 /// How to connect to one server.
@@ -82,34 +81,29 @@ impl ConnectionSource {
     /// Other servers that a server announces are not used.
     ///
     /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The server is
-    /// verified against the system's root certificates.
+    /// verified against the system's root certificates. TLS needs a crypto provider: one that the process has
+    /// installed, or that of the feature `ring` or `aws-lc-rs`.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or begins with `tls://` and the system has no root certificates. An
-    /// unreachable server is not an error here.
+    /// Fails if the URL is malformed, or begins with `tls://` and there is no provider or no root certificate. An
+    /// unreachable server is not an error here. One that requires TLS fails the check with the same error.
     pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
-        let mut connector = Connector::parse(urls, ConnectOptions::new())?;
-        let config = match Tls::default().client_config() {
-            Err(_) if !requires_tls(&connector.servers) => trusting_no_server()?,
-            config => config?,
-        };
-        connector.options = connector.options.tls_client_config(config);
-        connector.needs_provider = false;
-        Ok(Self::dedicated(connector))
+        Connector::parse(urls, None).map(Self::dedicated)
     }
 
     /// Like [`connect`](Self::connect), with options such as a private authority or a client certificate.
     /// Credentials in a URL replace those in the options. The options for reconnecting and for events have no effect.
     ///
-    /// `async-nats` needs a default crypto provider of rustls to apply these options. If the process has none
-    /// at the first connection, ring is installed.
+    /// `async-nats` takes no crypto provider with these options, so the first connection installs that of the feature
+    /// if the process has none.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, or begins with `tls://` and there is no provider. An unreachable server is not
+    /// an error here.
     pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
-        Connector::parse(urls, options).map(Self::dedicated)
+        Connector::parse(urls, Some(options)).map(Self::dedicated)
     }
 
     fn dedicated(connector: Connector) -> Self {
@@ -166,7 +160,7 @@ impl Connection {
 }
 
 impl Connector {
-    fn parse(urls: &str, mut options: ConnectOptions) -> Result<Self, InvalidCheck> {
+    fn parse(urls: &str, options: Option<ConnectOptions>) -> Result<Self, InvalidCheck> {
         // The client would ignore a parameter such as `tls=true`.
         if let Some((_, query)) = urls.split_once('?') {
             let (name, _) = query.split_once('=').unwrap_or_default();
@@ -185,23 +179,45 @@ impl Connector {
             )
         })?;
         if requires_tls(&servers) {
-            options = options.require_tls(true);
+            tls::provider()?;
+            if options.is_none() {
+                Tls::default().client_config()?;
+            }
         }
-        Ok(Self {
-            servers,
-            options,
-            needs_provider: true,
-        })
+        Ok(Self { servers, options })
+    }
+
+    /// Returns the options for a connection, or why TLS is unavailable.
+    fn options_with_tls(&self) -> Result<ConnectOptions, InvalidCheck> {
+        let Some(options) = &self.options else {
+            return Ok(ConnectOptions::new().tls_client_config(Tls::default().client_config()?));
+        };
+        tls::install_provider()?;
+        Ok(options.clone())
     }
 
     async fn connect(&self) -> Result<Connection, ServerError> {
-        if self.needs_provider {
-            // Fails if there is a default already.
-            let _ = provider().install_default();
+        let (mut options, tls_problem) = match self.options_with_tls() {
+            Ok(options) => (options, None),
+            // Plain text must still work, but the client panics without a provider if the server requires TLS. It
+            // reads the roots first, so a file that cannot exist turns the panic into an error.
+            Err(problem) => {
+                let options = self.options.clone().unwrap_or_default();
+                (options.add_root_certificates(PathBuf::new()), Some(problem))
+            }
+        };
+        if requires_tls(&self.servers) {
+            options = options.require_tls(true);
         }
+        let (options, tls_problem) = (&options, &tls_problem);
         connect_to_any(&self.servers, |server| async move {
-            let connected = server.connect(self.options.clone()).await;
-            connected.map_err(|error| server_error(error.into()))
+            let connected = server.connect(options.clone()).await;
+            connected.map_err(|error| match (error.kind(), tls_problem) {
+                (ConnectErrorKind::Tls, Some(problem)) => {
+                    ServerError::new(ErrorKind::Tls).quoting(problem)
+                }
+                _ => server_error(error.into()),
+            })
         })
         .await
     }
@@ -210,23 +226,6 @@ impl Connector {
 /// As in the Go client, one `tls://` URL applies to all servers.
 fn requires_tls(servers: &[ServerConfig]) -> bool {
     servers.iter().any(|server| server.address.tls_required())
-}
-
-/// The configuration for a system without root certificates, on which plain text must still work.
-fn trusting_no_server() -> Result<ClientConfig, InvalidCheck> {
-    Ok(ClientConfig::builder_with_provider(provider().into())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| InvalidCheck::new(NAME, error.to_string()))?
-        .with_root_certificates(RootCertStore::empty())
-        .with_no_client_auth())
-}
-
-#[allow(
-    deprecated,
-    reason = "the alternative, aws-lc-rs, takes much longer to build"
-)]
-fn provider() -> CryptoProvider {
-    ring::default_provider()
 }
 
 impl ServerConfig {

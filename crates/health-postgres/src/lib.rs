@@ -11,7 +11,7 @@
 //! let check = PostgresCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
 //! let check = PostgresCheck::new(deadpool); // feature `deadpool`
 //! let check = PostgresCheck::new(client); // `tokio_postgres::Client`, feature `tokio-postgres`
-//! let check = PostgresCheck::connect("postgres://health:secret@db/shop")?; // feature `tokio-postgres`
+//! let check = PostgresCheck::connect("postgres://health:secret@db/shop")?; // and `ring` or `aws-lc-rs`
 //! # Ok(())
 //! # }
 //! ```

@@ -101,7 +101,8 @@ impl ConnectionSource {
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or needs root certificates and the system has none. An
+    /// Fails if the URL is malformed, or needs root certificates and the system has none. TLS also fails without a
+    /// crypto provider: one that the process has installed, or that of the feature `ring` or `aws-lc-rs`. An
     /// unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         Ok(Self::dedicated(Connector::parse(url, None)?.into()))

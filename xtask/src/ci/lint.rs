@@ -27,10 +27,11 @@ pub(super) fn features(sh: &Shell) -> Result<()> {
     let hack = tools::HACK.ensure(sh)?;
     cmd!(sh, "{hack} hack clippy --workspace --ignore-private")
         .args(["--each-feature", "--exclude-all-features"])
-        // Its only feature selects the version of `k8s-openapi`, which does not build without one.
+        // Its default feature selects the version of `k8s-openapi`, which does not build without one.
         .args(["--exclude", "health-kubernetes"])
         .args(NO_WARNING)
         .run()?;
+    cmd!(sh, "cargo clippy -p health-kubernetes {NO_WARNING...}").run()?;
     // The examples that have features, as `cargo run` builds them.
     let packages = ["-p", "health-examples", "-p", "health-example-cluster"];
     Ok(cmd!(sh, "cargo clippy --examples {packages...} {NO_WARNING...}").run()?)

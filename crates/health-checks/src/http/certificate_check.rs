@@ -21,7 +21,7 @@ use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
 use crate::net::connect::{connect, deadline, failed, timed_out};
 use crate::resolver::Resolver;
-use crate::tls::Tls;
+use crate::tls::{self, Tls};
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
@@ -70,9 +70,10 @@ impl CertificateCheck {
     ///
     /// # Errors
     ///
-    /// Fails unless `endpoint` is `host:port`.
+    /// Fails unless `endpoint` is `host:port`, or without a [crypto provider](Tls).
     pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
         let endpoint = Endpoint::parse(NAME, endpoint)?;
+        tls::provider()?;
         Ok(Self {
             server_name: endpoint.host().to_owned(),
             endpoint,

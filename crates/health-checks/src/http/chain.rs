@@ -7,7 +7,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
 use super::certificate::{Certificate, unix_time};
-use crate::tls::PROVIDER;
+use crate::tls::provider;
 
 /// A certificate and its place in the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(super) fn first_to_expire(
     };
     // Always fails, because `visit` rejects every path.
     let _ = EndEntityCert::try_from(leaf).ok()?.verify_for_usage(
-        PROVIDER.signature_verification_algorithms.all,
+        provider().ok()?.signature_verification_algorithms.all,
         &trusted,
         others,
         UnixTime::since_unix_epoch(unix_time(now)),

@@ -116,21 +116,14 @@ impl Client {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let port = url.port_or_known_default().unwrap_or_default();
         let addresses = resolve(&self.resolver, host, port, deadline).await?;
-        let is_http2 = request.version() == Version::HTTP_2;
-        // reqwest always needs a configuration, but an `http` URL must work without root certificates.
-        let mut tls = match url.scheme() {
-            "https" => self.tls.probe_config()?,
-            _ => Tls::not_verified().probe_config()?,
-        };
-        tls.alpn_protocols = vec![if is_http2 { "h2" } else { "http/1.1" }.into()];
-        if is_http2 {
+        let builder = self.tls_builder(request)?;
+        if request.version() == Version::HTTP_2 {
             move_host_to_url(request)?;
         }
         let now = clock::instant();
         let connect_deadline = clock::shortly_before(now, deadline, RESERVE);
         let close = (CONNECTION, HeaderValue::from_static("close"));
-        Ok(reqwest::Client::builder()
-            .tls_backend_preconfigured(tls)
+        Ok(builder
             .resolve_to_addrs(request.url().host_str().unwrap_or_default(), &addresses)
             // The addresses share this time, so the next one is tried if one drops packets.
             .connect_timeout(connect_deadline.saturating_duration_since(now))
@@ -145,6 +138,28 @@ impl Client {
             .http1_allow_spaces_after_header_name_in_responses(true)
             .http1_ignore_invalid_headers_in_responses(true)
             .http1_max_headers(MAX_HEADERS))
+    }
+
+    #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
+    fn tls_builder(&self, request: &Request) -> io::Result<ClientBuilder> {
+        // reqwest always needs a configuration, but an `http` URL must work without root certificates.
+        let mut tls = match request.url().scheme() {
+            "https" => self.tls.probe_config()?,
+            _ => Tls::not_verified().probe_config()?,
+        };
+        let is_http2 = request.version() == Version::HTTP_2;
+        tls.alpn_protocols = vec![if is_http2 { "h2" } else { "http/1.1" }.into()];
+        Ok(reqwest::Client::builder().tls_backend_preconfigured(tls))
+    }
+
+    /// Refuses a redirect to HTTPS. The service may have enabled TLS in reqwest, but it would ignore our settings.
+    #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
+    #[allow(clippy::unused_self, reason = "the signature is the same with TLS")]
+    fn tls_builder(&self, request: &Request) -> io::Result<ClientBuilder> {
+        match request.url().scheme() {
+            "https" => Err(io::Error::other(crate::tls::missing_provider())),
+            _ => Ok(reqwest::Client::builder()),
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::clock;
 use crate::endpoint::is_name;
 use crate::invalid::InvalidCheck;
 use crate::net::connect::{deadline, failed};
-use crate::tls::Tls;
+use crate::tls::{Tls, missing_provider};
 
 const NAME: &str = "http";
 /// The headers that the client sets itself.
@@ -81,8 +81,17 @@ impl HttpCheck {
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or has another scheme.
+    /// Fails if the URL is malformed, or has another scheme. `https` needs the feature `ring` or `aws-lc-rs`.
     pub fn new(url: &str) -> Result<Self, InvalidCheck> {
+        let check = Self::parse(url, HttpClient::Own(Client::default()))?;
+        let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
+        if check.request.url().scheme() == "https" && !has_tls {
+            return Err(missing_provider());
+        }
+        Ok(check)
+    }
+
+    fn parse(url: &str, client: HttpClient) -> Result<Self, InvalidCheck> {
         // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the host.
         let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
         // The errors omit the URL, which may contain a password.
@@ -97,7 +106,7 @@ impl HttpCheck {
             request: Request::new(Method::GET, url),
             expectation: Expectation::default(),
             max_body_bytes: DEFAULT_BODY_BYTES,
-            client: HttpClient::Own(Client::default()),
+            client,
         })
     }
 
@@ -124,10 +133,7 @@ impl HttpCheck {
     /// }
     /// ```
     pub fn with_client(client: reqwest::Client, url: &str) -> Result<Self, InvalidCheck> {
-        Ok(Self {
-            client: HttpClient::Lent(client),
-            ..Self::new(url)?
-        })
+        Self::parse(url, HttpClient::Lent(client))
     }
 
     /// Sets the method; `GET` by default. `CONNECT` is not allowed.

@@ -198,7 +198,7 @@ impl RateCheck {
 
     fn stats(&self) -> RequestStats {
         let counts = self.recorder.counts();
-        let has_enough = counts.samples >= self.min_samples.into();
+        let has_enough = counts.samples >= u64::from(self.min_samples);
         let error_rate = has_enough.then(|| to_f64(counts.errors) / to_f64(counts.samples));
         let mut stats = RequestStats::default();
         stats.window = self.window;
@@ -211,7 +211,7 @@ impl RateCheck {
         let (samples, errors) = (counts.samples, counts.errors);
         let error_rate = (samples > 0).then(|| to_f64(errors) / to_f64(samples));
         let (status, message) = match (error_rate, counts.quantile(self.quantile)) {
-            (Some(rate), Some(latency)) if samples >= self.min_samples.into() => {
+            (Some(rate), Some(latency)) if samples >= u64::from(self.min_samples) => {
                 self.judge(rate, latency)
             }
             _ => self.too_few(samples, errors),

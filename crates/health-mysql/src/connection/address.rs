@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use health_checks::InvalidCheck;
 use health_checks::server::describe_parameter;
 use health_checks::tls::Tls;
-use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts, UrlError};
-use tokio_rustls::rustls::RootCertStore;
+use health_checks::tls::rustls::RootCertStore;
+use mysql_async::{Opts, OptsBuilder, SslOpts, UrlError};
 use url::Url;
 
 use crate::NAME;
@@ -41,6 +41,7 @@ pub(super) enum Mode {
 }
 
 #[derive(Default)]
+#[cfg_attr(not(any(feature = "aws-lc-rs", feature = "ring")), allow(dead_code))]
 struct TlsSettings {
     mode: Option<Mode>,
     root: Option<PathBuf>,
@@ -141,7 +142,7 @@ fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidCheck> {
 
 impl TlsSettings {
     fn ssl_opts(self, mode: Mode) -> Result<SslOpts, InvalidCheck> {
-        let opts = SslOpts::default().with_client_identity(self.identity()?);
+        let opts = self.with_identity()?;
         let Some(root) = self.root else {
             if mode < Mode::VerifyCa {
                 return Ok(opts.with_danger_accept_invalid_certs(true));
@@ -158,17 +159,24 @@ impl TlsSettings {
             .with_danger_tls_hostname_override(is_any_host.then_some(ANY_HOST_NAME)))
     }
 
-    fn identity(&self) -> Result<Option<ClientIdentity>, InvalidCheck> {
+    #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
+    fn with_identity(&self) -> Result<SslOpts, InvalidCheck> {
         let Some(certificate) = &self.certificate else {
-            return Ok(None);
+            return Ok(SslOpts::default());
         };
         let key = self.key.as_ref().unwrap_or(certificate);
         Tls::default()
             .client_certificate_pem(read("ssl-cert", certificate)?, read("ssl-key", key)?)?;
-        Ok(Some(ClientIdentity::new(
-            certificate.clone().into(),
-            key.clone().into(),
-        )))
+        let identity =
+            mysql_async::ClientIdentity::new(certificate.clone().into(), key.clone().into());
+        Ok(SslOpts::default().with_client_identity(Some(identity)))
+    }
+
+    /// Without these features, `mysql_async` may have no TLS, and would then panic.
+    #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
+    #[allow(clippy::unused_self, reason = "the signature is the same with TLS")]
+    fn with_identity(&self) -> Result<SslOpts, InvalidCheck> {
+        Err(health_checks::tls::missing_provider())
     }
 }
 

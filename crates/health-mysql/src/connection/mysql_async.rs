@@ -1,5 +1,6 @@
 //! `mysql_async`: a pool of the service, or a connection of its own.
 
+use std::error::Error as _;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -13,9 +14,9 @@ use health_checks::server::{
     ErrorKind, IdleConnections, Ping, Resolver, ServerError, Stage, connect_to_any, timed,
     with_connection, within,
 };
+use health_checks::tls::install_provider;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
-use tokio_rustls::rustls::crypto::ring;
 
 use super::address::{self, Mode};
 use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
@@ -51,8 +52,9 @@ impl ConnectionSource {
     /// A Unix socket uses no TLS. The URL may also have the parameters of `mysql_async`, such as `require_ssl`, and
     /// those of other clients that hosting providers use, such as `sslaccept=strict` or `tls=true`.
     ///
-    /// `mysql_async` cannot use a server certificate of X.509 version 1. It also needs a default provider of rustls,
-    /// so the first connection installs *ring* if the process has none.
+    /// `mysql_async` cannot use a server certificate of X.509 version 1. Every mode but `DISABLED` needs the
+    /// feature `ring` or `aws-lc-rs`. `mysql_async` takes no crypto provider, so the first connection installs that of
+    /// the feature if the process has none.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
     /// password or an expired certificate is noticed. A server at its limit keeps the old one.
@@ -63,7 +65,7 @@ impl ConnectionSource {
     /// # Errors
     ///
     /// Fails if the URL is malformed, if a file that it names cannot be used, or if it has an unknown parameter.
-    /// An unreachable server is not an error here.
+    /// Also fails if the mode needs a missing feature. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
         let (opts, mode) = address::parse(url)?;
         Ok(Self(Box::new(OwnConnection::new(
@@ -213,14 +215,9 @@ impl OwnConnection {
     }
 
     async fn open(&self, opts: Opts) -> Result<Conn, ServerError> {
-        if opts.ssl_opts().is_some() {
-            // The client takes no provider, and panics in a program that is built with two. This fails, as intended,
-            // if the service has installed one.
-            #[allow(
-                deprecated,
-                reason = "the alternative, aws-lc-rs, takes much longer to build"
-            )]
-            let _ = ring::default_provider().install_default();
+        // Without our features, TLS comes from the service's `Opts`, and may not be rustls.
+        if opts.ssl_opts().is_some() && cfg!(any(feature = "aws-lc-rs", feature = "ring")) {
+            install_provider().map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
         }
         // New `SslOpts` make the client read their files again.
         let with = |tls| OptsBuilder::from_opts(opts.clone()).ssl_opts(tls);
@@ -289,7 +286,10 @@ fn server_error(error: Error) -> ServerError {
                 .quoting(error.message);
         }
         Error::Io(IoError::Io(error)) => return error.into(),
-        Error::Io(IoError::Tls(error)) => return ServerError::new(ErrorKind::Tls).quoting(error),
+        #[allow(unreachable_patterns, reason = "`IoError::Tls` exists only with TLS")]
+        Error::Io(tls) => {
+            return ServerError::new(ErrorKind::Tls).quoting(tls.source().unwrap_or(&tls));
+        }
         Error::Driver(DriverError::NoClientSslFlagFromServer) => {
             return ServerError::new(ErrorKind::Tls).quoting("the server does not support TLS");
         }

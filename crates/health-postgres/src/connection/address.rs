@@ -88,20 +88,18 @@ impl TlsSettings {
     /// Reads the files. They may have been renewed since the last connection.
     pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidCheck> {
         let tls = match (&self.root, self.mode) {
-            (_, Mode::Disable) | (None, Mode::Allow | Mode::Prefer | Mode::Require) => {
-                Tls::not_verified()
-            }
+            (None, Mode::Allow | Mode::Prefer | Mode::Require) => Tls::not_verified(),
             // Anyone can get a certificate from a public authority, so only the host name proves something.
             (None, _) => Tls::default(),
             (Some(root), Mode::VerifyFull) => Tls::with_roots_pem(read("sslrootcert", root)?)?,
             (Some(root), _) => Tls::with_roots_pem(read("sslrootcert", root)?)?.any_host_name(),
         };
         let tls = match &self.certificate {
-            Some(certificate) if self.mode != Mode::Disable => {
+            Some(certificate) => {
                 let key = self.key.as_ref().unwrap_or(certificate);
                 tls.client_certificate_pem(read("sslcert", certificate)?, read("sslkey", key)?)?
             }
-            _ => tls,
+            None => tls,
         };
         let mut config = tls.client_config()?;
         config.enable_sni = self.sends_host_name;

@@ -64,6 +64,9 @@ impl ConnectionSource {
     /// Fails if the address is malformed, if a file that it names cannot be used, or if it has a parameter that is
     /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`. Parameters that hosting
     /// providers add for other clients, such as `pgbouncer`, are ignored.
+    ///
+    /// Every mode but `disable` fails without a crypto provider: one that the process has installed, or that of the
+    /// feature `ring` or `aws-lc-rs`.
     pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self(Box::new(DedicatedConnection::new(connector))))
@@ -98,7 +101,9 @@ impl HostConnector {
     /// Connects with rustls, as `address` says.
     pub(crate) fn parse(address: &str) -> Result<Self, InvalidCheck> {
         let (config, tls, role) = address::parse(address, |name| env::var(name).ok())?;
-        if !config.get_hosts().iter().all(is_socket) || !config.get_hostaddrs().is_empty() {
+        let uses_tcp =
+            !config.get_hosts().iter().all(is_socket) || !config.get_hostaddrs().is_empty();
+        if uses_tcp && tls.mode != Mode::Disable {
             tls.connector()?;
         }
         let tls = Arc::new(tls);

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::version::TLS13;
@@ -22,6 +22,14 @@ use tokio_rustls::rustls::{
     ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+
+/// The crypto providers of this crate's features, in the order of preference.
+const PROVIDERS: &[fn() -> CryptoProvider] = &[
+    #[cfg(feature = "aws-lc-rs")]
+    crypto::aws_lc_rs::default_provider,
+    #[cfg(feature = "ring")]
+    crypto::ring::default_provider,
+];
 
 /// The key and the certificate of this process.
 #[derive(Clone)]
@@ -36,11 +44,12 @@ impl PeerTls {
         let generated = rcgen::generate_simple_self_signed(["health-cluster".to_owned()])?;
         let certificate = generated.cert.der();
         let key = || PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
-        #[allow(
-            deprecated,
-            reason = "the alternative, aws-lc-rs, takes much longer to build"
-        )]
-        let provider = Arc::new(crypto::ring::default_provider());
+        let installed = CryptoProvider::get_default().cloned();
+        let provider = installed
+            .or_else(|| PROVIDERS.first().map(|create| create().into()))
+            .ok_or(
+                "no crypto provider; enable the feature `ring` or `aws-lc-rs` of health-cluster",
+            )?;
         let verifier = Arc::new(SignatureVerifier(
             provider.signature_verification_algorithms,
         ));

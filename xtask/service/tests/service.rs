@@ -1,0 +1,108 @@
+//! The service's own clients keep working, and ours fail clearly if they need a crypto provider.
+
+use std::process::Command;
+
+use health_checks::http::{CertificateCheck, HttpCheck};
+use health_core::Health;
+use health_http::HealthServer;
+use health_http::admin::AdminServer;
+use health_mysql::MysqlCheck;
+use health_nats::NatsCheck;
+use health_postgres::PostgresCheck;
+use health_redis::RedisCheck;
+use health_testkit::assertions::assert_run_unhealthy;
+use health_testkit::authority::Authority;
+use health_testkit::harness::block_on;
+use health_testkit::server::Server;
+use health_testkit::tls::{Files, alone_with_roots, passes};
+
+const FEATURES: &str = "`ring` or `aws-lc-rs`";
+
+/// Runs in a separate process, because rustls installs its provider at the first connection.
+#[test]
+fn its_rediss_connection_works_and_ours_uses_its_provider() {
+    let test = "its_rediss_connection_works_and_ours_uses_its_provider";
+    let authority = Authority::new();
+    alone_with_roots(test, &authority.root, || {
+        let files = Files::new(&authority, "localhost");
+        let server = Server::start(move |directory, port| {
+            let mut command = Command::new("redis-server");
+            command.current_dir(directory);
+            command.args(["--bind", "127.0.0.1", "--port", "0"]);
+            command.args(["--tls-port", &port.to_string(), "--tls-auth-clients", "no"]);
+            command.args(["--tls-cert-file", &files.certificate]);
+            command.args(["--tls-key-file", &files.key]);
+            command
+        });
+        let url = format!("rediss://localhost:{}", server.port);
+        block_on(async {
+            let client = redis::Client::open(url.as_str()).unwrap();
+            let mut connection = client.get_multiplexed_async_connection().await.unwrap();
+            let ping = redis::cmd("PING");
+            ping.exec_async(&mut connection).await.unwrap();
+            passes(RedisCheck::new(client)).await;
+            passes(RedisCheck::connect(&url).unwrap()).await;
+        });
+    });
+}
+
+#[tokio::test]
+async fn its_reqwest_and_our_plain_http_work() {
+    let health = Health::new();
+    let server = HealthServer::builder(&health).bind("127.0.0.1:0");
+    let server = server.unwrap().serve().unwrap();
+    let url = format!("http://{}/livez", server.local_addr());
+    assert_eq!(reqwest::get(&url).await.unwrap().status(), 200);
+    passes(HttpCheck::new(&url).unwrap()).await;
+}
+
+#[test]
+fn a_constructor_that_may_need_tls_fails() {
+    for error in [
+        CertificateCheck::new("api:443").err(),
+        HttpCheck::new("https://api").err(),
+        MysqlCheck::connect("mysql://db").err(),
+        MysqlCheck::connect("mysql://db?ssl-mode=PREFERRED").err(),
+        NatsCheck::connect("tls://broker").err(),
+        PostgresCheck::connect("postgres://db").err(),
+        PostgresCheck::connect("postgres://db?sslmode=allow").err(),
+        PostgresCheck::connect("postgres://db?sslmode=prefer").err(),
+        RedisCheck::connect("rediss://cache").err(),
+    ] {
+        let error = error.unwrap().to_string();
+        assert!(error.contains(FEATURES), "{error}");
+        assert!(error.contains("sslmode=disable"), "{error}");
+    }
+    let admin = AdminServer::new(&Health::new(), "operators").tls(b"", b"");
+    assert!(admin.unwrap_err().to_string().contains(FEATURES));
+}
+
+#[test]
+fn plain_connections_and_lent_clients_need_no_provider() {
+    assert!(HttpCheck::with_client(reqwest::Client::new(), "https://api").is_ok());
+    assert!(MysqlCheck::connect("mysql://db?sslmode=disable").is_ok());
+    assert!(PostgresCheck::connect("postgres://db?sslmode=disable").is_ok());
+    assert!(PostgresCheck::connect("host=/run/postgresql").is_ok());
+    assert!(RedisCheck::connect("redis://cache").is_ok());
+}
+
+#[tokio::test]
+async fn nats_fails_only_if_the_server_requires_tls() {
+    let start = |files: Option<Files>| {
+        Server::start(move |_, port| {
+            let mut command = Command::new("nats-server");
+            command.args(["--addr", "127.0.0.1", "--port", &port.to_string()]);
+            if let Some(files) = &files {
+                command.args(["--tls", "--tlscert", &files.certificate]);
+                command.args(["--tlskey", &files.key]);
+            }
+            command
+        })
+    };
+    let check =
+        |server: &Server| NatsCheck::connect(&format!("127.0.0.1:{}", server.port)).unwrap();
+    let plain = start(None);
+    passes(check(&plain)).await;
+    let encrypted = start(Some(Files::new(&Authority::new(), "localhost")));
+    assert_run_unhealthy(check(&encrypted), FEATURES).await;
+}
