@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_refused_parameter_is_named() {
-        let refused = tls_options("password=swordfish").err().unwrap();
+        let refused = tls_connector("password=swordfish").err().unwrap();
         assert!(refused.to_string().contains("`password`"), "{refused}");
     }
 

@@ -2,7 +2,6 @@
 
 use health_core::Health;
 use health_core::integration::{HealthResponse, startup_gate};
-use health_core::model::Lifecycle;
 use http::header::{HeaderValue, RETRY_AFTER};
 use http::{Response, StatusCode};
 
@@ -16,17 +15,10 @@ pub(crate) fn admits(
     is_safe_method: bool,
     path: &str,
 ) -> bool {
-    let gate = startup_gate(health);
-    let is_exempt = || {
-        path.starts_with("/grpc.health.v1.Health/")
-            || is_safe_method && is_health_path(endpoints, path)
-    };
-    if health.lifecycle() == Lifecycle::Running {
-        gate.try_open() || is_exempt()
-    } else {
-        // An early probe must not open the gate, because the tasks may not have been spawned yet.
-        is_exempt() || gate.try_open()
-    }
+    // A probe does not open the gate, because it may arrive before the tasks are spawned.
+    path.starts_with("/grpc.health.v1.Health/")
+        || is_safe_method && is_health_path(endpoints, path)
+        || startup_gate(health).try_open()
 }
 
 /// Whether `path` is that of one of the `endpoints`, or of a probe that the application may serve itself.

@@ -163,7 +163,9 @@ impl Connector {
     fn parse(urls: &str, options: Option<ConnectOptions>) -> Result<Self, InvalidCheck> {
         // The client would ignore a parameter such as `tls=true`.
         if let Some((_, query)) = urls.split_once('?') {
-            let (name, _) = query.split_once('=').unwrap_or_default();
+            // Before an `@`, the text is part of a password.
+            let parameter = query.split_once('=').filter(|_| !query.contains('@'));
+            let (name, _) = parameter.unwrap_or_default();
             let problem = format!(
                 "cannot use the URL; give it without {}, and write `?` in a password as %3F",
                 describe_parameter(name)

@@ -37,6 +37,8 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 ///     .quick_check()
 ///     .named("sqlite-damage")
 ///     .interval(Duration::from_hours(1))
+///     // An unhealthy check is retried sooner, and each run reads the whole file.
+///     .min_interval(Duration::from_mins(15))
 ///     .timeout(Duration::from_mins(5));
 /// ```
 #[derive(Debug)]
@@ -131,7 +133,7 @@ impl DatabaseFile {
             .busy_timeout(busy_timeout)
             .disable_statement_logging();
         let mut connection = options.connect().await?;
-        let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_schema");
+        let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_master");
         tables.fetch_one(&mut connection).await?;
         if self.expect_writable {
             let mut transaction = connection.begin_with("BEGIN IMMEDIATE").await?;

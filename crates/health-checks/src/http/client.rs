@@ -156,9 +156,19 @@ impl Client {
     #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
     #[allow(clippy::unused_self, reason = "the signature is the same with TLS")]
     fn tls_builder(&self, request: &Request) -> io::Result<ClientBuilder> {
+        /// Stands in for reqwest's method, which exists only if the service has enabled TLS there.
+        #[allow(dead_code, reason = "reqwest's own method takes precedence")]
+        trait WithoutTls: Sized {
+            fn tls_certs_only(self, _: [(); 0]) -> Self {
+                self
+            }
+        }
+        impl WithoutTls for ClientBuilder {}
+
         match request.url().scheme() {
             "https" => Err(io::Error::other(crate::tls::missing_provider())),
-            _ => Ok(reqwest::Client::builder()),
+            // Otherwise reqwest would load the system's roots in each run, and fail in an image that has none.
+            _ => Ok(reqwest::Client::builder().tls_certs_only([])),
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::clock;
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Logs in outside of a pool, sends a query, and logs out. A login alone would prove only that a pooler is up.
+/// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a pooler is up.
 pub type Ping = QueryFuture<Result<(), ServerError>>;
 
 /// Awaits the `queries` of a check, which end by `deadline`. If they get no connection although the server

@@ -30,6 +30,7 @@ impl From<Pool> for ConnectionSource {
     }
 }
 
+/// A dedicated connection. TLS needs our feature `ring` or `aws-lc-rs`, or a TLS feature of `mysql_async`.
 impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
         Self(Box::new(OwnConnection::new(opts, false)))

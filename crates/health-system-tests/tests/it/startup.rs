@@ -45,10 +45,10 @@ async fn the_routes_open_when_all_tasks_have_succeeded() {
     for is_started in [false, true] {
         let (health, shutdown) = node();
         let app = routes().with_health(&health);
-        assert!(!is_refused(&app, "GET /livez").await);
         if is_started {
             health.start().unwrap();
         }
+        assert!(!is_refused(&app, "GET /livez").await);
         // The first task ends before the others are spawned.
         shutdown.spawn_startup("config", async {}).unwrap();
         sleep(SECOND).await;
@@ -114,15 +114,11 @@ async fn a_task_that_fails_or_is_abandoned_leaves_the_routes_closed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_later_task_does_not_close_open_routes() {
-    for opened_by in ["a request before the start", "a probe", "run"] {
+    for opened_by in ["a request before the start", "run"] {
         let (health, shutdown) = node();
         let app = routes().with_health(&health);
         match opened_by {
             "run" => drop(timeout(SECOND, shutdown.run()).await),
-            "a probe" => {
-                health.start().unwrap();
-                assert!(!is_refused(&app, "GET /readyz").await);
-            }
             _ => assert!(!is_refused(&app, "GET /").await),
         }
         shutdown.spawn_startup("cache", pending::<()>()).unwrap();
