@@ -29,6 +29,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
     write("tracker.rs", block("docs/shutdown.md", "TaskTracker")?)?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
+    write(
+        "budget_guide.rs",
+        block("docs/readiness-budget.md", "fn main")?,
+    )?;
+    write("invoices.rs", block("docs/cluster.md", "fn invoices")?)?;
     write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
     write("opentelemetry.rs", block("docs/metrics.md", "Meter")?)?;
     Ok(())

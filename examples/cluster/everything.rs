@@ -9,7 +9,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use axum::{Router, routing::get};
-use health_cluster::Cluster;
+use health_cluster::{Cluster, Job};
 use health_core::{CheckExt, Health};
 use health_http::{HealthService, Token, axum::RouterExt};
 use health_lag::LagMonitor;
@@ -30,10 +30,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let health = Health::new();
     let store = PostgresStore::connect(&url, "everything")?;
     let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
-    cluster.while_leader("announce", secs(60), |_job, epoch| async move {
-        tracing::info!("leading in epoch {epoch}");
-        Ok(())
-    })?;
+    let announce = Job::every("announce", secs(30), |round| async move {
+        tracing::info!("leading in epoch {}", round.epoch());
+    });
+    cluster.spawn_job(announce.timeout(secs(60)))?;
 
     // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
     let database = PostgresCheck::connect(&url)?.interval(secs(2));

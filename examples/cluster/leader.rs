@@ -1,11 +1,13 @@
-//! Runs a job on one of several replicas. Start it in two terminals, and stop or kill the leader.
+//! Runs a job once per period on one of several replicas. Start it in two terminals, and stop or kill the leader.
 //! A leader that was killed is replaced after its lease of 15 s.
+//!
+//! The argument is the period, 1 s by default. With `leader 1h`, restarts and new leaders cause no further round.
 #![expect(clippy::print_stdout, reason = "printing is the job")]
 
 use std::error::Error;
 use std::time::Duration;
 
-use health_cluster::Cluster;
+use health_cluster::{Cluster, Job};
 use health_core::Health;
 use health_shutdown::{Shutdown, ShutdownReport};
 use health_sqlite::SqliteStore;
@@ -13,6 +15,9 @@ use health_sqlite::SqliteStore;
 #[tokio::main]
 async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
+    let period = std::env::args().nth(1).unwrap_or("1s".into());
+    let period = humantime::parse_duration(&period)
+        .map_err(|_| format!("expected a period such as 30s or 1h, found `{period}`"))?;
     // The default is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();
@@ -20,21 +25,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
 
     // Replicas on several machines use `PostgresStore` or `EtcdStore`.
     let file = std::env::temp_dir().join("health-leader.sqlite");
-    let store = SqliteStore::open(file, "reminders").await?;
-    let cluster = Cluster::join(&health, store).await?;
-    // A round that takes more than 60 s counts as hung. The epoch is a fencing token. A job that writes to PostgreSQL
-    // bounds its transaction, so that the locks of a dead leader do not block the next one:
-    //
-    //     SET LOCAL idle_in_transaction_session_timeout = '5s';
-    //     SET LOCAL lock_timeout = '8s';
-    //     UPDATE reminders SET sent = true, epoch = $1 WHERE id = $2 AND epoch <= $1;
-    let timeout = Duration::from_mins(1);
-    cluster.while_leader("reminders", timeout, |mut job, epoch| async move {
-        let mut ticks = tokio::time::interval(Duration::from_secs(1));
-        // `idle` returns `None` when another replica is to take over.
-        while job.idle(ticks.tick()).await.is_some() {
-            println!("epoch {epoch}: sending reminders");
-        }
-    })?;
+    let cluster = Cluster::join(&health, SqliteStore::open(file, "shop").await?).await?;
+    let job = Job::every("mail", period, |round| async move {
+        println!("epoch {}: sending reminders", round.epoch());
+    });
+    cluster.spawn_job(job.timeout(Duration::from_mins(1)))?;
     Ok(shutdown.run().await)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use clap::Args;
-use health_cluster::{Cluster, ClusterBuilder, JoinError};
+use health_cluster::{Cluster, ClusterBuilder, Job, JoinError};
 use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state, model::Budget};
 use health_http::{HealthService, admin::AdminServer, axum::RouterExt};
 use health_postgres::{PostgresCheck, PostgresStore};
@@ -169,13 +169,13 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         admin.detach();
     }
     // The work stops before another replica leads.
-    let timeout = Duration::from_secs(10);
-    cluster.while_leader("work", timeout, |mut job, epoch| async move {
+    let work = Job::endless("work", |mut job, epoch| async move {
         while !job.is_stopping() {
             println!("epoch {epoch}: the leader works");
             job.idle(sleep(Duration::from_secs(1))).await;
         }
-    })?;
+    });
+    cluster.spawn_job(work.timeout(Duration::from_mins(1)))?;
 
     let app = Router::new().with_health(HealthService::builder(&health).details());
     println!("listening on http://{address}");

@@ -164,10 +164,10 @@ impl ClusterBuilder {
         self
     }
 
-    /// Degrades the check `cluster` on this member for as long as the leader does not have the [job](Cluster::while_leader)
+    /// Degrades the check `cluster` on this member for as long as the leader does not have the [job](crate::Job)
     /// `name`. Use it in a process that relies on a job of other processes, such as a web server beside workers.
     ///
-    /// Without this option, a member knows only the jobs that it has seen on a member within the last 15 minutes.
+    /// Without this option, a member reports a job only while a live member has it.
     pub fn expect_job(mut self, name: impl Into<String>) -> Self {
         self.expected_jobs.push(name.into());
         self
@@ -290,12 +290,12 @@ impl ClusterBuilder {
             #[cfg(feature = "config")]
             documents: watch::Sender::default(),
         });
+        shared.lock().cluster_jobs.expected = self.expected_jobs;
         let driver = Driver {
             shared: Arc::clone(&shared),
             terms,
             commands,
             reporter,
-            expected_jobs: self.expected_jobs,
             events: health.subscribe(),
             heartbeats: Heartbeats::default(),
             transport: None,

@@ -40,9 +40,13 @@ impl Clock {
         }
     }
 
-    /// Unix time in milliseconds. No lease depends on it.
+    /// Unix time in milliseconds. No lease depends on it. It follows a paused runtime, so that all members in a test
+    /// agree on it.
     pub(crate) fn unix_ms(&self) -> u64 {
-        let time = self.simulated_rate.map_or_else(unix_time, |_| self.now());
+        let time = match self.simulated_rate {
+            Some(_) => self.now(),
+            None => unix_time() + instant().saturating_duration_since(Instant::now()),
+        };
         u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -91,7 +95,6 @@ fn unix_time() -> Duration {
 }
 
 /// Formats a time from the store.
-#[cfg(any(feature = "admin", feature = "config"))]
 pub(crate) fn rfc3339(unix_ms: u64) -> String {
     // RFC 3339 ends with the year 9999, and an edited record may have any time.
     let time = Duration::from_millis(unix_ms.min(253_402_300_799_000));

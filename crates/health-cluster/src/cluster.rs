@@ -2,15 +2,15 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
-use health_core::integration::{TaskOutput, Worker, validate_name};
+use health_core::integration::validate_name;
 use health_core::model::Budget;
 use health_core::{Error, Health};
 use tokio::sync::{broadcast, watch};
 
-use crate::leader::jobs::Job;
-use crate::leader::supervisor::Supervisor;
+use crate::leader::job::Job;
+use crate::leader::job_status::OwnJob;
+use crate::leader::supervisor;
 use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
 use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
@@ -21,8 +21,8 @@ use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
 /// When the node begins its shutdown, another member takes over.
 ///
 /// The check `cluster` is unhealthy while the store fails or no member leads. It is degraded while a peer is
-/// unreachable, a job keeps failing, has hung or is missing on the leader, or the leader keeps changing. The check is
-/// not critical.
+/// unreachable, a job is failing, delays a handover or is missing on the leader, or the leader keeps changing. The
+/// check is not critical.
 ///
 /// # Examples
 ///
@@ -30,10 +30,7 @@ use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
 /// # use health_cluster::{Cluster, MemoryStore};
 /// # async fn example(health: health_core::Health, store: MemoryStore) -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = Cluster::join(&health, store).await?;
-/// cluster.while_leader("import", std::time::Duration::from_secs(60), |_job, epoch| async move {
-///     println!("leading in epoch {epoch}");
-///     Ok(())
-/// })?;
+/// println!("{} members", cluster.members().len());
 /// health.start()?;
 /// # Ok(()) }
 /// ```
@@ -44,85 +41,68 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Runs the job `name` in the background whenever this member leads. Returns at once.
-    ///
-    /// `work` gets a [`Worker`] and the [epoch](Self::epoch). It returns `()` or `Ok(())`; `?` works with any error.
-    /// A job never ends the process.
+    /// Runs `job` in the background whenever this member leads, once the node's startup tasks have succeeded. Returns
+    /// at once. A job never ends the process.
     ///
     /// | event | effect |
     /// |---|---|
-    /// | the job succeeds | It is done for this term. The member keeps leading. |
-    /// | it returns an error or panics | It restarts after half a lease; the backoff doubles up to four leases. After four failures a member on which the job has not failed takes over, if there is one. |
-    /// | it spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`] | It is hung: it is dropped, and the member steps down. |
-    /// | a planned handover: a step-down, a fitter member, [`leave`](Self::leave) or a shutdown | `idle` returns `None`. The lease is renewed until the job returns, at most for `timeout`. |
+    /// | a planned handover: a step-down, a fitter member, [`leave`](Self::leave) or a shutdown | The job is asked to stop. The lease is renewed until the job returns, at most for its timeout. After a lease, the check `cluster` names the job. |
     /// | the lease or the [quorum](crate::ClusterBuilder::require_quorum) is lost | The job is dropped at once, at an await. |
+    /// | the job fails | The check `cluster` is degraded on all members. The member keeps leading. |
+    /// | the job cannot be dropped for a lease, because it blocks its thread | The member steps down. |
     ///
     /// `health-shutdown` asks the job to stop at the signal, and awaits it in the phase `StopServices`, as far as its
     /// deadline allows. If the job has to be dropped, the exit code is 71. [`Health::stop`] alone waits 3 s.
     ///
     /// # Which member leads
     ///
-    /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one with the most jobs
-    /// that work. The leader hands over to such a member. An unready member takes a lease that has been vacant for two
-    /// lease periods, so the cluster always gets a leader.
+    /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one with the most jobs.
+    /// The leader hands over to such a member; if a failing check is the only reason, it waits for a lease first. An
+    /// unready member takes a lease that has been vacant for two lease periods, so the cluster always gets a leader.
     ///
-    /// The check `cluster` is degraded on all members while the leader lacks a job of a member, and for at least 20 leases
-    /// after a job has hung or failed repeatedly. When the last member with a job is no longer listed, the others report the job for
-    /// 15 minutes, or for good if they [expect](crate::ClusterBuilder::expect_job) it.
+    /// The check `cluster` is degraded while the leader lacks a job that a live member has, or that this member
+    /// [expects](crate::ClusterBuilder::expect_job).
     ///
     /// # Errors
     ///
-    /// The name is invalid or taken, or `timeout` is zero.
+    /// The name is invalid or taken, or the period or the timeout is zero.
     ///
     /// # Examples
     ///
     /// ```
-    /// # use std::time::Duration;
+    /// use std::time::Duration;
+    /// use health_cluster::Job;
+    ///
     /// # async fn send_invoices(_epoch: u64) -> std::io::Result<()> { Ok(()) }
     /// # fn example(cluster: health_cluster::Cluster) -> Result<(), health_core::Error> {
-    /// cluster.while_leader("billing", Duration::from_secs(60), |mut job, epoch| async move {
-    ///     let mut ticks = tokio::time::interval(Duration::from_secs(60));
-    ///     while job.idle(ticks.tick()).await.is_some() {
-    ///         send_invoices(epoch).await?;
-    ///     }
-    ///     Ok(())
-    /// })?;
+    /// let billing = Job::every("billing", Duration::from_secs(3600), |round| async move {
+    ///     Ok(send_invoices(round.epoch()).await?)
+    /// });
+    /// cluster.spawn_job(billing.timeout(Duration::from_secs(600)))?;
     /// # Ok(()) }
     /// ```
-    pub fn while_leader<W>(
-        &self,
-        name: impl Into<String>,
-        timeout: Duration,
-        work: impl FnMut(Worker, u64) -> W + Send + 'static,
-    ) -> Result<(), Error>
-    where
-        W: Future<Output: TaskOutput> + Send + 'static,
-    {
-        self.health
-            .spawn(self.add_job(name.into(), timeout)?.run(work));
+    pub fn spawn_job(&self, job: Job) -> Result<(), Error> {
+        self.health.spawn(self.add_job(job)?);
         Ok(())
     }
 
-    /// Publishes that this member has the job, and returns its supervisor.
-    pub(crate) fn add_job(&self, name: String, timeout: Duration) -> Result<Supervisor, Error> {
-        validate_name(&name)?;
-        if timeout.is_zero() {
+    /// Publishes that this member has the job, and returns the task of its supervisor.
+    pub(crate) fn add_job(&self, job: Job) -> Result<impl Future<Output = ()> + use<>, Error> {
+        let name = &job.name;
+        validate_name(name)?;
+        if job.timeout.is_zero() || job.period.is_some_and(|period| period.is_zero()) {
             return Err(Error::InvalidOption {
                 check: NAME.to_owned(),
-                problem: format!("the timeout of the job `{name}` is zero"),
+                problem: format!("the period or the timeout of the job `{name}` is zero"),
             });
         }
         let jobs = &mut self.shared.lock().jobs;
-        if jobs.contains_key(&name) {
-            return Err(Error::Taken(name));
+        if jobs.contains_key(name) {
+            return Err(Error::Taken(job.name));
         }
-        jobs.insert(name.clone(), Job::new(timeout));
+        jobs.insert(name.clone(), OwnJob::new(job.timeout, job.period.is_some()));
         self.shared.wake_heartbeats.notify_one();
-        Ok(Supervisor {
-            shared: Arc::clone(&self.shared),
-            name,
-            timeout,
-        })
+        Ok(supervisor::run(Arc::clone(&self.shared), job))
     }
 
     /// Whether this member leads at this moment, by its own clock.

@@ -59,7 +59,6 @@ impl Cluster {
     /// ```
     /// # use health_cluster::{Cluster, MemoryStore};
     /// #[derive(Default, serde::Deserialize)]
-    /// #[serde(deny_unknown_fields)]
     /// struct Limits { max_queue: Option<u32> }
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -28,7 +28,6 @@ pub(crate) struct Driver {
     pub(crate) terms: TermPublisher,
     pub(crate) commands: watch::Receiver<ElectionCommand>,
     pub(crate) reporter: Reporter,
-    pub(crate) expected_jobs: Vec<String>,
     pub(crate) events: Subscription,
     pub(crate) heartbeats: Heartbeats,
     pub(crate) transport: Option<Box<dyn Transport>>,
@@ -42,7 +41,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
-        let check = ClusterCheck::new(shared, self.reporter, self.expected_jobs);
+        let check = ClusterCheck::new(shared, self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),

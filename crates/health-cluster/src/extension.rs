@@ -9,6 +9,7 @@ use health_core::CheckStatus;
 use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
 use serde_json::Value;
 
+use crate::leader::job_status::JobStatus;
 use crate::shared::{ClusterState, Shared};
 
 /// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for releasing the lease.
@@ -27,14 +28,16 @@ impl Extension for ClusterExtension {
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        let metrics = metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some()).into_iter();
+        let metrics = metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some());
+        let metrics = metrics.into_iter().chain(job_metrics(&self.0));
         #[cfg(feature = "config")]
         let metrics = metrics.chain([crate::config::commands::metric(&self.0)]);
         metrics.collect()
     }
 
     fn section(&self) -> Option<Section> {
-        let rows = rows(self.0.cluster_state());
+        let jobs = self.0.cluster_jobs().into_iter().map(job_row);
+        let rows = rows(self.0.cluster_state()).into_iter().chain(jobs);
         #[cfg(feature = "config")]
         let rows = crate::config::commands::rows(&self.0)
             .into_iter()
@@ -60,7 +63,7 @@ impl Extension for ClusterExtension {
     }
 
     async fn stop(&self) {
-        // The supervisor has logged a job that was dropped.
+        // The runner has logged a job that was dropped.
         let _ = self.0.drain(STOP_JOBS_WITHIN).await;
         self.0.leave().await;
     }
@@ -93,6 +96,53 @@ fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
         )
         .series(["check"], incidents),
     ]
+}
+
+/// The label is `job_name`, because Prometheus reserves `job`.
+#[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+fn job_metrics(shared: &Shared) -> [Metric; 2] {
+    let successes = shared
+        .cluster_jobs()
+        .into_iter()
+        .filter_map(|(name, job)| Some(([name], job.state.rounds?.succeeded_ms? as f64 / 1000.0)));
+    let state = shared.lock();
+    let counts = state.jobs.iter().flat_map(|(name, job)| {
+        let counts = job.round_counts.iter();
+        counts.map(|(result, count)| ([name.as_str(), *result], *count as f64))
+    });
+    [
+        Metric::counter(
+            "health_cluster_job_rounds_total",
+            "Rounds of a job on this member, by result.",
+        )
+        .series(["job_name", "result"], counts),
+        Metric::gauge(
+            "health_cluster_job_last_success_timestamp_seconds",
+            "When a round of a job last succeeded on any member.",
+        )
+        .series(["job_name"], successes),
+    ]
+}
+
+fn job_row((name, job): (String, JobStatus)) -> Row {
+    let problem = job.problem();
+    let status = problem
+        .as_ref()
+        .map_or(CheckStatus::Healthy, |_| CheckStatus::Degraded);
+    let rounds = job.state.rounds;
+    // The text of the rounds includes their failure.
+    let problem = problem.filter(|it| {
+        rounds
+            .as_ref()
+            .is_none_or(|rounds| rounds.failure.as_ref() != Some(it))
+    });
+    let parts: Vec<_> = problem
+        .into_iter()
+        .chain(rounds.map(|it| it.to_string()))
+        .collect();
+    Row::new(format!("job {name}"))
+        .status(status)
+        .message(parts.join("; "))
 }
 
 /// A row for each incident, and one for each member.

@@ -1,4 +1,4 @@
-//! Records as releases have stored them. Add a record for each new shape, and never change an existing one: see
+//! Records as this release and the previous minor release store them. Add a record for each new shape: see
 //! `docs/compatibility.md`.
 
 use serde::Serialize;
@@ -48,14 +48,20 @@ fn heartbeat() -> Value {
             "id": "a", "incarnation": "01", "status": "stopping", "ready": true, "maintenance": "disk",
             "failing": ["db"], "critical": ["db"], "version": "1.2", "address": "a:1", "lag": 0.5, "height": 8,
             "phase": "drain_delay", "has_failed": true,
-            "jobs": {"billing": {"problem": "has hung", "unfit": true}},
+            "jobs": {"billing": {"problem": "panicked", "rounds": {"failure": "panicked", "succeeded_ms": 8, "due_ms": 9}}},
         },
     })
 }
 
 #[test]
 fn heartbeats_and_the_summary() {
-    assert_readable::<Heartbeat>(&heartbeat(), &["", "/member", "/member/jobs/billing"]);
+    let objects = [
+        "",
+        "/member",
+        "/member/jobs/billing",
+        "/member/jobs/billing/rounds",
+    ];
+    assert_readable::<Heartbeat>(&heartbeat(), &objects);
     let summary = json!({
         "epoch": 3, "revision": 7,
         "members": [{"heartbeat": heartbeat(), "is_confirmed": true, "is_silent": true, "reaches_store": true}],
@@ -80,6 +86,14 @@ fn the_lease() {
         "epoch": 3, "leader": {"name": "a", "incarnation": "01"}, "beat": 7, "lease_ms": 15000, "summary": 7,
     });
     assert_readable::<LeaseRecord>(&lease, &["", "/leader"]);
+}
+
+#[test]
+fn the_round_of_a_job() {
+    let round = json!({
+        "epoch": 3, "started_ms": 8, "ended_ms": 9, "attempts": 1, "failure": "panicked", "succeeded_ms": 7,
+    });
+    assert_readable::<crate::leader::schedule::RoundRecord>(&round, &[""]);
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! Elects a leader, and runs its jobs.
 
 pub(crate) mod election;
-pub(crate) mod jobs;
+pub(crate) mod job;
+pub(crate) mod job_status;
 pub(crate) mod leadership;
+mod periodic;
+mod runner;
+pub(crate) mod schedule;
 pub(crate) mod stability;
 pub(crate) mod supervisor;

@@ -4,7 +4,7 @@
 //! Leases. So there is no extra server to operate. The stores are in `health-postgres`, `health-etcd`, `health-sqlite`
 //! and `health-kubernetes`.
 //!
-//! - [`Cluster::while_leader`] runs a job, such as a nightly import, on one member. If that member crashes, another takes
+//! - [`Cluster::spawn_job`] runs a [`Job`], such as a daily import, on one member. If that member crashes, another takes
 //!   over when its lease expires, after about 15 s. If it shuts down, another takes over within 500 ms of the job's
 //!   return. On Kubernetes Leases, these times are about 17 s and 2 s.
 //! - [`Cluster::members`] tells each member which others are running, whether they are ready, and which checks they fail.
@@ -12,17 +12,18 @@
 //!   stops receiving traffic. If all of them lose it, they stay ready, because the traffic has nowhere better to go.
 //!
 //! ```
-//! use health_cluster::{Cluster, MemoryStore};
+//! use std::time::Duration;
+//! use health_cluster::{Cluster, Job, MemoryStore};
 //! use health_core::Health;
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let health = Health::builder().node_id("node-1").build();
 //! health.start()?;
 //! let cluster = Cluster::join(&health, MemoryStore::new()).await?;
-//! cluster.while_leader("import", std::time::Duration::from_secs(60), |_job, epoch| async move {
-//!     println!("this node leads, in epoch {epoch}");
-//!     Ok(())
-//! })?;
+//! let import = Job::every("import", Duration::from_secs(24 * 3600), |round| async move {
+//!     println!("importing, in epoch {}", round.epoch());
+//! });
+//! cluster.spawn_job(import.timeout(Duration::from_secs(3600)))?;
 //! cluster.watch_leadership().wait_for(Option::is_some).await?;
 //! assert!(cluster.is_leader());
 //! assert_eq!(cluster.members()[0].id, "node-1");
@@ -77,6 +78,8 @@
 //! | `health_cluster_ready_members` | the number of members that are ready |
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
 //! | `health_cluster_epoch` | the leader's epoch, or 0 if there is no leader |
+//! | `health_cluster_job_rounds_total{job_name,result}` | rounds on this member that `succeeded`, `failed` or were `interrupted` |
+//! | `health_cluster_job_last_success_timestamp_seconds{job_name}` | when a round last succeeded on any member; absent until then |
 //! | `health_cluster_incident_members{check}` | the number of members that an [`Incident`] affects |
 //! | `health_cluster_config_rollbacks_total{document}` | versions of a shared document that failed while they were watched |
 //! | `health_cluster_failing_ratio{check}` | the share of running members that fail a check that has a recovery action |
@@ -121,6 +124,7 @@ pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
 pub use health_core::integration::{TaskOutput, Worker};
 pub use incidents::incident::Incident;
+pub use leader::job::{Interrupted, Job, JobBuilder, Round};
 pub use membership::discovery::Discovery;
 pub use membership::event::ClusterEvent;
 #[cfg(feature = "mdns")]

@@ -19,7 +19,7 @@ use crate::incidents::digest::DigestHistory;
 use crate::incidents::incident::{Incident, Incidents};
 use crate::incidents::partition::SplitBrain;
 use crate::leader::election::LeaseRecord;
-use crate::leader::jobs::{Job, JobStates};
+use crate::leader::job_status::{ClusterJobs, JobStates, JobStatus, OwnJob};
 use crate::leader::leadership::Leadership;
 use crate::leader::stability::Stability;
 use crate::membership::aggregates::Aggregates;
@@ -32,6 +32,8 @@ use crate::store::{StoreError, Timings};
 
 /// The name of the check and of the extension.
 pub(crate) const NAME: &str = "cluster";
+/// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
+const HANDOVER_INTERVALS: u32 = 5;
 
 /// The cluster as one member sees it.
 #[derive(Clone, Debug, Serialize)]
@@ -103,7 +105,8 @@ pub(crate) struct State {
     pub(crate) digests: DigestHistory,
     pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
-    pub(crate) jobs: BTreeMap<String, Job>,
+    pub(crate) jobs: BTreeMap<String, OwnJob>,
+    pub(crate) cluster_jobs: ClusterJobs,
     /// A job that had to be dropped during the last handover.
     pub(crate) dropped_job: Option<String>,
     /// The leader's lease record, and when it expires.
@@ -149,6 +152,7 @@ impl State {
             aggregates: Aggregates::default(),
             stability: Stability::new(lease),
             jobs: BTreeMap::new(),
+            cluster_jobs: ClusterJobs::default(),
             dropped_job: None,
             notices: Notices::default(),
             leader: None,
@@ -168,9 +172,9 @@ impl State {
         self.member_list.notices().chain([&self.notices])
     }
 
-    pub(crate) fn job_states(&self, now: Duration) -> JobStates {
+    fn job_states(&self) -> JobStates {
         let jobs = self.jobs.iter();
-        jobs.map(|(name, job)| (name.clone(), job.state(now)))
+        jobs.map(|(name, job)| (name.clone(), job.state.clone()))
             .collect()
     }
 
@@ -207,7 +211,7 @@ impl Shared {
         let member = health.map(|health| Member::new(&health, self.me.clone()));
         let config = self.lock().config.clone();
         let height = self.lock().digests.height();
-        let jobs = self.lock().job_states(self.clock.now());
+        let jobs = self.lock().job_states();
         Member {
             config,
             jobs,
@@ -320,6 +324,31 @@ impl Shared {
         self.lease.request_stop();
         self.commands
             .send_modify(|latest| *latest = command.max(*latest));
+    }
+
+    /// The jobs of the cluster at this moment, by name.
+    pub(crate) fn cluster_jobs(&self) -> BTreeMap<String, JobStatus> {
+        let state = &mut *self.lock();
+        let own_jobs = state.job_states();
+        let mut members = vec![(self.me.name.as_str(), &own_jobs)];
+        members.extend(
+            state
+                .member_list
+                .live()
+                .map(|it| (it.id.as_str(), &it.jobs)),
+        );
+        let leader = state.leader.as_ref().and_then(|(it, _)| it.leader.as_ref());
+        let leader_jobs = leader.and_then(|leader| {
+            let mut others = state.member_list.last_known();
+            let other = others.find(|it| it.incarnation == leader.incarnation);
+            other
+                .map(|it| &it.jobs)
+                .or((*leader == self.me).then_some(&own_jobs))
+        });
+        let grace = self.timings.lease + self.timings.interval * HANDOVER_INTERVALS;
+        let cluster = &mut state.cluster_jobs;
+        cluster.observe(&members, leader_jobs, grace, self.clock.now());
+        cluster.jobs.clone()
     }
 
     /// The longest timeout of the jobs; `None` without jobs.

@@ -9,6 +9,7 @@
 
 #[cfg(feature = "config")]
 mod config;
+mod rounds;
 mod world;
 
 use std::ops::Range;
@@ -19,7 +20,7 @@ use health_core::model::Budget;
 use health_core::{Probe, Reporter, ReporterSpec, Status};
 use tokio::time::{sleep, sleep_until};
 
-use crate::{Cluster, Store};
+use crate::{Cluster, Job, Store};
 use world::{Faults, SECOND, World, process, was_active};
 
 const LEASE: Duration = SECOND;
@@ -54,8 +55,7 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
         let (cluster, driver) = world.join(name, lease, faults);
         let actions = actions.clone();
         let suspensions = periods();
-        let job = cluster.add_job("act".into(), LEASE * 10).unwrap();
-        let work = job.run({
+        let job = Job::endless("act", {
             let suspensions = suspensions.clone();
             move |mut job, epoch| {
                 let actions = actions.clone();
@@ -68,6 +68,7 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
                 })
             }
         });
+        let work = cluster.add_job(job.timeout(LEASE * 10)).unwrap();
         let (operated, maintenances) = (cluster.clone(), periods());
         let operate = async move {
             for maintenance in maintenances {

@@ -19,6 +19,8 @@ pub mod keys {
     pub const MEMBERS: &str = "member/";
     /// The leader's summary of all heartbeats: about 400 bytes for each member.
     pub const SUMMARY: &str = "summary";
+    /// The prefix of the latest round of each periodic job, followed by `NAME`.
+    pub const JOBS: &str = "job/";
     /// The prefix of the audit log: 21 records of up to 50 entries.
     pub const AUDIT: &str = "audit/";
     /// The state that operators have asked for: the maintenance of each member, and a step-down.

@@ -104,11 +104,15 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// ```
 /// # #[cfg(feature = "sqlx")]
 /// # mod scheduler {
-/// use sqlx::{Error, PgPool, query};
+/// use sqlx::{Error, Executor, PgPool, query};
 ///
 /// /// Fails if a later leader has already written.
 /// async fn pay_invoices(pool: &PgPool, epoch: i64) -> Result<(), Error> {
 ///     let mut transaction = pool.begin().await?;
+///     // Without timeouts, the lock of a leader whose machine has died would block the next one.
+///     transaction.execute("SET LOCAL idle_in_transaction_session_timeout = '5s'").await?;
+///     transaction.execute("SET LOCAL lock_timeout = '8s'").await?;
+///     transaction.execute("SET LOCAL statement_timeout = '10s'").await?;
 ///     let fence = query("UPDATE scheduler SET epoch = $1 WHERE epoch <= $1").bind(epoch);
 ///     if fence.execute(&mut *transaction).await?.rows_affected() == 0 {
 ///         return Err(Error::RowNotFound);
@@ -130,9 +134,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # async fn example(health: &health_core::Health, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
 /// # use health_cluster::Cluster;
 /// # use health_postgres::{PostgresCheck, PostgresStore};
-/// # async fn run_scheduler(_job: health_cluster::Worker, _epoch: u64) -> Result<(), health_core::BoxError> { Ok(()) }
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-/// cluster.while_leader("scheduler", std::time::Duration::from_secs(60), run_scheduler)?;
 /// health.register(PostgresCheck::new(pool).critical().within(cluster.budget(0.3)))?;
 /// # Ok(()) }
 /// ```

@@ -1,4 +1,7 @@
-//! The program of the cluster guide, unchanged.
-#![expect(clippy::print_stdout, reason = "printing is the leader's job")]
+//! The program of the guide to a leader and its jobs, unchanged.
+#![allow(
+    clippy::duration_suboptimal_units,
+    reason = "the guides support Rust 1.88"
+)]
 
 include!(concat!(env!("OUT_DIR"), "/cluster_guide.rs"));

@@ -16,6 +16,10 @@ pub mod checks {}
 #[cfg(doctest)]
 pub mod cluster {}
 
+#[doc = include_str!("../../../docs/cluster-operations.md")]
+#[cfg(doctest)]
+pub mod cluster_operations {}
+
 #[doc = include_str!("../../../docs/configuration.md")]
 #[cfg(doctest)]
 pub mod configuration {}
@@ -31,6 +35,10 @@ pub mod lag {}
 #[doc = include_str!("../../../docs/metrics.md")]
 #[cfg(doctest)]
 pub mod metrics {}
+
+#[doc = include_str!("../../../docs/readiness-budget.md")]
+#[cfg(doctest)]
+pub mod readiness_budget {}
 
 #[doc = include_str!("../../../docs/shutdown.md")]
 #[cfg(doctest)]

@@ -15,13 +15,14 @@ const README: &str = "README.md";
 /// build of those for each program. The README is alone, so that a feature that it lacks is noticed.
 const GROUPS: &[&[&str]] = &[
     &[README],
-    // It has the dependencies of the README, which are built by then.
+    // These have the dependencies of the README, which are built by then.
     &["docs/databases.md"],
+    &["docs/cluster.md"],
     &[
         "docs/axum.md",
         "docs/checks.md",
-        "docs/cluster.md",
         "docs/lag.md",
+        "docs/readiness-budget.md",
         "docs/shutdown.md",
     ],
 ];

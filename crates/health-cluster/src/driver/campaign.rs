@@ -9,9 +9,8 @@ use tokio::time::{sleep, timeout};
 
 use super::check::ClusterCheck;
 use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
-use crate::leader::jobs::Rank;
 use crate::leader::leadership::TermPublisher;
-use crate::membership::member::Fitness;
+use crate::membership::member::{Fitness, Rank};
 use crate::shared::{ElectionCommand, Shared};
 use crate::store::{StoreError, keys};
 
@@ -31,6 +30,8 @@ pub(super) async fn run(
     let mut is_leaving = false;
     // The event that ends the term once the jobs have returned. Until then the lease is renewed.
     let mut handover = None;
+    // Since when another member has been fitter to lead.
+    let mut outranked_since = None;
     let mut audited_epoch = None;
     let mut renewal_error: Option<String> = None;
     loop {
@@ -38,7 +39,11 @@ pub(super) async fn run(
         let now = shared.clock.now();
         let has_fitter = has_fitter(shared, fitness, now);
         election.candidacy = candidacy(shared, fitness, has_fitter);
-        if has_fitter && handover.is_none() && election.term(now).is_some() {
+        outranked_since = has_fitter.then(|| outranked_since.unwrap_or(now));
+        if handover.is_none()
+            && election.term(now).is_some()
+            && outranked_since.is_some_and(|since| should_hand_over(shared, since, now))
+        {
             tracing::info!("another member is fitter to lead; handing over");
             handover = Some(ElectionEvent::StepDown);
         }
@@ -66,13 +71,8 @@ pub(super) async fn run(
         }
         if let Some(term) = term
             && audited_epoch.replace(term.epoch) != Some(term.epoch)
-            && shared.lock().stability.should_audit(now)
         {
-            shared.audit(
-                &shared.me.name,
-                "leader-change",
-                &format!("leads in epoch {}", term.epoch),
-            );
+            audit_term(shared, term.epoch, now);
         }
         check.report();
         // A leader must have time left for a retry. Other members can wait longer for a slow store.
@@ -127,6 +127,13 @@ pub(super) async fn run(
     }
 }
 
+fn audit_term(shared: &Shared, epoch: u64, now: Duration) {
+    if shared.lock().stability.should_audit(now) {
+        let result = format!("leads in epoch {epoch}");
+        shared.audit(&shared.me.name, "leader-change", &result);
+    }
+}
+
 /// The fitness of this member. A failure counts only after the budget has decided on it, so that the start of a
 /// shared outage moves no leader.
 fn fitness(shared: &Shared) -> Fitness {
@@ -144,8 +151,17 @@ fn fitness(shared: &Shared) -> Fitness {
 
 fn has_fitter(shared: &Shared, fitness: Fitness, now: Duration) -> bool {
     let state = shared.lock();
-    let rank = Rank::new(fitness, &state.job_states(now));
+    let rank = Rank::new(fitness, state.jobs.len());
     state.member_list.has_fitter(rank, now)
+}
+
+/// Whether a leader that has been outranked `since` that time hands over. A failing check must last for a lease,
+/// because a handover interrupts the jobs. Maintenance, and a member with more jobs, are reasons at once.
+fn should_hand_over(shared: &Shared, since: Duration, now: Duration) -> bool {
+    let is_outranked_even_if_ready = has_fitter(shared, Fitness::Ready, now);
+    now >= since + shared.timings.lease
+        || shared.member().maintenance.is_some()
+        || is_outranked_even_if_ready
 }
 
 fn candidacy(shared: &Shared, fitness: Fitness, has_fitter: bool) -> Candidacy {

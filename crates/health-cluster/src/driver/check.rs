@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use health_core::{CheckStatus, Outcome, Reporter};
+use health_core::{Outcome, Reporter};
 
-use crate::leader::jobs::{self, MissingJobs};
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
-
-/// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
-const HANDOVER_INTERVALS: u32 = 5;
 
 /// If the member's task ends, the check fails with it.
 pub(super) struct ClusterCheck<'a> {
@@ -18,21 +14,19 @@ pub(super) struct ClusterCheck<'a> {
     /// The failure of the election since a leader was last known.
     failure: Option<StoreFailure>,
     leader_known_at: Duration,
-    missing_jobs: MissingJobs,
     /// The last message and epoch, and when they were last confirmed.
     reported: Option<(String, Option<u64>)>,
     reported_at: Duration,
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter, expected_jobs: Vec<String>) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
         let now = shared.clock.now();
         Self {
             shared,
             reporter,
             failure: None,
             leader_known_at: now,
-            missing_jobs: MissingJobs::new(expected_jobs),
             reported: None,
             reported_at: now,
         }
@@ -44,12 +38,16 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports each change, and sends a heartbeat once per lease.
     pub(super) fn report(&mut self) {
+        let jobs = self.shared.cluster_jobs();
+        let job_problems = jobs
+            .iter()
+            .filter_map(|(name, job)| Some(format!("the job `{name}` {}", job.problem()?)));
         let (state, now) = (self.shared.lock(), self.shared.clock.now());
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
             (self.leader_known_at, self.failure) = (now, None);
         }
-        let outcome = self.outcome(&state, now);
+        let outcome = self.outcome(&state, job_problems, now);
         drop(state);
         let reported = Some((outcome.message().to_owned(), epoch));
         if self.reported != reported {
@@ -62,27 +60,12 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
-    /// The jobs of the members that fail, or that the leader lacks.
-    fn job_problems(&mut self, state: &State, now: Duration) -> Vec<String> {
-        let (me, own_jobs) = (&self.shared.me, state.job_states(now));
-        // The job of a member that has crashed is still needed.
-        let others = || state.member_list.last_known();
-        let staying = others().filter(|it| it.status != CheckStatus::Stopping);
-        let mut members = vec![(me.name.as_str(), &own_jobs)];
-        members.extend(staying.map(|it| (it.id.as_str(), &it.jobs)));
-        let leader = state.leader.as_ref().and_then(|(it, _)| it.leader.as_ref());
-        let leader_jobs = leader.and_then(|leader| {
-            let other = others().find(|it| it.incarnation == leader.incarnation);
-            other
-                .map(|it| &it.jobs)
-                .or((leader == me).then_some(&own_jobs))
-        });
-        let grace = self.shared.timings.lease + self.shared.timings.interval * HANDOVER_INTERVALS;
-        let missing = self.missing_jobs.observe(&members, leader_jobs, grace, now);
-        jobs::failing(&members).into_iter().chain(missing).collect()
-    }
-
-    fn outcome(&mut self, state: &State, now: Duration) -> Outcome {
+    fn outcome(
+        &self,
+        state: &State,
+        job_problems: impl Iterator<Item = String>,
+        now: Duration,
+    ) -> Outcome {
         let mut failures = state.store_failure.iter().chain(&self.failure);
         if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
             return Outcome::unhealthy(format!("the store fails: {}", failure.message))
@@ -98,7 +81,7 @@ impl<'a> ClusterCheck<'a> {
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
-        problems.extend(self.job_problems(state, now));
+        problems.extend(job_problems);
         if let Some(refusal) = &state.delete_refusal {
             problems.push(format!("old records accumulate: {refusal}"));
         }

@@ -114,8 +114,25 @@ impl Leadership {
     /// Returns a guard that delays a handover; `None` if the term `epoch` is over, or its handover has begun.
     pub(crate) async fn begin_work(&self, epoch: u64) -> Option<RwLockReadGuard<'_, ()>> {
         let working = self.lease.working.read().await;
-        let is_stopping = *self.lease.stop_through.borrow() >= Some(epoch);
-        (!is_stopping && *self.epoch.borrow() == Some(epoch)).then_some(working)
+        (!self.is_stopping(epoch) && *self.epoch.borrow() == Some(epoch)).then_some(working)
+    }
+
+    /// Whether the term `epoch` is valid at this moment, and its handover has not begun.
+    pub(crate) fn may_work(&self, epoch: u64) -> bool {
+        self.epoch() == Some(epoch) && !self.is_stopping(epoch)
+    }
+
+    fn is_stopping(&self, epoch: u64) -> bool {
+        *self.lease.stop_through.borrow() >= Some(epoch)
+    }
+
+    /// Awaits `work`. Returns `None`, and drops it, when the term `epoch` is over.
+    pub(crate) async fn during<F: Future>(&self, epoch: u64, work: F) -> Option<F::Output> {
+        tokio::select! {
+            biased;
+            () = self.clone().ended(epoch) => None,
+            output = work => Some(output),
+        }
     }
 
     pub(crate) fn is_working(&self) -> bool {

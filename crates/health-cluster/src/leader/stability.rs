@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Problems are reported for this many leases.
-pub(super) const WINDOW_LEASES: u32 = 20;
+const WINDOW_LEASES: u32 = 20;
 /// This many changes of the leader within the window are a problem.
 const MAX_CHANGES: usize = 5;
 /// While there is a problem, a member audits one of its terms in this time.

@@ -10,7 +10,7 @@ use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Re
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::incidents::digest::Digests;
-use crate::leader::jobs::JobStates;
+use crate::leader::job_status::JobStates;
 use crate::store::keys;
 
 /// The maximum number of failing checks that a member names.
@@ -108,6 +108,24 @@ pub(crate) enum Fitness {
     /// Ready, although a critical check fails.
     KeptReady,
     Ready,
+}
+
+/// How well a member would lead; the greater the better. The order is total, so no two members prefer each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    has_jobs: bool,
+    fitness: Fitness,
+    jobs: usize,
+}
+
+impl Rank {
+    pub(crate) fn new(fitness: Fitness, jobs: usize) -> Self {
+        Self {
+            has_jobs: jobs > 0,
+            fitness,
+            jobs,
+        }
+    }
 }
 
 /// The last known state of a member of the cluster.
@@ -358,6 +376,20 @@ mod tests {
                 health.begin_maintenance("disk");
             }
         }
+    }
+
+    #[test]
+    fn a_job_counts_first_then_readiness_then_the_number_of_jobs() {
+        use Fitness::{Ready, Unready};
+        let ascending = [
+            (Unready, 0),
+            (Ready, 0),
+            (Unready, 2),
+            (Ready, 1),
+            (Ready, 2),
+        ];
+        let ranks = ascending.map(|(fitness, jobs)| Rank::new(fitness, jobs));
+        assert!(ranks.is_sorted_by(|a, b| a < b), "{ranks:?}");
     }
 
     #[test]

@@ -8,8 +8,7 @@ use std::time::Duration;
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::leader::jobs::Rank;
-use crate::membership::member::{Heartbeat, Member, MemberId};
+use crate::membership::member::{Heartbeat, Member, MemberId, Rank};
 
 /// A heartbeat is fresh for this many intervals.
 const FRESH_INTERVALS: u32 = 2;
@@ -72,10 +71,15 @@ pub(crate) struct SummaryEntry {
 /// Ignores the beat and the measured values, so that the summary of a quiet cluster does not change.
 impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
-        let stable = |entry: &Self| Member {
-            lag: None,
-            height: None,
-            ..entry.heartbeat.member.clone()
+        let stable = |entry: &Self| {
+            let mut member = entry.heartbeat.member.clone();
+            (member.lag, member.height) = (None, None);
+            for rounds in member.jobs.values_mut().flat_map(|job| &mut job.rounds) {
+                // A job with a short period changes the summary at most once a minute.
+                rounds.succeeded_ms = rounds.succeeded_ms.map(|ms| ms / 60_000);
+                rounds.due_ms = None;
+            }
+            member
         };
         stable(self) == stable(other)
             && self.heartbeat.notices == other.heartbeat.notices
@@ -316,6 +320,12 @@ impl MemberList {
         current.map(|(_, entry)| (!self.is_silent(entry)).then_some(&entry.heartbeat))
     }
 
+    /// The other members that are neither silent nor stopping.
+    pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
+        let members = self.heartbeats().flatten().map(|it| &it.member);
+        members.filter(|member| member.status != CheckStatus::Stopping)
+    }
+
     /// The last known state of each other member, also of a silent one.
     pub(crate) fn last_known(&self) -> impl Iterator<Item = &Member> {
         let current = self
@@ -469,7 +479,7 @@ impl MemberList {
     pub(crate) fn has_fitter(&self, rank: Rank, now: Duration) -> bool {
         self.others.values().any(|entry| {
             let member = &entry.heartbeat.member;
-            Rank::new(member.fitness(), &member.jobs) > rank
+            Rank::new(member.fitness(), member.jobs.len()) > rank
                 && member.is_running()
                 && self.is_within(entry, entry.stored, FRESH_INTERVALS, now)
         })
@@ -691,7 +701,7 @@ mod tests {
                 .map(|it| it.is_silent);
             assert_eq!(is_silent, (at <= 600).then_some(at > 5), "{at}");
             assert_eq!(
-                member_list.has_fitter(Rank::new(Fitness::Unready, &BTreeMap::new()), now),
+                member_list.has_fitter(Rank::new(Fitness::Unready, 0), now),
                 at == 1,
                 "{at}"
             );
@@ -744,7 +754,7 @@ mod tests {
                 }),
                 ("quorum of 3", 1..7, |it, now| it.has_quorum(3, now)),
                 ("fitter than its equal", 0..0, |it, now| {
-                    it.has_fitter(Rank::new(Fitness::Ready, &BTreeMap::new()), now)
+                    it.has_fitter(Rank::new(Fitness::Ready, 0), now)
                 }),
                 ("quorum of 4", 0..0, |it, now| it.has_quorum(4, now)),
                 ("seen", 0..7, |it, now| it.seen(None, now).contains("b")),

@@ -6,6 +6,7 @@ use std::io;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -91,7 +92,6 @@ impl World {
     }
 
     /// Every value that `key` has had.
-    #[cfg(feature = "config")]
     pub(super) fn writes(&self, key: &str) -> Vec<Vec<u8>> {
         let log = self.log.borrow();
         log.iter()
@@ -244,7 +244,7 @@ impl Transport for Link {
 }
 
 /// Runs a process, except while it is suspended.
-pub(super) async fn process(suspensions: Periods, run: impl Future<Output = ()>) {
+pub(super) async fn process<T>(suspensions: Periods, run: impl Future<Output = T>) -> T {
     let mut run = pin!(run);
     let mut resume = pin!(sleep(Duration::ZERO));
     poll_fn(|cx| {
@@ -255,10 +255,11 @@ pub(super) async fn process(suspensions: Periods, run: impl Future<Output = ()>)
         {
             Some(suspension) => {
                 resume.as_mut().reset(suspension.end);
-                resume.as_mut().poll(cx)
+                assert!(resume.as_mut().poll(cx).is_pending());
+                Poll::Pending
             }
             None => run.as_mut().poll(cx),
         }
     })
-    .await;
+    .await
 }

@@ -240,7 +240,7 @@ async fn a_step_down_is_refused_until_another_member_has_the_jobs() {
     let (node, leader) = crate::join("a", &store).await;
     let (_other_node, other) = crate::join("b", &store).await;
     let job = |_, _| async {};
-    leader.while_leader("billing", LEASE, job).unwrap();
+    crate::spawn_endless(&leader, "billing", LEASE, job).unwrap();
     let epoch = crate::wait_for_leadership(&leader).await;
     // Another job is no substitute.
     for name in ["mail", "billing"] {
@@ -248,9 +248,9 @@ async fn a_step_down_is_refused_until_another_member_has_the_jobs() {
         let error = run(&node, "step-down", json!({})).await.unwrap_err();
         assert!(error.contains("no other member is ready"), "{error}");
         assert_eq!(leader.epoch(), Some(epoch));
-        other.while_leader(name, LEASE, job).unwrap();
+        crate::spawn_endless(&other, name, LEASE, job).unwrap();
     }
-    leader.while_leader("mail", LEASE, job).unwrap();
+    crate::spawn_endless(&leader, "mail", LEASE, job).unwrap();
     sleep(LEASE * 3).await;
     let result = run(&node, "step-down", json!({})).await.unwrap();
     assert_eq!(result["leader"], "b");

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version};
+use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Default)]
@@ -15,6 +15,8 @@ pub(crate) enum Fault {
     RefusesWrites,
     /// As for a role without that permission.
     RefusesDeletes,
+    /// Only the records of jobs cannot be written.
+    RefusesJobs,
     Panics,
     /// Calls wait until the fault ends.
     Stalls,
@@ -82,6 +84,9 @@ impl Store for FaultyStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
+        if matches!(*self.fault.borrow(), Fault::RefusesJobs) && key.starts_with(keys::JOBS) {
+            return Err(StoreError::Refused("permission denied".into()));
+        }
         self.call("put").await?.put(key, expected, value).await
     }
 

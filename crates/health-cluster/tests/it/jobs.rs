@@ -1,15 +1,15 @@
-//! A job runs on the leader, or the check `cluster` reports why not.
+//! An endless job runs on the leader, or the check `cluster` reports why not.
 
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
-use health_core::{CheckStatus, Health};
+use health_core::ReporterSpec;
 use tokio::time::sleep;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::{LEASE, join, node, wait_for_leadership};
+use super::{LEASE, assert_degraded, assert_healthy, join, node, wait_for_leadership};
 
 /// A round outlasts the lease.
 const ROUND: Duration = LEASE.saturating_mul(4);
@@ -27,7 +27,7 @@ impl Journal {
     /// Adds a job that works in rounds until it is asked to stop.
     fn add_job(&self, cluster: &Cluster, name: &str) {
         let (entries, id) = (self.0.clone(), cluster.state().id);
-        let added = cluster.while_leader(name, TIMEOUT, move |mut job, _| {
+        let added = crate::spawn_endless(cluster, name, TIMEOUT, move |mut job, _| {
             let (entries, id) = (entries.clone(), id.clone());
             async move {
                 entries.lock().unwrap().push(format!("{id} starts"));
@@ -43,14 +43,7 @@ impl Journal {
 
 fn add_failing_job(cluster: &Cluster, name: &str) {
     let fails = |_, _| async { Err("no such table".into()) };
-    cluster.while_leader(name, TIMEOUT, fails).unwrap();
-}
-
-#[track_caller]
-fn assert_degraded(health: &Health, message: &str) {
-    let check = health.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Degraded, "{check:?}");
-    assert!(check.message.contains(message), "{check:?}");
+    crate::spawn_endless(cluster, name, TIMEOUT, fails).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,42 +87,35 @@ async fn a_job_that_the_leader_lacks_degrades_all_members() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_crash_of_the_last_member_with_a_job_degrades_the_others() {
-    let store = MemoryStore::new();
-    let (worker_node, worker) = join("worker", &store).await;
-    Journal::default().add_job(&worker, "billing");
-    wait_for_leadership(&worker).await;
-    let (web_node, _web) = join("web", &store).await;
-    sleep(LEASE * 2).await;
-    super::crash(&worker_node).await;
-    sleep(LEASE * 10).await;
-    assert_degraded(&web_node, "`billing` of `worker` does not run");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_job_whose_last_member_has_left_is_reported_for_a_while_or_for_good_if_it_is_expected() {
-    let store = MemoryStore::new();
-    let (_worker_node, worker) = join("worker", &store).await;
-    Journal::default().add_job(&worker, "billing");
-    let (web_node, _web) = join("web", &store).await;
-    let api_node = node("api");
-    let api = crate::builder(&api_node).expect_job("billing");
-    api.join(store.clone()).await.unwrap();
-    sleep(LEASE * 10).await;
-    assert!(api_node.check("cluster").unwrap().healthy());
-    worker.leave().await;
-    sleep(LEASE * 10).await;
-    let message = "the job `billing` does not run, because no member has it";
-    assert_degraded(&web_node, message);
-    sleep(Duration::from_secs(15 * 60)).await;
-    assert!(web_node.check("cluster").unwrap().healthy());
-    assert_degraded(&api_node, message);
+async fn a_job_whose_last_member_is_gone_is_reported_only_where_it_is_expected() {
+    for crashes in [false, true] {
+        let store = MemoryStore::new();
+        let (worker_node, worker) = join("worker", &store).await;
+        add_failing_job(&worker, "billing");
+        let (web_node, _web) = join("web", &store).await;
+        let api_node = node("api");
+        let api = crate::builder(&api_node).expect_job("billing");
+        api.join(store.clone()).await.unwrap();
+        sleep(LEASE * 10).await;
+        assert_degraded(&web_node, "the job `billing` returned an error on `worker`");
+        if crashes {
+            super::crash(&worker_node).await;
+        } else {
+            worker.leave().await;
+        }
+        sleep(LEASE * 10).await;
+        assert_healthy(&web_node);
+        assert_degraded(
+            &api_node,
+            "the job `billing` does not run, because no member has it",
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_job_waits_for_the_startup_of_its_node() {
     let (health, journal) = (node("a"), Journal::default());
-    let migration = health.reporter(health_core::ReporterSpec::new("migration").startup());
+    let migration = health.reporter(ReporterSpec::new("migration").startup());
     let a = crate::builder(&health)
         .join(MemoryStore::new())
         .await
@@ -144,7 +130,7 @@ async fn a_job_waits_for_the_startup_of_its_node() {
 
 #[tokio::test(start_paused = true)]
 async fn a_planned_handover_waits_for_the_job() {
-    for cause in ["step-down", "unready", "leave", "shutdown"] {
+    for cause in ["step-down", "maintenance", "leave", "shutdown"] {
         let (store, journal) = (MemoryStore::new(), Journal::default());
         let (a_node, a) = join("a", &store).await;
         journal.add_job(&a, "billing");
@@ -154,7 +140,7 @@ async fn a_planned_handover_waits_for_the_job() {
         sleep(LEASE).await;
         match cause {
             "step-down" => a.step_down(),
-            "unready" => a_node.begin_maintenance(""),
+            "maintenance" => a_node.begin_maintenance(""),
             "leave" => a.leave().await,
             _ => a_node.begin_shutdown(),
         }
@@ -166,9 +152,39 @@ async fn a_planned_handover_waits_for_the_job() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handover_for_unreadiness_waits_for_a_lease_and_names_a_slow_job() {
+    let (store, journal) = (MemoryStore::new(), Journal::default());
+    let (a_node, a) = join("a", &store).await;
+    let db = a_node.reporter(ReporterSpec::new("db").critical()).unwrap();
+    db.set_healthy();
+    journal.add_job(&a, "billing");
+    let epoch = wait_for_leadership(&a).await;
+    let (b_node, b) = join("b", &store).await;
+    journal.add_job(&b, "billing");
+    // The last round begins after these faults.
+    for _ in 0..2 {
+        sleep(ROUND.saturating_sub(LEASE * 9 / 10)).await;
+        db.set_unhealthy("no route");
+        sleep(LEASE * 9 / 10).await;
+        db.set_healthy();
+    }
+    sleep(LEASE / 10).await;
+    assert_eq!((a.epoch(), journal.entries().len()), (Some(epoch), 1));
+
+    db.set_unhealthy("no route");
+    sleep(LEASE * 3 / 2).await;
+    assert_healthy(&b_node);
+    sleep(LEASE * 2).await;
+    assert_degraded(&b_node, "the job `billing` is delaying the handover on `a`");
+    sleep(LEASE * 2).await;
+    assert_eq!(journal.entries(), ["a starts", "a returns", "b starts"]);
+    assert_healthy(&b_node);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_job_that_ignores_the_request_to_stop_is_dropped_when_its_time_is_up() {
     let (_node, a) = join("a", &MemoryStore::new()).await;
-    let added = a.while_leader("billing", TIMEOUT, |job, _| async move {
+    let added = crate::spawn_endless(&a, "billing", TIMEOUT, |job, _| async move {
         for _ in 0..1_000 {
             job.beat();
             sleep(LEASE).await;
@@ -209,42 +225,56 @@ async fn a_shutdown_learns_of_a_job_that_was_dropped_with_the_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hung_job_gives_up_the_lead_and_degrades_all_members() {
+async fn a_hung_job_restarts_and_degrades_all_members_until_its_term_ends() {
     let (store, journal) = (MemoryStore::new(), Journal::default());
     let (a_node, a) = join("a", &store).await;
-    a.while_leader("billing", TIMEOUT, |_, _| pending::<()>())
-        .unwrap();
-    wait_for_leadership(&a).await;
+    crate::spawn_endless(&a, "billing", TIMEOUT, |_, _| pending::<()>()).unwrap();
+    let epoch = wait_for_leadership(&a).await;
     let (b_node, b) = join("b", &store).await;
     journal.add_job(&b, "billing");
+    sleep(TIMEOUT * 20).await;
+    assert_eq!(a.epoch(), Some(epoch));
+    for node in [&a_node, &b_node] {
+        assert_degraded(node, "the job `billing` made no progress for 18s on `a`");
+    }
+    a.step_down();
     sleep(TIMEOUT * 2).await;
     assert_eq!(journal.entries(), ["b starts"]);
-    for node in [&a_node, &b_node] {
-        assert_degraded(node, "the job `billing` has hung on `a`");
-    }
-    sleep(LEASE * 20).await;
-    assert!(a_node.check("cluster").unwrap().healthy() && b.is_leader());
+    [a_node, b_node].iter().for_each(assert_healthy);
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_failed_job_restarts_and_the_lead_moves_only_if_that_may_help() {
+async fn only_the_failed_job_restarts_and_the_lead_stays() {
     let (store, journal) = (MemoryStore::new(), Journal::default());
     let (_a_node, a) = join("a", &store).await;
     journal.add_job(&a, "billing");
     add_failing_job(&a, "mail");
     let epoch = wait_for_leadership(&a).await;
-    let (web_node, _web) = join("web", &store).await;
+    let (b_node, b) = join("b", &store).await;
+    journal.add_job(&b, "billing");
+    journal.add_job(&b, "mail");
     sleep(LEASE * 50).await;
     assert_eq!(a.epoch(), Some(epoch));
     assert_eq!(journal.entries(), ["a starts"]);
-    assert_degraded(&web_node, "the job `mail` keeps failing on `a`");
+    assert_degraded(&b_node, "the job `mail` returned an error on `a`");
+}
 
-    let (_b_node, b) = join("b", &store).await;
-    journal.add_job(&b, "billing");
-    add_failing_job(&b, "mail");
-    sleep(LEASE * 15).await;
-    assert_eq!(b.epoch(), Some(epoch + 1));
-    assert_eq!(journal.entries(), ["a starts", "a returns", "b starts"]);
+#[tokio::test(start_paused = true)]
+async fn a_job_has_recovered_when_it_has_run_for_its_timeout_and_a_minute() {
+    let (health, a) = join("a", &MemoryStore::new()).await;
+    let mut is_first = true;
+    let added = crate::spawn_endless(&a, "billing", TIMEOUT, move |mut job, _| {
+        let fails = std::mem::take(&mut is_first);
+        async move {
+            assert!(!fails, "a bug");
+            job.idle(pending::<()>()).await;
+        }
+    });
+    added.unwrap();
+    sleep(TIMEOUT + Duration::from_secs(60)).await;
+    assert_degraded(&health, "the job `billing` panicked on `a`");
+    sleep(LEASE).await;
+    assert_healthy(&health);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -255,7 +285,7 @@ async fn a_job_does_not_start_again_while_it_blocks_its_thread() {
     let (release, blocked) = std::sync::mpsc::channel::<()>();
     let mut blocked = Some(blocked);
     let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
-    let added = a.while_leader("billing", lease / 2, move |_, epoch| {
+    let added = crate::spawn_endless(&a, "billing", lease / 2, move |_, epoch| {
         let (blocked, started) = (blocked.take(), started.clone());
         async move {
             started.send(epoch).unwrap();
@@ -284,9 +314,9 @@ async fn a_job_that_succeeds_is_done_for_the_term() {
         seen.lock().unwrap().push(epoch);
         async {}
     };
-    a.while_leader("import", TIMEOUT, job.clone()).unwrap();
+    crate::spawn_endless(&a, "import", TIMEOUT, job.clone()).unwrap();
     for (name, timeout) in [("import", TIMEOUT), ("a b", TIMEOUT), ("b", Duration::ZERO)] {
-        assert!(a.while_leader(name, timeout, job.clone()).is_err());
+        assert!(crate::spawn_endless(&a, name, timeout, job.clone()).is_err());
     }
     let epoch = wait_for_leadership(&a).await;
     sleep(TIMEOUT * 2).await;
@@ -302,7 +332,7 @@ async fn a_job_that_blocks_its_thread_is_hung_too() {
     let a = builder.join(MemoryStore::new()).await.unwrap();
     let (_release, blocked) = std::sync::mpsc::channel::<()>();
     let mut blocked = Some(blocked);
-    let added = a.while_leader("billing", Duration::from_millis(100), move |_, _| {
+    let added = crate::spawn_endless(&a, "billing", Duration::from_millis(100), move |_, _| {
         let blocked = blocked.take();
         async move {
             let _ = blocked.map(|it| it.recv());
@@ -314,7 +344,7 @@ async fn a_job_that_blocks_its_thread_is_hung_too() {
             .check("cluster")
             .unwrap()
             .message
-            .contains("has hung")
+            .contains("made no progress")
         {
             sleep(Duration::from_millis(10)).await;
         }

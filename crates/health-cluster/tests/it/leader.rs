@@ -40,7 +40,7 @@ async fn a_job_that_keeps_failing_degrades_the_check_even_without_a_handle() {
     let (health, cluster) = join("a", &MemoryStore::new()).await;
     let fails =
         |_, _| async { Err(std::io::Error::other("postgres://app:hunter2@db is down").into()) };
-    cluster.while_leader("billing", LEASE, fails).unwrap();
+    crate::spawn_endless(&cluster, "billing", LEASE, fails).unwrap();
     drop(cluster);
     sleep(LEASE * 4).await;
     let check = health.check("cluster").unwrap();
@@ -48,7 +48,7 @@ async fn a_job_that_keeps_failing_degrades_the_check_even_without_a_handle() {
     assert!(
         check
             .message
-            .contains("the job `billing` keeps failing on `a`"),
+            .contains("the job `billing` returned an error on `a`"),
         "{check:?}"
     );
     assert!(log.text().contains("postgres://***@db is down"));

@@ -25,13 +25,14 @@ mod peers;
 #[cfg(feature = "recovery")]
 mod recovery;
 mod refusal;
+mod rounds;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use faulty_store::{Fault, FaultyStore};
-use health_cluster::{Cluster, ClusterBuilder, MemoryStore, Store};
+use health_cluster::{Cluster, ClusterBuilder, Job, MemoryStore, Store, TaskOutput, Worker};
 use health_core::integration::extension_sections;
 use health_core::{CheckExt, CheckStatus, Health, Probe, check_fn};
 use tokio::time::{sleep, timeout};
@@ -54,6 +55,31 @@ async fn join(name: &str, store: &MemoryStore) -> (Health, Cluster) {
     let health = node(name);
     let cluster = builder(&health).join(store.clone()).await.unwrap();
     (health, cluster)
+}
+
+fn spawn_endless<W>(
+    cluster: &Cluster,
+    name: &str,
+    timeout: Duration,
+    work: impl FnMut(Worker, u64) -> W + Send + 'static,
+) -> Result<(), health_core::Error>
+where
+    W: Future<Output: TaskOutput> + Send + 'static,
+{
+    cluster.spawn_job(Job::endless(name, work).timeout(timeout))
+}
+
+#[track_caller]
+fn assert_degraded(health: &Health, message: &str) {
+    let check = health.check("cluster").unwrap();
+    assert_eq!(check.status, CheckStatus::Degraded, "{check:?}");
+    assert!(check.message.contains(message), "{check:?}");
+}
+
+#[track_caller]
+fn assert_healthy(health: &Health) {
+    let check = health.check("cluster").unwrap();
+    assert!(check.healthy(), "{check:?}");
 }
 
 /// Stops a node without leaving the cluster.
@@ -79,15 +105,12 @@ fn list(cluster: &Cluster) -> Vec<(String, CheckStatus, bool)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down() {
+async fn leadership_passes_on_after_a_step_down_and_when_the_node_shuts_down() {
     let store = MemoryStore::new();
     let (_first_node, first) = join("a", &store).await;
     let base = wait_for_leadership(&first).await;
     let (second_node, second) = join("b", &store).await;
-    for member in [&first, &second] {
-        let job = move |_, epoch| async move { assert_ne!(epoch, base, "a bug") };
-        member.while_leader("billing", LEASE, job).unwrap();
-    }
+    first.step_down();
     assert_eq!(wait_for_leadership(&second).await, base + 1);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;
@@ -116,7 +139,7 @@ async fn leadership_passes_on_when_the_work_panics_and_when_the_node_shuts_down(
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_that_always_panics_runs_about_once_in_a_lease() {
+async fn work_that_always_panics_backs_off_on_one_member() {
     let (store, runs) = (MemoryStore::new(), Arc::new(AtomicU32::new(0)));
     let mut members = Vec::new();
     for number in 0..20 {
@@ -126,12 +149,12 @@ async fn work_that_always_panics_runs_about_once_in_a_lease() {
             let run = runs.fetch_add(1, Ordering::Relaxed);
             async move { assert_eq!(run, u32::MAX, "a bug") }
         };
-        cluster.while_leader("billing", LEASE, job).unwrap();
+        crate::spawn_endless(&cluster, "billing", LEASE, job).unwrap();
         members.push((node, cluster));
     }
     sleep(LEASE * 20).await;
     let runs = runs.load(Ordering::Relaxed);
-    assert!((10..40).contains(&runs), "{runs} runs in 20 leases");
+    assert_eq!(runs, 8, "pauses of 0.5, 1, 2 and then 4 leases");
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,7 +15,7 @@ const MIN_TICK: Duration = Duration::from_millis(10);
 const MAX_TICK: Duration = Duration::from_secs(1);
 
 /// The handle that a worker uses to show progress, and to learn that it must stop. `Shutdown::spawn_worker` of
-/// `health-shutdown` and `Cluster::while_leader` of `health-cluster` provide it.
+/// `health-shutdown` and `Job::endless` of `health-cluster` provide it.
 ///
 /// It belongs to one loop: a second loop that waits would hide a hang of the first.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
-use health_cluster::{Cluster, Worker};
+use health_cluster::{Cluster, Job, Worker};
 use health_core::{BoxError, Health};
 use health_http::{HealthService, axum::RouterExt};
 use health_postgres::PostgresStore;
@@ -21,10 +21,8 @@ async fn main() -> Result<()> {
     health.start()?;
     let pool = PgPool::connect_lazy(&argument(2)?)?;
     let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-    let timeout = Duration::from_mins(1);
-    cluster.while_leader("saturate", timeout, move |job, _| {
-        saturate(job, pool.clone())
-    })?;
+    let job = Job::endless("saturate", move |job, _| saturate(job, pool.clone()));
+    cluster.spawn_job(job.timeout(Duration::from_mins(1)))?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
     let app = axum::Router::new().with_health(HealthService::builder(&health).details());

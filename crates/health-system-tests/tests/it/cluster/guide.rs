@@ -1,14 +1,12 @@
-//! The program of the cluster guide through outages, with real PostgreSQL.
+//! The program of the budget guide through outages, with real PostgreSQL.
 
-use std::process::Command;
 use std::time::Duration;
 
 use health_testkit::postgres;
 use health_testkit::server::PASSWORD;
 
 use super::pods::{Pod, with_three_pods};
-use crate::examples::Example;
-use crate::process::{binary, signal, until};
+use crate::process::{signal, until};
 
 fn readiness(pods: &[Pod]) -> Vec<bool> {
     pods.iter().map(Pod::is_ready).collect()
@@ -115,24 +113,4 @@ fn the_leader_hands_over_while_it_drains() {
         assert_eq!(leader.get("/").0, 200);
         leader.process.assert_clean_exit();
     });
-}
-
-#[tokio::test]
-async fn a_second_copy_starts_on_the_same_machine() {
-    let database = postgres::start().await;
-    let start = |name| {
-        Example::start(
-            Command::new(binary("cluster_guide"))
-                .env("DATABASE_URL", postgres::admin_address(database.port))
-                .envs([("HOSTNAME", name), ("PORT", "0")]),
-        )
-    };
-    let first = start("first");
-    first.wait_for("leads, in epoch");
-    let second = start("second");
-    second.wait_for("INFO");
-    signal(&first.child, "TERM");
-    second.wait_for("leads, in epoch");
-    drop((first, second));
-    postgres::end(database);
 }

@@ -2,6 +2,11 @@
 
 mod guide;
 mod incidents;
+#[allow(
+    clippy::duration_suboptimal_units,
+    reason = "the guides support Rust 1.88"
+)]
+mod jobs;
 mod pods;
 pub(crate) mod replicas;
 mod restarts;

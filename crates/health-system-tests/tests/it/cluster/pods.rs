@@ -1,4 +1,4 @@
-//! Runs the program of the cluster guide as in pods: each replica has a network namespace, an address and a host name.
+//! Runs the program of the budget guide as in pods: each replica has a network namespace, an address and a host name.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -73,9 +73,10 @@ impl Pod {
         let process = Example::start(
             Command::new("nsenter")
                 .arg(format!("--net=/run/netns/{name}"))
-                .arg(binary("cluster_guide"))
+                .arg(binary("budget_guide"))
                 .env("DATABASE_URL", url.as_str())
                 .env("HOSTNAME", name)
+                .env("NO_COLOR", "1")
                 .env_remove("POD_IP"),
         );
         until("the replica's port", || {
@@ -107,7 +108,7 @@ impl Pod {
     /// The latest epoch in which this replica has led.
     pub(super) fn epoch(&self) -> Option<u64> {
         let output = self.process.output();
-        let (_, rest) = output.rsplit_once("leads, in epoch ")?;
+        let (_, rest) = output.rsplit_once("this member leads epoch=")?;
         rest.split_once('\n')?.0.parse().ok()
     }
 }

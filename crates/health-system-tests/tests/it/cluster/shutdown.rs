@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_cluster::{Cluster, MemoryStore, Store, keys};
+use health_cluster::{Cluster, Job, MemoryStore, Store, keys};
 use health_core::Health;
 use health_shutdown::{Phase, Shutdown, Step};
 use tokio::time::sleep;
@@ -31,7 +31,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
         let events = Arc::new(Mutex::new(Vec::new()));
         let (of_job, of_pool) = (events.clone(), events.clone());
         let stopper = shutdown.clone();
-        let added = cluster.while_leader("billing", timeout, move |mut job, _| {
+        let job = Job::endless("billing", move |mut job, _| {
             let events = of_job.clone();
             stopper.request("a deployment");
             async move {
@@ -41,7 +41,7 @@ async fn the_job_ends_before_pools_close_and_the_lease_is_released() {
                 events.lock().unwrap().push("returned");
             }
         });
-        added.unwrap();
+        cluster.spawn_job(job.timeout(timeout)).unwrap();
         let close = Step::new("pool", move |_| async move {
             of_pool.lock().unwrap().push("closed");
         });

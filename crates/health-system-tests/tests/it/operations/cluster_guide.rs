@@ -1,4 +1,4 @@
-//! Runs the blocks of `docs/cluster.md`. Only addresses and times are replaced.
+//! Runs the blocks of `docs/cluster.md` and `docs/cluster-operations.md`. Only addresses and times are replaced.
 
 use std::collections::BTreeSet;
 use std::net::TcpStream;
@@ -15,7 +15,10 @@ use crate::process::{Directory, binary, until};
 
 /// The first block of the guide that contains `marker`.
 pub(super) fn block(marker: &str) -> &'static str {
-    let guide = include_str!("../../../../../docs/cluster.md");
+    let guide = concat!(
+        include_str!("../../../../../docs/cluster.md"),
+        include_str!("../../../../../docs/cluster-operations.md")
+    );
     let mut blocks = guide.split("```").skip(1).step_by(2);
     let block = blocks.find(|it| it.contains(marker)).unwrap();
     block.split_once('\n').unwrap().1

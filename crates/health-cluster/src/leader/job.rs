@@ -1,0 +1,201 @@
+//! The definition of a job, and the handle of a round.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use health_core::BoxError;
+use health_core::integration::{TaskOutput, Worker};
+use thiserror::Error;
+
+use super::leadership::Leadership;
+
+/// The user's code. It is called once for each round, or for each start of an endless job.
+pub(crate) type Work =
+    Box<dyn FnMut(Worker, u64, Leadership) -> BoxFuture<'static, Result<(), BoxError>> + Send>;
+
+/// Work that runs on one member of a cluster. Pass it to [`Cluster::spawn_job`](crate::Cluster::spawn_job).
+///
+/// Use [`Job::every`] for periodic work such as a cleanup, and [`Job::endless`] for a consumer or a controller.
+///
+/// A job runs as a task, and is cancelled by dropping it. That does not stop the tasks that it has spawned, or an SQL
+/// statement that it has sent. Move blocking code to a thread: a job that cannot be dropped makes its member give up
+/// the lease.
+#[must_use = "pass it to `Cluster::spawn_job`"]
+pub struct Job {
+    pub(crate) name: String,
+    /// `None` for an endless job.
+    pub(crate) period: Option<Duration>,
+    pub(crate) timeout: Duration,
+    pub(crate) work: Work,
+}
+
+/// A [`Job`] that still needs its [timeout](Self::timeout).
+#[derive(Debug)]
+#[must_use = "call `timeout`, and pass the job to `Cluster::spawn_job`"]
+pub struct JobBuilder(Job);
+
+impl Job {
+    /// Calls `round` once per `period` across the cluster, through deployments and crashes.
+    ///
+    /// `round` returns `()` or `Ok(())` when its work is done; `?` works with any error. A new job runs at once.
+    ///
+    /// | the last round | the next one is due |
+    /// |---|---|
+    /// | succeeded | one period after the last one began |
+    /// | returned an error, panicked, or exceeded its timeout | one period after the last one ended |
+    /// | was interrupted by a handover, a crash or a lost lease | at once, on the next leader |
+    /// | was interrupted by three crashes or lost leases in a row | one period later, because it counts as failed |
+    ///
+    /// An overdue round runs once, however many periods were missed. From a failed round until the next successful
+    /// one, the check `cluster` is degraded on all members.
+    ///
+    /// A round runs **at least once**, so it must be safe to repeat. If `period` is below a minute, the start of a
+    /// round is not stored, so each new leader may run one at once, and crashes are not counted.
+    ///
+    /// This is not a cron: there is no time of day, no calendar, no queue, and no retry before the next period.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use health_cluster::Job;
+    ///
+    /// # async fn delete_expired_sessions(_limit: u32) -> std::io::Result<u32> { Ok(0) }
+    /// let cleanup = Job::every("cleanup", Duration::from_secs(24 * 3600), |round| async move {
+    ///     while delete_expired_sessions(1000).await? > 0 {
+    ///         round.proceed()?;
+    ///     }
+    ///     Ok(())
+    /// })
+    /// .timeout(Duration::from_secs(3600));
+    /// ```
+    pub fn every<W>(
+        name: impl Into<String>,
+        period: Duration,
+        mut round: impl FnMut(Round) -> W + Send + 'static,
+    ) -> JobBuilder
+    where
+        W: Future<Output: TaskOutput> + Send + 'static,
+    {
+        JobBuilder::new(name.into(), Some(period), move |worker, epoch, lease| {
+            round(Round {
+                worker: Arc::new(worker),
+                epoch,
+                lease,
+            })
+        })
+    }
+
+    /// Runs `work` for as long as this member leads. It gets a [`Worker`] and the [epoch](crate::Cluster::epoch).
+    ///
+    /// `work` waits in [`Worker::idle`], which returns `None` when it is time to hand over. If it returns `()` or
+    /// `Ok(())`, it is done until this member is elected again.
+    ///
+    /// If it returns an error, panics or hangs, it restarts after a backoff of half a lease, which doubles up to four
+    /// leases (7.5 s to 60 s by default). The check `cluster` is then degraded on all members until the job returns
+    /// `Ok`, the term ends, or the job has run for its timeout plus a minute.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use health_cluster::Job;
+    ///
+    /// # async fn next_change() -> u64 { 0 }
+    /// # async fn apply(_change: u64, _epoch: u64) -> std::io::Result<()> { Ok(()) }
+    /// let controller = Job::endless("controller", |mut worker, epoch| async move {
+    ///     while let Some(change) = worker.idle(next_change()).await {
+    ///         apply(change, epoch).await?;
+    ///     }
+    ///     Ok(())
+    /// })
+    /// .timeout(Duration::from_secs(60));
+    /// ```
+    pub fn endless<W>(
+        name: impl Into<String>,
+        mut work: impl FnMut(Worker, u64) -> W + Send + 'static,
+    ) -> JobBuilder
+    where
+        W: Future<Output: TaskOutput> + Send + 'static,
+    {
+        JobBuilder::new(name.into(), None, move |worker, epoch, _| {
+            work(worker, epoch)
+        })
+    }
+}
+
+impl JobBuilder {
+    fn new<W>(
+        name: String,
+        period: Option<Duration>,
+        mut work: impl FnMut(Worker, u64, Leadership) -> W + Send + 'static,
+    ) -> Self
+    where
+        W: Future<Output: TaskOutput> + Send + 'static,
+    {
+        let work: Work = Box::new(move |worker, epoch, lease| {
+            let work = work(worker, epoch, lease);
+            Box::pin(async { work.await.into_result() })
+        });
+        Self(Job {
+            name,
+            period,
+            timeout: Duration::ZERO,
+            work,
+        })
+    }
+
+    /// Sets how long a round may take, or how long an endless job may spend outside of [`Worker::idle`] without a
+    /// [`Worker::beat`]. After that time the job is dropped, and has failed. A handover waits this long at most.
+    ///
+    /// The timeout must exceed the longest wait of any client that the job uses, such as sqlx's 30 s for a connection.
+    pub fn timeout(self, timeout: Duration) -> Job {
+        Job { timeout, ..self.0 }
+    }
+}
+
+impl fmt::Debug for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Job")
+            .field("name", &self.name)
+            .field("period", &self.period)
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
+    }
+}
+
+/// One run of a [periodic job](Job::every). Clone it for the threads and tasks that the round starts.
+#[derive(Clone, Debug)]
+pub struct Round {
+    worker: Arc<Worker>,
+    epoch: u64,
+    lease: Leadership,
+}
+
+impl Round {
+    /// Returns the leader's [epoch](crate::Cluster::epoch). Pass it along with each write, so that the database can
+    /// refuse those of former leaders.
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Checks whether the round may continue. Write `round.proceed()?` between two batches, so that a deployment need
+    /// not wait for the whole round. The next leader then repeats it.
+    ///
+    /// # Errors
+    ///
+    /// Fails once a handover has begun, the lease is lost, or the round has ended or exceeded its timeout.
+    pub fn proceed(&self) -> Result<(), Interrupted> {
+        if self.worker.is_stopping() || !self.lease.may_work(self.epoch) {
+            return Err(Interrupted(()));
+        }
+        Ok(())
+    }
+}
+
+/// The error of [`Round::proceed`]. Return it from the round, because `Ok` means that the work is done.
+#[derive(Debug, Error)]
+#[error("the round was asked to stop")]
+pub struct Interrupted(());

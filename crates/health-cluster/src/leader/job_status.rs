@@ -1,0 +1,226 @@
+//! What the members publish about their jobs, and what each member concludes from that. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::rfc3339;
+
+/// The jobs of a member by name, as it publishes them.
+pub(crate) type JobStates = BTreeMap<String, JobState>;
+
+/// A job of a member. Only the leader fills in the fields.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct JobState {
+    /// What is wrong in this term, such as ``panicked on `a` ``.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<String>,
+    /// The rounds of a periodic job, once the leader has read its record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rounds: Option<Rounds>,
+}
+
+impl JobState {
+    /// The problem of this term, or else the failure of the last round.
+    pub(crate) fn fault(&self) -> Option<&String> {
+        let failure = self.rounds.as_ref().and_then(|it| it.failure.as_ref());
+        self.problem.as_ref().or(failure)
+    }
+}
+
+/// The rounds of a periodic job. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Rounds {
+    /// How the last round with a result failed.
+    pub(crate) failure: Option<String>,
+    pub(crate) succeeded_ms: Option<u64>,
+    /// `None` while a round runs.
+    pub(crate) due_ms: Option<u64>,
+}
+
+impl fmt::Display for Rounds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.failure, self.succeeded_ms) {
+            (Some(failure), _) => write!(f, "the last round {failure}"),
+            (None, Some(at)) => write!(f, "the last round succeeded at {}", rfc3339(at)),
+            (None, None) => write!(f, "no result is stored"),
+        }?;
+        match self.due_ms {
+            Some(at) => write!(f, "; the next round is due at {}", rfc3339(at)),
+            None => write!(f, "; a round is running"),
+        }
+    }
+}
+
+/// A job of this member.
+#[derive(Debug)]
+pub(crate) struct OwnJob {
+    pub(crate) timeout: Duration,
+    pub(crate) state: JobState,
+    /// The rounds of a periodic job on this member, by result.
+    pub(crate) round_counts: BTreeMap<&'static str, u64>,
+}
+
+impl OwnJob {
+    pub(crate) fn new(timeout: Duration, is_periodic: bool) -> Self {
+        let results = ["succeeded", "failed", "interrupted"].into_iter();
+        Self {
+            timeout,
+            state: JobState::default(),
+            round_counts: results.filter(|_| is_periodic).map(|it| (it, 0)).collect(),
+        }
+    }
+}
+
+/// A job of the cluster, as this member sees it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct JobStatus {
+    /// The latest rounds that a leader has published, and the problem that the current leader publishes.
+    pub(crate) state: JobState,
+    /// A live member that has the job.
+    member: Option<String>,
+    /// When a leader last had the job, or else when the job became known.
+    led_at: Duration,
+    /// Whether the leader lacks the job. It stands while the leader changes.
+    is_missing: bool,
+}
+
+impl JobStatus {
+    /// What is wrong with the job, as the end of a sentence that begins with its name.
+    pub(crate) fn problem(&self) -> Option<String> {
+        match (self.is_missing, &self.member) {
+            (true, Some(member)) => Some(format!(
+                "of `{member}` does not run, because the leader does not have it"
+            )),
+            (true, None) => Some("does not run, because no member has it".to_owned()),
+            (false, Some(_)) => self.state.fault().cloned(),
+            (false, None) => None,
+        }
+    }
+}
+
+/// The jobs that a live member has, or that this member expects.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterJobs {
+    pub(crate) expected: Vec<String>,
+    pub(crate) jobs: BTreeMap<String, JobStatus>,
+}
+
+impl ClusterJobs {
+    /// Merges what the live `members` and the `leader` publish. `leader` is `None` while its jobs are unknown. A job
+    /// is missing if no leader has had it for `grace`.
+    pub(crate) fn observe(
+        &mut self,
+        members: &[(&str, &JobStates)],
+        leader: Option<&JobStates>,
+        grace: Duration,
+        now: Duration,
+    ) {
+        let mut needed: BTreeMap<_, _> = self.expected.iter().map(|name| (name, None)).collect();
+        for (member, jobs) in members {
+            needed.extend(jobs.keys().map(|name| (name, Some(*member))));
+        }
+        let mut before = std::mem::take(&mut self.jobs);
+        for (name, member) in needed {
+            let mut job = before.remove(name).unwrap_or_else(|| JobStatus {
+                led_at: now,
+                ..JobStatus::default()
+            });
+            job.member = member.map(str::to_owned);
+            job.state.problem = None;
+            match leader.map(|jobs| jobs.get(name)) {
+                Some(Some(state)) => {
+                    (job.led_at, job.is_missing) = (now, false);
+                    job.state.problem.clone_from(&state.problem);
+                    if let Some(mut rounds) = state.rounds.clone() {
+                        // A new leader does not know the successes of a job that does not store them.
+                        let known = job.state.rounds.and_then(|it| it.succeeded_ms);
+                        rounds.succeeded_ms = rounds.succeeded_ms.max(known);
+                        job.state.rounds = Some(rounds);
+                    }
+                }
+                Some(None) => job.is_missing = now > job.led_at + grace,
+                None => {}
+            }
+            self.jobs.insert(name.clone(), job);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ON_WORKER: &str = "of `worker` does not run, because the leader does not have it";
+    const NOWHERE: &str = "does not run, because no member has it";
+
+    /// A leader without the job `a`, or one that publishes `state` for it.
+    fn jobs(state: &str) -> Option<JobStates> {
+        let rounds = |failure: Option<&str>| Rounds {
+            failure: failure.map(str::to_owned),
+            ..Rounds::default()
+        };
+        let (problem, rounds) = match state {
+            "unknown" => return None,
+            "lacks" => return Some(JobStates::new()),
+            "has" => (None, None),
+            "ok" => (None, Some(rounds(None))),
+            "failed" => (None, Some(rounds(Some(state)))),
+            _ => (Some(state.to_owned()), None),
+        };
+        Some([("a".to_owned(), JobState { problem, rounds })].into())
+    }
+
+    #[test]
+    fn the_problem_of_a_job_follows_from_the_live_members_and_the_leader() {
+        // Each step has the time, the jobs of a live member, and those of the leader. The grace is 10 s.
+        for (is_expected, steps, problem) in [
+            (false, "5 has lacks, 15 has lacks", None),
+            (false, "5 has lacks, 16 has lacks", Some(ON_WORKER)),
+            (false, "5 has lacks, 16 has has", None),
+            (false, "5 has lacks, 16 has unknown", None),
+            (
+                false,
+                "5 has lacks, 16 has lacks, 17 has unknown",
+                Some(ON_WORKER),
+            ),
+            (
+                false,
+                "5 has lacks, 9 has unknown, 16 has lacks",
+                Some(ON_WORKER),
+            ),
+            (false, "5 has has, 15 has lacks", None),
+            (false, "5 has has, 16 lacks lacks", None),
+            (true, "5 has has, 16 lacks lacks", Some(NOWHERE)),
+            (true, "5 lacks lacks, 15 lacks lacks", None),
+            (true, "5 lacks lacks, 16 lacks lacks", Some(NOWHERE)),
+            // A failed round outlasts its leader, and any other problem does not.
+            (
+                false,
+                "5 has failed, 6 has unknown, 7 has has",
+                Some("failed"),
+            ),
+            (false, "5 has failed, 6 has ok", None),
+            (false, "5 has failed, 6 lacks lacks", None),
+            (true, "5 has failed, 6 lacks lacks", None),
+            (false, "5 has failed, 6 has hung", Some("hung")),
+            (false, "5 has hung, 6 has unknown", None),
+        ] {
+            let mut cluster = ClusterJobs::default();
+            cluster.expected.extend(is_expected.then(|| "a".to_owned()));
+            for step in steps.split(", ") {
+                let words: Vec<_> = step.split(' ').collect();
+                let (member, leader) = (jobs(words[1]).unwrap(), jobs(words[2]));
+                let now = Duration::from_secs(words[0].parse().unwrap());
+                let grace = Duration::from_secs(10);
+                cluster.observe(&[("worker", &member)], leader.as_ref(), grace, now);
+            }
+            let actual = cluster.jobs.get("a").and_then(JobStatus::problem);
+            assert_eq!(actual.as_deref(), problem, "{steps}");
+        }
+    }
+}

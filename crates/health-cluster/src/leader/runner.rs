@@ -1,0 +1,246 @@
+//! Calls a job once: drops it when its time is up or the lease is lost, and stops it for a handover.
+//!
+//! A method that returns an `Option` returns `None` when the term is over.
+
+use std::future::{pending, ready};
+use std::time::Duration;
+
+use health_core::integration::{HangDetector, WorkerControl, catch_panic, error_chain};
+use humantime::format_duration;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::job::Job;
+use super::job_status::JobState;
+use crate::shared::{ElectionCommand, Shared};
+
+/// A job logs at most one failure in this time. With a shorter period, it does not log its successes.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How a call of a job has ended.
+pub(super) enum Exit {
+    Succeeded,
+    Failed {
+        /// What happened, such as `panicked`.
+        what: String,
+        /// The text of the error or the panic, which only the log shows.
+        error: Option<String>,
+    },
+    /// The job has stopped for a handover before its work was done.
+    Interrupted {
+        /// The text of the error that it returned; `None` if it was dropped.
+        error: Option<String>,
+    },
+}
+
+impl Exit {
+    fn failed(what: impl Into<String>, error: Option<String>) -> Self {
+        let what = what.into();
+        Self::Failed { what, error }
+    }
+}
+
+pub(super) struct Runner<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) publisher: JobPublisher<'a>,
+    pub(super) job: Job,
+    /// The latest call. It is a separate task, so that a job that blocks its thread is detected too.
+    task: JoinSet<Result<Option<Exit>, String>>,
+    /// When a failure was last logged.
+    logged_at: Option<Duration>,
+}
+
+impl<'a> Runner<'a> {
+    pub(super) fn new(shared: &'a Shared, name: &'a str, job: Job) -> Self {
+        Self {
+            shared,
+            publisher: JobPublisher { shared, name },
+            job,
+            task: JoinSet::new(),
+            logged_at: None,
+        }
+    }
+
+    /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
+    pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
+        let (shared, publisher, limit) = (self.shared, self.publisher, self.job.timeout);
+        let (leadership, is_periodic) = (&shared.lease, self.job.period.is_some());
+        let control = WorkerControl::default();
+        let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
+        let work = || {
+            ready((self.job.work)(
+                control.worker(None),
+                epoch,
+                leadership.clone(),
+            ))
+        };
+        let work = catch_panic(work).await;
+        let (_cancel, cancelled) = oneshot::channel::<()>();
+        let (ended, term) = (leadership.clone().ended(epoch), leadership.clone());
+        // Dropping the job may panic too, so that happens within `catch_panic`.
+        self.task.spawn(catch_panic(move || async move {
+            let work = match work {
+                Ok(work) => work,
+                Err(panic) => return panicked(panic),
+            };
+            tokio::select! {
+                biased;
+                () = ended => None,
+                _ = cancelled => None,
+                result = work => Some(match result {
+                    Ok(()) => Exit::Succeeded,
+                    Err(error) if term.may_work(epoch) => {
+                        Exit::failed("returned an error", Some(error_chain(&*error)))
+                    }
+                    Err(error) => Exit::Interrupted { error: Some(error_chain(&*error)) },
+                }),
+            }
+        }));
+        let overrun = async {
+            if is_periodic {
+                sleep(limit).await;
+                return format!("exceeded its timeout of {}", format_duration(limit));
+            }
+            let mut detector = HangDetector::new(limit);
+            while !detector.observe(control.beats()) {
+                sleep(detector.tick()).await;
+            }
+            format!("made no progress for {}", format_duration(limit))
+        };
+        let handover = async {
+            leadership.stop_requested(epoch).await;
+            control.stop();
+            let _ = timeout(limit, leadership.drop_requested()).await;
+        };
+        let report_delay = async {
+            leadership.stop_requested(epoch).await;
+            sleep(shared.timings.lease).await;
+            publisher.set_problem("is delaying the handover");
+            pending().await
+        };
+        let exit = tokio::select! {
+            biased;
+            Some(Ok(exit)) = self.task.join_next() => exit.unwrap_or_else(panicked),
+            what = overrun => Some(Exit::failed(what, None)),
+            () = handover => Some(Exit::Interrupted { error: None }),
+            never = report_delay => never,
+        };
+        let was_dropped = exit.is_none() || !self.task.is_empty();
+        if was_dropped && *shared.commands.borrow() >= ElectionCommand::Retire {
+            shared.lock().dropped_job = Some(self.job.name.clone());
+        }
+        self.record(exit.as_ref());
+        exit
+    }
+
+    /// Counts and logs the end of a call.
+    fn record(&mut self, exit: Option<&Exit>) {
+        let (job, now) = (self.job.name.as_str(), self.shared.clock.now());
+        let result = match exit {
+            Some(Exit::Succeeded) => {
+                if self.job.period.is_none_or(|period| period >= LOG_INTERVAL) {
+                    tracing::info!(job, "the job succeeded");
+                }
+                "succeeded"
+            }
+            Some(Exit::Failed { what, error }) => {
+                if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
+                    self.logged_at = Some(now);
+                    let error = error.as_ref().map(|text| self.shared.redaction.line(text));
+                    tracing::error!(job, error, "the job {what}");
+                }
+                "failed"
+            }
+            Some(Exit::Interrupted { error: Some(error) }) => {
+                let error = self.shared.redaction.line(error);
+                tracing::info!(job, error, "the job stopped for a handover");
+                "interrupted"
+            }
+            Some(Exit::Interrupted { error: None }) => {
+                tracing::warn!(job, "dropped the job, because it did not stop in time");
+                "interrupted"
+            }
+            None => {
+                tracing::warn!(job, "dropped the job, because the lease was lost");
+                "interrupted"
+            }
+        };
+        self.publisher.count(result);
+    }
+
+    /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
+    pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
+        if timeout(self.shared.timings.lease, self.task.join_next())
+            .await
+            .is_ok()
+        {
+            return Some(());
+        }
+        tracing::error!(
+            job = self.job.name,
+            "the job blocks its thread, so it cannot be dropped; stepping down"
+        );
+        if self.shared.lease.may_work(epoch) {
+            self.shared.send(ElectionCommand::StepDown);
+        }
+        None
+    }
+
+    /// Waits for a call of an earlier term that still blocks its thread, because calls must not overlap. The member
+    /// does not step down again, which would keep interrupting its other jobs.
+    pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
+        if self.task.try_join_next().is_none() && !self.task.is_empty() {
+            self.publisher.set_problem("blocks its thread");
+            self.shared
+                .lease
+                .during(epoch, self.task.join_next())
+                .await?;
+            self.publisher.clear_problem();
+        }
+        Some(())
+    }
+}
+
+/// Publishes the state of one job in this member's heartbeat.
+#[derive(Clone, Copy)]
+pub(super) struct JobPublisher<'a> {
+    shared: &'a Shared,
+    pub(super) name: &'a str,
+}
+
+impl JobPublisher<'_> {
+    /// Changes the state. A change of its problem is announced at once, and any other with the next heartbeat.
+    pub(super) fn update(self, change: impl FnOnce(&mut JobState)) {
+        if let Some(job) = self.shared.lock().jobs.get_mut(self.name) {
+            let before = job.state.fault().cloned();
+            change(&mut job.state);
+            if job.state.fault() != before.as_ref() {
+                self.shared.wake_heartbeats.notify_one();
+                self.shared.wake_election.notify_one();
+            }
+        }
+    }
+
+    /// Counts a round with this `result`.
+    pub(super) fn count(self, result: &str) {
+        let mut state = self.shared.lock();
+        let job = state.jobs.get_mut(self.name);
+        if let Some(count) = job.and_then(|job| job.round_counts.get_mut(result)) {
+            *count += 1;
+        }
+    }
+
+    pub(super) fn set_problem(self, what: &str) {
+        self.update(|state| state.problem = Some(self.here(what)));
+    }
+
+    pub(super) fn clear_problem(self) {
+        self.update(|state| state.problem = None);
+    }
+
+    /// Adds this member's name to `what`.
+    pub(super) fn here(self, what: &str) -> String {
+        format!("{what} on `{}`", self.shared.me.name)
+    }
+}

@@ -1,0 +1,312 @@
+//! A periodic job runs once per period across the cluster, and its last result is reported.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use health_cluster::{Cluster, Job, Round, Store, keys};
+use health_core::integration::{extension_metrics, extension_sections};
+use health_core::{BoxError, Health};
+use health_testkit::log::Log;
+use tokio::time::{Instant, sleep};
+
+use super::faulty_store::{Fault, FaultyStore};
+use super::{assert_degraded, assert_healthy, crash, node};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+const PERIOD: Duration = Duration::from_secs(20 * 60);
+const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// What a round does. Unless it hangs, it first works for two minutes.
+#[derive(Clone, Copy)]
+enum Plan {
+    Succeed,
+    Fail,
+    Panic,
+    Hang,
+}
+
+/// Members with the default timings and the job `import`.
+#[derive(Clone)]
+struct Fleet {
+    store: FaultyStore,
+    begin: Instant,
+    plan: Arc<Mutex<Plan>>,
+    /// The member and the minute of each round, such as `a@20`.
+    starts: Arc<Mutex<Vec<String>>>,
+}
+
+impl Fleet {
+    #[allow(clippy::disallowed_methods, reason = "it reads the paused clock")]
+    fn new(plan: Plan) -> Self {
+        Self {
+            store: FaultyStore::default(),
+            begin: Instant::now(),
+            plan: Arc::new(Mutex::new(plan)),
+            starts: Arc::default(),
+        }
+    }
+
+    async fn join(&self, name: &'static str, period: Duration) -> (Health, Cluster) {
+        let (health, fleet) = (node(name), self.clone());
+        let cluster = Cluster::join(&health, self.store.clone()).await.unwrap();
+        let job = Job::every("import", period, move |round| {
+            fleet.clone().round(name, round)
+        });
+        cluster.spawn_job(job.timeout(TIMEOUT)).unwrap();
+        sleep(SECOND).await;
+        (health, cluster)
+    }
+
+    async fn round(self, member: &str, round: Round) -> Result<(), BoxError> {
+        let minute = self.begin.elapsed().as_secs() / 60;
+        self.starts
+            .lock()
+            .unwrap()
+            .push(format!("{member}@{minute}"));
+        for _ in 0..12 {
+            sleep(SECOND * 10).await;
+            round.proceed()?;
+        }
+        let plan = *self.plan.lock().unwrap();
+        match plan {
+            Plan::Succeed => Ok(()),
+            Plan::Fail => Err("no such table".into()),
+            Plan::Panic => panic!("a bug"),
+            Plan::Hang => pending().await,
+        }
+    }
+
+    async fn at_minute(&self, minute: u32) {
+        tokio::time::sleep_until(self.begin + MINUTE * minute).await;
+    }
+
+    fn starts(&self) -> String {
+        self.starts.lock().unwrap().join(" ")
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deployment_and_a_crash_neither_repeat_nor_delay_a_round() {
+    let fleet = Fleet::new(Plan::Succeed);
+    let (a, _) = fleet.join("a", PERIOD).await;
+    fleet.at_minute(5).await;
+    let (b, _) = fleet.join("b", PERIOD).await;
+    a.stop().await;
+    fleet.at_minute(10).await;
+    let (c, _) = fleet.join("c", PERIOD).await;
+    crash(&b).await;
+    fleet.at_minute(45).await;
+    assert_eq!(fleet.starts(), "a@0 c@20 c@40");
+    assert_healthy(&c);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_period_applies_at_once_and_an_overdue_round_runs_once() {
+    let fleet = Fleet::new(Plan::Succeed);
+    let (a, _) = fleet.join("a", PERIOD).await;
+    fleet.at_minute(3).await;
+    a.stop().await;
+    let (b, _) = fleet.join("b", MINUTE * 5).await;
+    fleet.at_minute(8).await;
+    b.stop().await;
+    fleet.at_minute(60).await;
+    let _c = fleet.join("c", MINUTE * 5).await;
+    fleet.at_minute(68).await;
+    assert_eq!(fleet.starts(), "a@0 b@5 c@60 c@65");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_round_waits_a_period_and_is_reported_until_a_good_one() {
+    for (plan, message, starts) in [
+        (Plan::Fail, "returned an error", "a@0 b@22"),
+        (Plan::Panic, "panicked", "a@0 b@22"),
+        (Plan::Hang, "exceeded its timeout of 5m", "a@0 b@25"),
+    ] {
+        let message = format!("the job `import` {message} on `a`");
+        let fleet = Fleet::new(plan);
+        let (a_node, a) = fleet.join("a", PERIOD).await;
+        let (b, _) = fleet.join("b", PERIOD).await;
+        let web = node("web");
+        Cluster::join(&web, fleet.store.clone()).await.unwrap();
+        fleet.at_minute(6).await;
+        assert!(a.is_leader());
+        crash(&a_node).await;
+        *fleet.plan.lock().unwrap() = Plan::Succeed;
+        for _ in 0..120 {
+            assert_degraded(&b, &message);
+            assert_degraded(&web, &message);
+            sleep(SECOND / 2).await;
+        }
+        fleet.at_minute(23).await;
+        assert_degraded(&web, &message);
+        fleet.at_minute(28).await;
+        assert_eq!(fleet.starts(), starts);
+        for node in [b, web] {
+            assert_healthy(&node);
+            node.stop().await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_repeats_an_interrupted_round_until_three_have_crashed() {
+    for (crashes, starts) in [(false, "a@0 b@1 c@2 d@3 d@23"), (true, "a@0 b@1 c@2 d@23")] {
+        let fleet = Fleet::new(Plan::Succeed);
+        let (mut leader, _) = fleet.join("a", PERIOD).await;
+        for (minute, name) in (1..).zip(["b", "c", "d"]) {
+            fleet.at_minute(minute).await;
+            let (next, _) = fleet.join(name, PERIOD).await;
+            if crashes {
+                crash(&leader).await;
+            } else {
+                leader.stop().await;
+            }
+            leader = next;
+        }
+        fleet.at_minute(10).await;
+        if crashes {
+            assert_degraded(
+                &leader,
+                "`import` was interrupted by 3 crashes or lost leases",
+            );
+        } else {
+            assert_healthy(&leader);
+        }
+        fleet.at_minute(24).await;
+        assert_eq!(fleet.starts(), starts);
+        leader.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_round_waits_until_its_start_is_stored_and_a_handover_until_the_result_is() {
+    let fleet = Fleet::new(Plan::Succeed);
+    fleet.store.set(Fault::RefusesJobs);
+    let (_a_node, a) = fleet.join("a", PERIOD).await;
+    let (b, _) = fleet.join("b", PERIOD).await;
+    fleet.at_minute(3).await;
+    assert_degraded(
+        &b,
+        "`import` cannot store its start (permission denied) on `a`",
+    );
+    fleet.store.set(Fault::None);
+    fleet.at_minute(4).await;
+    assert_healthy(&b);
+
+    fleet.store.set(Fault::RefusesJobs);
+    fleet.at_minute(6).await;
+    a.step_down();
+    sleep(SECOND * 2).await;
+    fleet.store.set(Fault::None);
+    fleet.at_minute(24).await;
+    assert_eq!(fleet.starts(), "a@3 b@23");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_that_cannot_be_stored_does_not_keep_a_stopping_member_from_releasing_the_lease() {
+    let fleet = Fleet::new(Plan::Succeed);
+    let (a, _) = fleet.join("a", PERIOD).await;
+    let (_b_node, b) = fleet.join("b", PERIOD).await;
+    fleet.store.set(Fault::RefusesJobs);
+    fleet.at_minute(3).await;
+    a.stop().await;
+    sleep(SECOND).await;
+    assert!(b.is_leader());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let (health, store) = (node("a"), FaultyStore::default());
+    let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+    let mut rounds = 0..;
+    let job = Job::every("poll", SECOND, move |_| {
+        let fails = (100..200).contains(&rounds.next().unwrap());
+        async move {
+            if fails {
+                Err(BoxError::from("no such table"))
+            } else {
+                Ok(())
+            }
+        }
+    });
+    cluster.spawn_job(job.timeout(TIMEOUT)).unwrap();
+    let mut versions = Vec::new();
+    for second in 0..300 {
+        sleep(SECOND).await;
+        let records = store.records.list(keys::JOBS).await.unwrap();
+        versions.extend(records.into_values().map(|record| record.version));
+        match second {
+            102..198 => assert_degraded(&health, "`poll` returned an error"),
+            202.. => assert_healthy(&health),
+            _ => {}
+        }
+    }
+    versions.dedup();
+    assert_eq!(versions.len(), 2);
+    assert_eq!(
+        log.text().matches("no such table").count(),
+        2,
+        "{}",
+        log.text()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let fleet = Fleet::new(Plan::Succeed);
+    let (a_node, a) = fleet.join("a", PERIOD).await;
+    let (b_node, _) = fleet.join("b", PERIOD).await;
+    fleet.at_minute(3).await;
+    let value = |node: &Health, name: &str, labels: &str| {
+        let metric = extension_metrics(node)
+            .into_iter()
+            .find(|it| it.name == name);
+        let mut samples = metric.unwrap().samples.into_iter();
+        samples
+            .find(|it| format!("{:?}", it.labels) == labels)
+            .map(|it| it.value)
+    };
+    let succeeded = r#"[("job_name", "import"), ("result", "succeeded")]"#;
+    let counts =
+        [&a_node, &b_node].map(|node| value(node, "health_cluster_job_rounds_total", succeeded));
+    assert_eq!(counts, [Some(1.0), Some(0.0)]);
+    let name = "health_cluster_job_last_success_timestamp_seconds";
+    assert!(value(&b_node, name, r#"[("job_name", "import")]"#) > Some(1.7e9));
+
+    let row = extension_sections(&b_node)["cluster"]
+        .rows
+        .last()
+        .cloned()
+        .unwrap();
+    let (result, due) = row.message.split_once("; ").unwrap();
+    assert_eq!(row.name, "job import");
+    assert!(
+        result.contains("succeeded at") && due.contains("due at"),
+        "{row:?}"
+    );
+    a.step_down();
+    sleep(MINUTE).await;
+    assert!(log.text().contains(result), "{}", log.text());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_period_or_a_timeout_of_zero_is_refused_and_the_longest_ones_work() {
+    let (health, cluster) = super::join("a", &health_cluster::MemoryStore::new()).await;
+    for (period, timeout, is_valid) in [
+        (Duration::ZERO, TIMEOUT, false),
+        (PERIOD, Duration::ZERO, false),
+        (Duration::MAX, Duration::MAX, true),
+    ] {
+        let job = Job::every("import", period, |_| async {}).timeout(timeout);
+        assert_eq!(cluster.spawn_job(job).is_ok(), is_valid);
+    }
+    sleep(MINUTE).await;
+    let rows = extension_sections(&health)["cluster"].rows.clone();
+    assert!(rows[1].message.contains("due at 9999"), "{rows:?}");
+}

@@ -1,0 +1,108 @@
+//! The jobs of the cluster guide and of the example `leader`, with real processes and stores.
+
+use std::process::Command;
+
+use futures_util::future::join_all;
+use health_cluster::{Cluster, MemoryStore};
+use health_core::Health;
+use health_testkit::postgres;
+
+use crate::examples::Example;
+use crate::process::{Directory, binary, signal};
+
+include!(concat!(env!("OUT_DIR"), "/invoices.rs"));
+
+const GUIDE: &str = include_str!("../../../../../docs/cluster.md");
+const NOT_DUE: &str = "took over the job: the last round succeeded";
+
+/// The statements of the guide that begin with `start`, up to the end of their quotes or their block.
+fn sql(start: &str, end: &str) -> &'static str {
+    let rest = &GUIDE[GUIDE.find(start).unwrap()..];
+    rest.split_once(end).unwrap().0
+}
+
+#[test]
+fn one_round_runs_through_a_rolling_restart_and_a_killed_leader() {
+    let directory = Directory::new("rounds");
+    let start = || {
+        Example::start(
+            Command::new(binary("leader"))
+                .arg("1h")
+                .env("TMPDIR", directory.path("")),
+        )
+    };
+    let rounds = |replica: &Example| replica.output().matches("reminders").count();
+    let mut leader = start();
+    leader.wait_for("the job succeeded");
+    assert_eq!(rounds(&leader), 1);
+    for stop in ["TERM", "TERM", "KILL"] {
+        let next = start();
+        signal(&leader.child, stop);
+        next.wait_for(NOT_DUE);
+        // A round that is due would begin at once.
+        std::thread::sleep(Duration::from_millis(500));
+        assert_eq!(rounds(&next), 0, "{}", next.output());
+        leader = next;
+    }
+}
+
+#[tokio::test]
+async fn the_first_program_cleans_up_once_and_a_second_copy_takes_over() {
+    let database = postgres::start().await;
+    let admin = postgres::admin(database.port).await;
+    admin
+        .batch_execute(sql("CREATE TABLE sessions", "'"))
+        .await
+        .unwrap();
+    let expired = "INSERT INTO sessions SELECT generate_series(1, 2500), 'yesterday'";
+    admin.batch_execute(expired).await.unwrap();
+    let start = |name| {
+        Example::start(
+            Command::new(binary("cluster_guide"))
+                .env("DATABASE_URL", postgres::admin_address(database.port))
+                .envs([("HOSTNAME", name), ("PORT", "0")]),
+        )
+    };
+    let first = start("first");
+    first.wait_for("the job succeeded");
+    assert!(admin.query("TABLE sessions", &[]).await.unwrap().is_empty());
+    let second = start("second");
+    signal(&first.child, "TERM");
+    second.wait_for(NOT_DUE);
+    drop((first, second, admin));
+    postgres::end(database);
+}
+
+#[tokio::test]
+async fn the_recipe_for_a_time_of_day_works_exactly_once() {
+    let database = postgres::start().await;
+    let pool = PgPool::connect_lazy(&postgres::admin_address(database.port)).unwrap();
+    pool.execute(sql("CREATE TABLE schedule", "```"))
+        .await
+        .unwrap();
+    let count = async |query: &'static str| pool.fetch_all(query).await.unwrap().len();
+    // The work would fail, because its tables are missing.
+    create_invoices_if_due(pool.clone()).await.unwrap();
+    pool.execute("UPDATE schedule SET due = due - interval '96 hours'")
+        .await
+        .unwrap();
+    create_invoices_if_due(pool.clone()).await.unwrap_err();
+
+    let tables = "CREATE TABLE invoices (customer int, total bigint);
+                  CREATE TABLE usage AS SELECT 1 AS customer, 5 AS price";
+    pool.execute(tables).await.unwrap();
+    for result in join_all((0..4).map(|_| create_invoices_if_due(pool.clone()))).await {
+        result.unwrap();
+    }
+    assert_eq!(count("TABLE invoices").await, 1);
+    let next = "SELECT 1 FROM schedule WHERE (due AT TIME ZONE 'UTC')::time = '02:00'
+                AND due BETWEEN now() AND now() + interval '24 hours'";
+    assert_eq!(count(next).await, 1);
+
+    let cluster = Cluster::join(&Health::new(), MemoryStore::new())
+        .await
+        .unwrap();
+    cluster.spawn_job(invoices(pool.clone())).unwrap();
+    pool.close().await;
+    postgres::end(database);
+}
