@@ -104,7 +104,7 @@ async fn a_leak_that_fills_the_container_exits_with_70() {
     command.args([group.processes(), binary("readme")]);
     let (service, address) = start_by(&mut command, &database);
     // The program itself needs less than the remaining 5 %.
-    for _ in 0..LIMIT_MIB * 95 / 100 + 1 {
+    for _ in 0..=LIMIT_MIB * 95 / 100 {
         assert_eq!(get(&address, "/leak").0, 200);
     }
     service.assert_exit(70, "memory of the cgroup");
