@@ -448,6 +448,24 @@ tests:
               description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
       - { alertname: HealthReplicationBroken, eval_time: 4m, exp_alerts: [] }
 
+  - name: a follower that is missing for minutes, and one that restarts
+    interval: 15s
+    input_series:
+      - series: health_lag_followers_missing{instance="a", leader="db1"}
+        values: 0 0 1x9 0x20
+      - series: health_lag_followers_missing{instance="a", leader="db2"}
+        values: 0 0 1 1 0x20
+    alert_rule_test:
+      - { alertname: HealthFollowersMissing, eval_time: 1m, exp_alerts: [] }
+      - alertname: HealthFollowersMissing
+        eval_time: 90s
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a, leader: db1 }
+            exp_annotations:
+              summary: "db1 has too few followers, seen by a"
+              description: "Check that the followers run and follow this leader. The check `lag` names those that it saw leave."
+      - { alertname: HealthFollowersMissing, eval_time: 4m, exp_alerts: [] }
+
   - name: a lag source that fails for minutes, and one that fails once
     interval: 15s
     input_series:

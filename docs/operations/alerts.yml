@@ -109,7 +109,17 @@ groups:
           summary: "{{ $labels.instance }} reports {{ $labels.condition }} for the follower {{ $labels.follower }}"
           description: "stalled: the follower applies nothing; read its log. no_data: check that the follower and its leader run and can be reached. follower_ahead: their histories differ; promote no node until you know which data are right."
 
-      # A source that has never responded has no followers, so HealthReplicationBroken cannot fire.
+      # A follower that its leader does not list has no series, so HealthReplicationBroken cannot fire.
+      # The node tolerates 10 s before it reports `no_data`, so both alerts fire after the same time.
+      - alert: HealthFollowersMissing
+        expr: health_lag_followers_missing > 0
+        for: 40s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.leader }} has too few followers, seen by {{ $labels.instance }}"
+          description: "Check that the followers run and follow this leader. The check `lag` names those that it saw leave."
+
+      # A source that has never responded may have no followers, so HealthReplicationBroken cannot fire.
       - alert: HealthLagSourceDown
         expr: health_lag_source_up == 0
         for: 30s

@@ -44,9 +44,9 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         .install()?;
     shutdown.spawn_worker("cleanup", secs(60), clean_up)?;
 
-    // The database user needs the role `pg_monitor`.
+    // The database user needs the role `pg_monitor`. The primary should have one standby.
     let lag = LagMonitor::new(&health)?;
-    lag.poll("primary", PostgresPrimary::connect(&url)?)
+    lag.poll("primary", PostgresPrimary::connect(&url, 1)?)
         .start()?;
 
     let endpoints = HealthService::builder(&health)

@@ -33,6 +33,12 @@ pub(crate) struct Flags {
     /// a PostgreSQL, MySQL or Redis server reports its own lag.
     #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
     pub(crate) check: Vec<CheckFlag>,
+    /// How many replicas each PostgreSQL or Redis primary of --check should have
+    ///
+    /// With fewer, the check `lag` fails. Without this flag, a lost replica is not detected.
+    #[cfg(feature = "databases")]
+    #[arg(long, value_name = "N")]
+    pub(crate) replicas: Option<usize>,
     /// Fail readiness and /health while this file exists; its content is the reason
     #[arg(long, value_name = "PATH")]
     pub(crate) maintenance_file: Option<PathBuf>,

@@ -105,7 +105,7 @@ fn monitor_lag(flags: &Flags, health: &Health) -> Result<(), Box<dyn Error>> {
         }
         #[cfg(feature = "databases")]
         for flag in &flags.check {
-            remote::poll_lag(&lag, flag)?;
+            remote::poll_lag(&lag, flag, flags.replicas)?;
         }
     }
     Ok(())

@@ -17,6 +17,7 @@ use {
         RedisCheck,
         lag::{RedisPrimary, RedisReplica},
     },
+    std::sync::Once,
 };
 
 use crate::check_flag::CheckFlag;
@@ -67,15 +68,28 @@ const UNSUPPORTED: &str = "unsupported scheme; use tcp, http or https; with `--f
 
 /// Polls the replication lag, if the server reports one.
 #[cfg(feature = "databases")]
-pub(crate) fn poll_lag(lag: &LagMonitor, flag: &CheckFlag) -> Result<(), Box<dyn Error>> {
+pub(crate) fn poll_lag(
+    lag: &LagMonitor,
+    flag: &CheckFlag,
+    replicas: Option<usize>,
+) -> Result<(), Box<dyn Error>> {
+    static WARNING: Once = Once::new();
+    let required = || {
+        if replicas.is_none() {
+            WARNING.call_once(|| tracing::warn!("cannot detect a lost replica without --replicas"));
+        }
+        replicas.unwrap_or(0)
+    };
     let (name, url) = (&flag.name, flag.target.trim_end_matches(REPLICA));
     let (scheme, _) = url.split_once("://").unwrap_or_default();
     let poller = match (scheme, flag.target.ends_with(REPLICA)) {
-        ("postgres" | "postgresql", false) => lag.poll(name, PostgresPrimary::connect(url)?),
+        ("postgres" | "postgresql", false) => {
+            lag.poll(name, PostgresPrimary::connect(url, required())?)
+        }
         ("postgres" | "postgresql", true) => {
             lag.poll(name, PostgresStandby::connect("replica", url)?)
         }
-        ("redis" | "rediss", false) => lag.poll(name, RedisPrimary::connect(url)?),
+        ("redis" | "rediss", false) => lag.poll(name, RedisPrimary::connect(url, required())?),
         ("redis" | "rediss", true) => lag.poll(name, RedisReplica::connect("replica", url)?),
         ("mysql", true) => {
             let source = health_mysql::ConnectionSource::connect(url)?;

@@ -27,18 +27,21 @@ pub enum AlertKind {
     FollowerAhead,
     /// At the current rate the lag will soon be critical.
     PredictedBreach,
+    /// A source lists fewer followers than are [required](crate::Expected::AtLeast). The alert is about the leader.
+    TooFewFollowers,
 }
 
 impl AlertKind {
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Lag,
         Self::Stalled,
         Self::NoData,
         Self::FollowerAhead,
         Self::PredictedBreach,
+        Self::TooFewFollowers,
     ];
 
-    /// `lag`, `stalled`, `no_data`, `follower_ahead` or `predicted_breach`.
+    /// `lag`, `stalled`, `no_data`, `follower_ahead`, `predicted_breach` or `too_few_followers`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Lag => "lag",
@@ -46,6 +49,7 @@ impl AlertKind {
             Self::NoData => "no_data",
             Self::FollowerAhead => "follower_ahead",
             Self::PredictedBreach => "predicted_breach",
+            Self::TooFewFollowers => "too_few_followers",
         }
     }
 }
@@ -58,7 +62,7 @@ pub enum AlertEvent {
     /// once samples have confirmed them for 2 s. Within the [cooldown](crate::LagOptions::cooldown) only a worse
     /// alert fires again.
     Firing,
-    /// The condition has been over for 5 s (a prediction: for 1 s), or the follower was unregistered.
+    /// The condition has been over for 5 s (a prediction: for 1 s), or the follower has left the monitor.
     Resolved,
 }
 
@@ -78,7 +82,7 @@ impl AlertEvent {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Alert {
-    /// The name of the follower.
+    /// The name of the follower, or that of the leader for [`AlertKind::TooFewFollowers`].
     pub follower: Arc<str>,
     /// What the alert is about.
     pub kind: AlertKind,

@@ -5,8 +5,9 @@ use std::time::Duration;
 use health_core::integration::duration::deserialize as duration;
 use serde::Deserialize;
 
-/// Overrides for the options of a [`Poller`](crate::Poller): `interval`, `timeout`, `expire_after` and
-/// `min_followers`. A missing key changes nothing, and an unknown key is an error.
+/// Overrides for the options of a [`Poller`](crate::Poller): `interval`, `timeout` and `min_followers`, which replaces
+/// the [number](crate::Expected::AtLeast) that the source was given. A missing key changes nothing, and an unknown
+/// key is an error.
 ///
 /// # Examples
 ///
@@ -25,7 +26,5 @@ pub struct PollConfig {
     pub(crate) interval: Option<Duration>,
     #[serde(deserialize_with = "duration")]
     pub(crate) timeout: Option<Duration>,
-    #[serde(deserialize_with = "duration")]
-    pub(crate) expire_after: Option<Duration>,
     pub(crate) min_followers: Option<usize>,
 }

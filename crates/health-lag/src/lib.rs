@@ -36,7 +36,7 @@
 //! ```no_run
 //! use health_lag::{LagMonitor, LagSource};
 //!
-//! // For example `health_postgres::lag::PostgresPrimary::new(pool)`.
+//! // For example `health_postgres::lag::PostgresPrimary::new(pool, 2)`.
 //! # fn begin(primary: impl LagSource) -> Result<(), Box<dyn std::error::Error>> {
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
@@ -80,10 +80,10 @@
 //!
 //! | the check is | if a follower | or if a source |
 //! |---|---|---|
-//! | unhealthy | has a critical lag or backlog, has stalled or stopped, is ahead of its leader, or has no data | has never responded, or has failed for [`LagOptions::silence`] |
-//! | degraded | is at the warning level, is predicted to become critical, was reset, has an unknown lag, or was missing from the last poll | failed its last poll, or named a follower that the monitor refused |
+//! | unhealthy | has a critical lag or backlog, has stalled or stopped, is ahead of its leader, or has no data | has never responded, or has failed or listed too few followers for [`LagOptions::silence`] |
+//! | degraded | is at the warning level, is predicted to become critical, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
 //!
-//! The check is healthy if there are no followers at all. To require some, use [`Poller::expect`] or [`Poller::min_followers`].
+//! Each source says which followers are [`Expected`]. The check is healthy without any followers if none are.
 //!
 //! # Metrics
 //!
@@ -96,11 +96,12 @@
 //! | `health_lag_level{follower}` | the [`Level`]: 0 is normal, 1 is warning and 2 is critical |
 //! | `health_lag_condition{follower,condition}` | 1 while the [`Condition`] holds, otherwise 0 |
 //! | `health_lag_last_sample_age_seconds{follower}` | the age of the last sample |
-//! | `health_lag_breach_predicted{follower}` | 1 while the lag is predicted to become critical, otherwise 0 |
+//! | `health_lag_breach_predicted{follower}` | 1 while the lag is predicted to become critical; 0 otherwise, and without data |
 //! | `health_lag_breach_in_seconds{follower}` | the time until the lag is critical at the current rate; 0 if it already is, and absent if it never will be |
 //! | `health_lag_forecast_seconds{follower,bound}` | the [`Forecast`] for the horizon, with the bounds `lower`, `likely` and `upper`; absent while the lag is unknown |
 //! | `health_lag_followers{level}` | the number of followers that are `normal`, `warning`, `critical` or `unknown` |
-//! | `health_lag_max_seconds` | the highest known lag |
+//! | `health_lag_max_seconds` | the highest known lag; absent while no lag is known |
+//! | `health_lag_followers_missing{leader}` | how many [required](Expected::AtLeast) followers the leader's sources do not list |
 //! | `health_lag_followers_not_shown` | the number of followers without series, since only the 1,000 least healthy get them |
 //! | `health_lag_samples_total` | samples that were taken |
 //! | `health_lag_samples_refused_total` | samples that were refused |
@@ -149,7 +150,7 @@ pub use config::PollConfig;
 pub use error::LagError;
 pub use measure::polling::{Poller, Polling};
 pub use measure::sample::{Evidence, Lag, Sample};
-pub use measure::source::{FollowerReading, LagSource, PollState, Readings, SourceError};
+pub use measure::source::{Expected, FollowerReading, LagSource, PollState, Readings, SourceError};
 pub use monitor::LagMonitor;
 pub use monitor::follower::Follower;
 pub use monitor::statistics::Statistics;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::clock;
 use crate::measure::sample::Sample;
 use crate::measure::source::SourceError;
-use crate::measure::source::{FollowerReading, LagSource, Readings};
+use crate::measure::source::{Expected, FollowerReading, LagSource, Readings};
 
 /// The followers of this node while it is the leader, from [`RaftMetrics`]: the last entry that
 /// each has stored, against the last one of the leader. What a follower has applied is known only
@@ -23,6 +23,8 @@ use crate::measure::source::{FollowerReading, LagSource, Readings};
 /// node that is not the leader reports no followers, so poll every node. If a quorum has not
 /// answered the leader for 10 s, or its metrics have not changed for 10 s, it may have lost its
 /// leadership, and the poll fails. It also fails while the node is a candidate.
+///
+/// The membership of the cluster says which followers there should be, so the source needs no number.
 ///
 /// `openraft` 0.9 does not report when a follower last answered. So
 /// a follower that fails while nothing is written is noticed at the next entry. Detail: `leader`.
@@ -84,9 +86,8 @@ fn readings<NID: NodeId, N: Node>(
     if metrics.state == ServerState::Candidate {
         return Err(SourceError::new("the raft node has no leader"));
     }
-    let readings = Readings::new().complete();
     let Some(replication) = &metrics.replication else {
-        return Ok(readings);
+        return Ok(Readings::inactive());
     };
     let quorum = metrics.millis_since_quorum_ack.map(Duration::from_millis);
     if quorum.is_some_and(|since| since > silence) {
@@ -103,7 +104,7 @@ fn readings<NID: NodeId, N: Node>(
     let leader = metrics.last_log_index;
     let epoch = metrics.current_term;
     let others = replication.iter().filter(|(id, _)| **id != metrics.id);
-    let readings = others.fold(readings, |readings, (id, matched)| {
+    let readings = others.fold(Readings::new(), |readings, (id, matched)| {
         let sample = leader.zip(matched.as_ref()).map_or_else(
             || {
                 Err(SourceError::new(
@@ -135,6 +136,11 @@ impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
 
 #[async_trait]
 impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
+    /// The leader lists every member, even one that is down. So a member that is not listed was removed on purpose.
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(0)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let now = clock::instant();
         let mut observed = self.metrics.lock().unwrap_or_else(PoisonError::into_inner);
@@ -179,7 +185,7 @@ mod tests {
     #[test]
     fn followers() {
         let readings = readings(&metrics(), Duration::ZERO, SECOND).unwrap();
-        assert!(readings.complete);
+        assert!(!readings.is_inactive);
         let leader = readings.leader.unwrap();
         assert_eq!(leader, (100, 3));
         let [two, four] = readings.followers() else {
@@ -202,7 +208,7 @@ mod tests {
             readings(&metrics, Duration::ZERO, SECOND)
         };
         let none = change(|it| it.replication = None).unwrap();
-        assert!(none.followers().is_empty() && none.complete && none.leader.is_none());
+        assert!(none.followers().is_empty() && none.is_inactive && none.leader.is_none());
         for (changed, words) in [
             (
                 change(|it| it.millis_since_quorum_ack = Some(1_001)),

@@ -9,7 +9,7 @@
 //!
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
-//! monitor.poll("primary", PostgresPrimary::new(pool.clone())).start()?;
+//! monitor.poll("primary", PostgresPrimary::new(pool.clone(), 2)).start()?;
 //! # Ok(())
 //! # }
 //! ```

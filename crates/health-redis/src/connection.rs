@@ -342,7 +342,7 @@ mod tests {
             }),
             in_flight: InFlight::default(),
         });
-        let source = crate::lag::RedisPrimary::new(connection);
+        let source = crate::lag::RedisPrimary::new(connection, 0);
         assert!(
             AssertUnwindSafe(source.poll())
                 .catch_unwind()

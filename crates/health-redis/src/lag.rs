@@ -8,7 +8,7 @@
 //!
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
-//! monitor.poll("cache", RedisPrimary::new(connection)).start()?;
+//! monitor.poll("cache", RedisPrimary::new(connection, 2)).start()?;
 //! # Ok(())
 //! # }
 //! ```
@@ -30,7 +30,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
-use health_lag::{FollowerReading, LagSource, Position, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError};
 use redis::InfoDict;
 use tokio::time::timeout;
 
@@ -60,9 +60,8 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 /// its address and port. Detail: `state`.
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
-/// present one. A replica that is not connected is not listed, and has no data. A replica that is
-/// receiving the whole data set has no data until it has received it. To notice a replica that was lost
-/// before the first poll, set [`min_followers`](health_lag::Poller::min_followers).
+/// present one. The primary lists only connected replicas, so the source is told how many there should be.
+/// A replica that is receiving the whole data set has no data until it has received it.
 ///
 /// # Examples
 ///
@@ -70,29 +69,33 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 /// use health_redis::lag::RedisPrimary;
 ///
 /// # fn example(monitor: health_lag::LagMonitor) -> Result<(), Box<dyn std::error::Error>> {
-/// monitor.poll("cache", RedisPrimary::connect("redis://cache")?).min_followers(2).start()?;
+/// monitor.poll("cache", RedisPrimary::connect("redis://cache", 2)?).start()?;
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
 pub struct RedisPrimary {
     source: ConnectionSource,
+    replicas: usize,
 }
 
 impl RedisPrimary {
     /// Uses a connection or a pool of the service, or a `redis::Client`: see [`ConnectionSource`].
-    pub fn new(source: impl Into<ConnectionSource>) -> Self {
+    ///
+    /// `replicas` is the number of replicas that should be connected: see [`Expected::AtLeast`].
+    pub fn new(source: impl Into<ConnectionSource>, replicas: usize) -> Self {
         Self {
             source: source.into(),
+            replicas,
         }
     }
 
-    /// Connects to a URL: see [`ConnectionSource::connect`].
+    /// Connects to a URL: see [`ConnectionSource::connect`] and [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
-        ConnectionSource::connect(url).map(Self::new)
+    pub fn connect(url: &str, replicas: usize) -> Result<Self, InvalidCheck> {
+        Ok(Self::new(ConnectionSource::connect(url)?, replicas))
     }
 }
 
@@ -173,6 +176,10 @@ impl RedisReplica {
 
 #[async_trait]
 impl LagSource for RedisPrimary {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(self.replicas)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         replicas(&query(&self.source).await?)
     }
@@ -180,10 +187,14 @@ impl LagSource for RedisPrimary {
 
 #[async_trait]
 impl LagSource for RedisReplica {
+    fn expected(&self) -> Expected {
+        Expected::Named(self.name.clone())
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let info = query(&self.replica).await?;
         if self.is_promoted(&info).await {
-            return Ok(Readings::new().complete());
+            return Ok(Readings::inactive());
         }
         let replica = ReplicaState::read(&info)?;
         let primary = match &self.primary {

@@ -90,12 +90,12 @@ impl Throttle {
 
     /// Waits until the next batch may be written. The first call waits for a new sample of each follower.
     ///
-    /// An unknown, stale or unproven lag counts as too much. So the call also waits while a follower is lost, while a
-    /// source fails, and while followers reconnect after a failover. A wait that is 5 s longer than the limit is logged
-    /// with its reason.
+    /// An unknown, stale or unproven lag counts as too much. So the call also waits while a source fails, or lists
+    /// fewer followers than it [expects](crate::Expected). A wait that is 5 s longer than the limit is logged with its
+    /// reason.
     ///
-    /// If every source reports a leader without followers, and none are required or were seen, batches are admitted
-    /// at once, with one warning in the log. With neither a source nor a follower, the call waits.
+    /// If no follower is required and none is listed, batches are admitted at once, with one warning in the log. With
+    /// neither a source nor a follower, the call waits.
     ///
     /// # Errors
     ///
@@ -243,7 +243,10 @@ impl Gate {
         if snapshots.is_empty() && reason.is_none() {
             if sources.is_empty() {
                 reason = Some("there is no follower and no source".to_owned());
-            } else if !sources.iter().all(|(_, it)| it.is_standalone) {
+            } else if sources
+                .iter()
+                .all(|(_, it)| it.is_inactive || it.error.is_some())
+            {
                 reason = Some("there is no follower".to_owned());
             } else if !mem::replace(&mut state.has_warned_of_no_followers, true) {
                 tracing::warn!("writes are not throttled: the leader has no followers");
@@ -333,8 +336,7 @@ impl Gate {
             Some(error) => error.message(),
             None if state.polls == 0 => "no response yet; polling starts with the node",
             None if state.unmonitored > 0 => "the monitor refused a follower; see the check",
-            None if state.is_reconnecting => "followers have not connected to the new leader yet",
-            None => return Ok(None),
+            None => return Ok(state.shortage.as_ref().map(|(_, it)| describe(it))),
         };
         Ok(Some(describe(problem)))
     }

@@ -1,6 +1,5 @@
 //! Waits until a follower has applied a position.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::model::Lifecycle;
@@ -9,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::act::wait::{FASTEST_POLL, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::measure::sample::Evidence;
-use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, Snapshot};
+use crate::monitor::shared::lock;
 use crate::monitor::status::FollowerStatus;
 
 /// A follower may have a hiccup for this long before calls stop waiting for it.
@@ -53,9 +52,9 @@ impl Follower {
     /// After an error, read from the leader. The call keeps working while the node drains.
     ///
     /// - [`WaitError::Timeout`] with the reason.
-    /// - [`WaitError::Unavailable`], without waiting, if the follower has been lost for 2 s or is in another epoch: a
-    ///   failover may have lost the write. Also if it lacks the position and is stopped, is stalled, or has applied
-    ///   nothing for both 2 s and `timeout`.
+    /// - [`WaitError::Unavailable`], without waiting, if the follower has left, has had no sample for 2 s, or is in
+    ///   another epoch: a failover may have lost the write. Also if it lacks the position and is stopped, is stalled,
+    ///   or has applied nothing for both 2 s and `timeout`.
     /// - Another error if the follower is unregistered or has no positions, or if the node has stopped.
     ///
     /// # Cancel safety
@@ -102,11 +101,14 @@ impl Follower {
         result.unwrap_or_else(|_| Err(WaitError::Timeout(reason.unwrap_or_default())))
     }
 
-    /// The follower that has returned under this name, for example after a failover. The caller may keep its handle.
-    fn successor(&self) -> Option<Self> {
-        let shared = Arc::clone(&self.shared);
-        let follower = LagMonitor { shared }.get(self.name());
-        follower.filter(|it| it.leader() == self.leader())
+    /// The error while the follower is not registered. It may return for as long as its leader is polled.
+    fn absence(&self) -> WaitError {
+        let sources = lock(&self.shared.sources);
+        if sources.iter().any(|it| self.leader() == Some(&it.leader)) {
+            WaitError::Unavailable(format!("{}: its leader does not name it", self.name()))
+        } else {
+            WaitError::Unregistered(self.name().into())
+        }
     }
 
     /// `None` if the position is applied. A position without an epoch gets that of the last sample.
@@ -115,10 +117,8 @@ impl Follower {
         position: &mut Position,
         timeout: Duration,
     ) -> Result<Option<String>, WaitError> {
-        let snapshot = self.snapshot().or_else(|| self.successor()?.snapshot());
-        let Some(Snapshot { status, last, .. }) = snapshot else {
-            return Err(WaitError::Unregistered(self.name().into()));
-        };
+        let snapshot = self.read_current(Self::snapshot);
+        let Snapshot { status, last, .. } = snapshot.ok_or_else(|| self.absence())?;
         let name = self.name();
         let report_interval = last.map(|it| it.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));

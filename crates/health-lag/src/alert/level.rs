@@ -10,7 +10,7 @@ use crate::policy::LagPolicy;
 
 /// After this many sampling intervals without progress a follower is stalled, and without a sample
 /// it has no data.
-const MISSED_INTERVALS: u32 = 3;
+pub(crate) const MISSED_INTERVALS: u32 = 3;
 /// A follower that reports its position from time to time is stalled after this many missed reports.
 const MISSED_REPORTS: u32 = 2;
 /// The interval that is assumed before the second sample.

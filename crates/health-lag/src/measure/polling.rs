@@ -1,10 +1,8 @@
 //! Polls a source, and pushes what it returns into a monitor.
 
 mod followers;
-mod group;
-mod membership;
+mod headcount;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -33,11 +31,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 impl LagMonitor {
     /// Polls a source for the followers of a leader.
     ///
-    /// A follower is registered when the source names it for the first time. A follower that the source no
-    /// longer names is lost: it has no data until it returns, a new follower replaces it, it
-    /// [expires](Poller::expire_after), or it is [unregistered](crate::Follower::unregister). With a new leader, that is
-    /// a new epoch, the count starts anew. Followers that share a name are monitored as one: the slowest counts, and
-    /// losing one of them is noticed.
+    /// The monitor has the followers that the source lists, and those that are expected by name. A follower that is no
+    /// longer listed leaves the monitor, with a line in the log. It raises an alert only if fewer remain than the
+    /// source [expects](LagSource::expected). Its [handles](crate::Follower) work again when it returns. Followers that
+    /// share a name are monitored as one, with the lag of the slowest.
     ///
     /// While polls fail, the followers have no data, and their
     /// status shows the reason. In names, characters that the monitor does not allow become `_`.
@@ -47,10 +44,14 @@ impl LagMonitor {
     ///
     /// ```
     /// # use async_trait::async_trait;
-    /// # use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+    /// # use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
     /// # struct Queue;
     /// # #[async_trait]
     /// # impl LagSource for Queue {
+    /// #     fn expected(&self) -> Expected {
+    /// #         Expected::AtLeast(1)
+    /// #     }
+    /// #
     /// #     async fn poll(&self) -> Result<Readings, SourceError> {
     /// #         Ok(Readings::new().follower(FollowerReading::new("worker", Ok(Sample::new(7, 7)))))
     /// #     }
@@ -70,8 +71,7 @@ impl LagMonitor {
     /// ```
     pub fn poll(&self, leader: impl AsRef<str>, source: impl LagSource) -> Poller {
         Poller {
-            followers: PolledFollowers::new(self.clone(), leader.as_ref()),
-            expected: BTreeSet::new(),
+            followers: PolledFollowers::new(self.clone(), leader.as_ref(), source.expected()),
             source: Arc::new(source),
             interval: Duration::from_secs(1),
             requested: watch::Sender::default(),
@@ -87,7 +87,6 @@ impl LagMonitor {
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
     followers: PolledFollowers,
-    expected: BTreeSet<String>,
     source: Arc<dyn LagSource>,
     interval: Duration,
     requested: watch::Sender<Duration>,
@@ -97,24 +96,10 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// Adds a required follower. It has no data while the source does not name it, and is never replaced or expired,
-    /// not even if it becomes the leader. Where roles change, use [`min_followers`](Self::min_followers).
+    /// Requires a follower by name. It has no data while the source does not list it, even if it has become the
+    /// leader. Where roles change, rely on the [number](crate::Expected::AtLeast) instead.
     pub fn expect(mut self, follower: impl Into<String>) -> Self {
-        self.expected.insert(follower.into());
-        self
-    }
-
-    /// Requires this many followers, whatever their names; none by default. While the source names fewer, the
-    /// monitor has a follower `missing:<leader>` without data, which fails the check and raises an alert.
-    pub fn min_followers(mut self, count: usize) -> Self {
-        self.followers.membership.min_followers = count;
-        self
-    }
-
-    /// How long a follower may be lost before it is removed with a warning in the log; 1 hour by default. Followers
-    /// that [`expect`](Self::expect) or [`min_followers`](Self::min_followers) require do not expire.
-    pub fn expire_after(mut self, time: Duration) -> Self {
-        self.followers.membership.expire_after = time;
+        self.followers.expect(&follower.into());
         self
     }
 
@@ -155,9 +140,8 @@ impl Poller {
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);
             self.timeout = config.timeout.unwrap_or(self.timeout);
-            let membership = &mut self.followers.membership;
-            membership.expire_after = config.expire_after.unwrap_or(membership.expire_after);
-            membership.min_followers = config.min_followers.unwrap_or(membership.min_followers);
+            let headcount = &mut self.followers.headcount;
+            headcount.required = config.min_followers.unwrap_or(headcount.required);
         }
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
@@ -171,10 +155,8 @@ impl Poller {
         let health = health
             .filter(|health| health.lifecycle() != Lifecycle::Stopped)
             .ok_or(LagError::Stopped)?;
-        for name in &self.expected {
-            let registered = self.followers.expect(name);
-            registered.inspect_err(|_| self.followers.unregister_all())?;
-        }
+        let registered = self.followers.register_expected();
+        registered.inspect_err(|_| self.followers.unregister_all())?;
         let (publish, state) = watch::channel(Arc::default());
         let source = PolledSource {
             leader: self.followers.leader().to_owned(),
@@ -223,7 +205,7 @@ impl Poller {
                     failures = 0;
                     state.error = None;
                     state.succeeded_at = Some(shared.now());
-                    self.followers.update(readings, end, &mut state);
+                    self.followers.update(readings, &mut state);
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
@@ -233,6 +215,7 @@ impl Poller {
                     state.error = Some(error);
                 }
             }
+            self.followers.report_shortage(&mut state);
             log.write(
                 self.followers.leader(),
                 state.error.as_ref(),

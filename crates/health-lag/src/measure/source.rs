@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::BoxError;
 use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
+use health_core::{BoxError, Status};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
@@ -28,12 +28,16 @@ const MAX_SHORT_MESSAGE: usize = 256;
 ///
 /// ```
 /// use async_trait::async_trait;
-/// use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+/// use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 ///
 /// struct Queue;
 ///
 /// #[async_trait]
 /// impl LagSource for Queue {
+///     fn expected(&self) -> Expected {
+///         Expected::AtLeast(1)
+///     }
+///
 ///     async fn poll(&self) -> Result<Readings, SourceError> {
 ///         let written = 132_651_720;
 ///         let applied: Option<u64> = None;
@@ -46,6 +50,9 @@ const MAX_SHORT_MESSAGE: usize = 256;
 /// ```
 #[async_trait]
 pub trait LagSource: Send + Sync + 'static {
+    /// Returns the followers that there should be. The monitor calls it once, before the first poll.
+    fn expected(&self) -> Expected;
+
     /// Reads the positions. Unless all are read at once, read those of the followers first: otherwise a
     /// follower may seem to be ahead.
     ///
@@ -55,19 +62,42 @@ pub trait LagSource: Send + Sync + 'static {
     async fn poll(&self) -> Result<Readings, SourceError>;
 }
 
+/// The followers that a [`LagSource`] should list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Expected {
+    /// At least this many, whatever their names. Each reading counts, so two connections with one name are two.
+    ///
+    /// With fewer, the check is degraded and the throttle waits. After the [`silence`](crate::LagOptions::silence),
+    /// or three poll intervals if that is longer, the check is unhealthy and
+    /// [one alert](crate::AlertKind::TooFewFollowers) fires. Zero suits a database without replicas, as on a laptop.
+    AtLeast(usize),
+    /// The follower of this name, for a source that reads a single replica. It is registered before the first poll.
+    Named(String),
+}
+
 /// The result of a poll.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Readings {
     pub(crate) followers: Vec<FollowerReading>,
     /// The position and the epoch of the leader.
     pub(crate) leader: Option<(u64, u64)>,
-    pub(crate) complete: bool,
+    pub(crate) is_inactive: bool,
 }
 
 impl Readings {
     /// An empty result.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The result of a server that has nothing to report in its current role, such as a promoted replica or a Raft
+    /// node that does not lead. What the source [expects](LagSource::expected) is not required meanwhile.
+    pub fn inactive() -> Self {
+        Self {
+            is_inactive: true,
+            ..Self::default()
+        }
     }
 
     /// Adds a follower.
@@ -77,33 +107,15 @@ impl Readings {
     }
 
     /// Adds the position of the leader itself, so that its progress is known while it has no followers.
-    /// A new [epoch](Sample::epoch()) means a new leader, whose followers are counted anew.
+    /// A new [epoch](Sample::epoch()) means a new leader.
     pub fn leader(mut self, position: u64, epoch: u64) -> Self {
         self.leader = Some((position, epoch));
-        self
-    }
-
-    /// Marks the list as the configured membership, rather than the connected followers: a follower that is not
-    /// listed was removed on purpose. Without followers and [`leader`](Self::leader), it means that the server has
-    /// nothing to report in its current role.
-    pub fn complete(mut self) -> Self {
-        self.complete = true;
         self
     }
 
     /// The followers.
     pub fn followers(&self) -> &[FollowerReading] {
         &self.followers
-    }
-
-    /// The epoch of the leader, or else the one that all samples share.
-    pub(crate) fn epoch(&self) -> Option<u64> {
-        if let Some((_, epoch)) = self.leader {
-            return Some(epoch);
-        }
-        let mut samples = self.followers.iter().flat_map(|it| &it.sample);
-        let epoch = samples.next()?.epoch;
-        samples.all(|it| it.epoch == epoch).then_some(epoch)
     }
 }
 
@@ -122,6 +134,8 @@ pub struct PollState {
     pub epoch: Option<u64>,
     /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
+    /// How many of the [required](Expected::AtLeast) followers were missing at the last successful poll.
+    pub missing: usize,
     /// How many followers the monitor refused at the last successful poll.
     pub unmonitored: usize,
     /// When a poll last succeeded, since the monitor was created.
@@ -130,12 +144,12 @@ pub struct PollState {
     /// The prefix of the followers' names in the monitor.
     #[serde(skip)]
     pub(crate) prefix: String,
-    /// The leader is new, and followers of the previous one have yet to connect.
+    /// The status of the check and its message, while followers are missing.
     #[serde(skip)]
-    pub(crate) is_reconnecting: bool,
-    /// The leader has no followers, and none are required, lost or awaited.
+    pub(crate) shortage: Option<(Status, String)>,
+    /// Whether the last successful poll was [inactive](Readings::inactive).
     #[serde(skip)]
-    pub(crate) is_standalone: bool,
+    pub(crate) is_inactive: bool,
 }
 
 /// What a poll found out about one follower.
@@ -149,8 +163,6 @@ pub struct FollowerReading {
     /// A known cause of lag, in a sentence for operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
-    #[serde(skip)]
-    pub(crate) replied: Option<Instant>,
     /// Further details.
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub details: Map<String, Value>,
@@ -163,7 +175,6 @@ impl FollowerReading {
             follower: follower.into(),
             sample,
             remark: None,
-            replied: None,
             details: Map::new(),
         }
     }
@@ -171,13 +182,6 @@ impl FollowerReading {
     /// Adds a known cause of lag, in a sentence for operators. The check and the alerts show it.
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
-        self
-    }
-
-    /// When the follower last replied to its leader. On an idle leader, this distinguishes a second follower of
-    /// the same name from a dead connection.
-    pub fn replied(mut self, at: impl Into<Option<Instant>>) -> Self {
-        self.replied = at.into();
         self
     }
 

@@ -184,7 +184,7 @@ pub(crate) fn alert(
     let what = match kind {
         AlertKind::Lag => format!("lag is {}", level.name()),
         AlertKind::Stalled => "stalled".to_owned(),
-        AlertKind::NoData => "no data".to_owned(),
+        AlertKind::NoData | AlertKind::TooFewFollowers => "no data".to_owned(),
         AlertKind::FollowerAhead => "ahead of its leader".to_owned(),
         AlertKind::PredictedBreach => format!("will reach {}", DisplayDuration(status.critical)),
     };

@@ -48,6 +48,9 @@ pub(crate) struct Snapshot {
 
 /// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
 /// not unregister the follower, which then has no data.
+///
+/// A polled follower is unregistered while its source does not list it. A handle has no status meanwhile, and works
+/// again when the follower returns.
 #[derive(Clone, Debug)]
 pub struct Follower {
     pub(crate) shared: Arc<Shared>,
@@ -157,9 +160,18 @@ impl Follower {
         lock(&self.entry.state).is_some()
     }
 
-    /// The status now; `None` if the follower is no longer registered.
+    /// Reads this follower, or else the one that has returned under its name and leader.
+    pub(crate) fn read_current<R>(&self, read: impl Fn(&Self) -> Option<R>) -> Option<R> {
+        read(self).or_else(|| {
+            let entry = Arc::clone(lock(&self.shared.registry).followers.get(self.name())?);
+            let successor = Self::new(Arc::clone(&self.shared), entry);
+            read(&successor).filter(|_| successor.leader() == self.leader())
+        })
+    }
+
+    /// The status now; `None` while the follower is not registered.
     pub fn status(&self) -> Option<FollowerStatus> {
-        self.status_at(self.shared.now())
+        self.read_current(|it| it.status_at(self.shared.now()))
     }
 
     pub(crate) fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
@@ -198,8 +210,10 @@ impl Follower {
     /// The lag after `horizon` from the last sample on, if the current rate continues; `None` if
     /// the lag is not known.
     pub fn forecast(&self, horizon: Duration) -> Option<Forecast> {
-        let state = lock(&self.entry.state);
-        Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
+        self.read_current(|it| {
+            let state = lock(&it.entry.state);
+            Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
+        })
     }
 
     /// Removes the follower from its monitor, and resolves its alerts. A polled

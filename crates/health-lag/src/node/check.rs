@@ -57,7 +57,7 @@ pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<Failin
 /// What is wrong with a source. Like its followers, it is unhealthy only after `silence` without data.
 fn source_problem(state: &PollState, now: Duration, silence: Duration) -> Option<(Status, String)> {
     let has_data = state.succeeded_at.is_some_and(|at| now < at + silence);
-    match (&state.error, state.unmonitored) {
+    let problem = match (&state.error, state.unmonitored) {
         _ if state.polls == 0 => Some((Status::Unhealthy, "no response yet".to_owned())),
         (Some(error), _) if has_data => Some((Status::Degraded, error.to_string())),
         (Some(error), _) => Some((Status::Unhealthy, error.to_string())),
@@ -69,7 +69,9 @@ fn source_problem(state: &PollState, now: Duration, silence: Duration) -> Option
              (see `Poller::prefix`), and at most 10000 are allowed"
             ),
         )),
-    }
+    };
+    let problems = state.shortage.clone().into_iter().chain(problem);
+    problems.max_by_key(|(status, _)| *status)
 }
 
 /// Sorts by health. Equally healthy followers keep their order.

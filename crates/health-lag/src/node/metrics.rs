@@ -21,7 +21,7 @@ pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
     let (shown, rest) = statuses.split_at(statuses.len().min(MAX_FOLLOWERS));
     let mut metrics = followers(monitor, shown);
     metrics.extend(totals(monitor, rest.len()));
-    metrics.push(sources(monitor));
+    metrics.extend(sources(monitor));
     metrics
 }
 
@@ -78,7 +78,7 @@ fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
         gauge(
             "health_lag_breach_predicted",
             "1 while a breach of the critical limit is predicted.",
-            |it| Some(it.breach_predicted.into()),
+            |it| Some((it.breach_predicted && current_lag(it).is_some()).into()),
         ),
         gauge(
             "health_lag_breach_in_seconds",
@@ -120,7 +120,7 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
     vec![
         Metric::gauge("health_lag_followers", "Followers by level.").series(["level"], levels),
         Metric::gauge("health_lag_max_seconds", "The maximum of the known lags.")
-            .value(statistics.max.unwrap_or_default().as_secs_f64()),
+            .series([], statistics.max.map(|it| ([""; 0], it.as_secs_f64()))),
         Metric::gauge(
             "health_lag_followers_not_shown",
             "Followers without series of their own.",
@@ -145,18 +145,24 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
     ]
 }
 
-fn sources(monitor: &LagMonitor) -> Metric {
-    let mut leaders = BTreeMap::new();
+fn sources(monitor: &LagMonitor) -> [Metric; 2] {
+    let (mut up, mut missing) = (BTreeMap::new(), BTreeMap::new());
     for source in monitor.sources() {
-        let state = source.state.borrow();
-        *leaders.entry(source.leader).or_insert(true) &= state.polls > 0 && state.error.is_none();
+        let (leader, state) = ([source.leader], source.state.borrow());
+        *up.entry(leader.clone()).or_insert(true) &= state.polls > 0 && state.error.is_none();
+        *missing.entry(leader).or_insert(0.0) += float(state.missing as u64);
     }
-    let series = leaders
-        .into_iter()
-        .map(|(leader, up)| ([leader], up.into()));
-    Metric::gauge(
-        "health_lag_source_up",
-        "1 if the last poll of each source of the leader succeeded.",
-    )
-    .series(["leader"], series)
+    let up = up.into_iter().map(|(leader, up)| (leader, up.into()));
+    [
+        Metric::gauge(
+            "health_lag_source_up",
+            "1 if the last poll of each source of the leader succeeded.",
+        )
+        .series(["leader"], up),
+        Metric::gauge(
+            "health_lag_followers_missing",
+            "Required followers that the sources of the leader do not list.",
+        )
+        .series(["leader"], missing),
+    ]
 }

@@ -6,12 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample, Selection,
-    SourceError, Throttle, WaitError,
+    Expected, FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample,
+    Selection, SourceError, Throttle, WaitError,
 };
 use health_testkit::log::Log;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::metrics::scrape;
 use crate::{alert_log, secs, started};
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -19,10 +20,14 @@ const LIMIT: Duration = Duration::from_secs(2);
 const MOMENT: Duration = Duration::from_millis(300);
 
 /// Returns the given result, or hangs if there is none.
-#[derive(Clone, Default)]
-struct Source(Arc<Mutex<Option<Result<Readings, SourceError>>>>);
+#[derive(Clone)]
+struct Source(Arc<Mutex<Option<Result<Readings, SourceError>>>>, Expected);
 
 impl Source {
+    fn new(required: usize) -> Self {
+        Self(Arc::default(), Expected::AtLeast(required))
+    }
+
     fn set(&self, followers: &[(&str, Sample)]) {
         let readings = followers
             .iter()
@@ -47,6 +52,10 @@ impl Source {
 
 #[async_trait]
 impl LagSource for Source {
+    fn expected(&self) -> Expected {
+        self.1.clone()
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let result = self.0.lock().unwrap().clone();
         match result {
@@ -63,7 +72,7 @@ fn idle() -> Sample {
 /// A node that has polled the idle followers `a` and `b` of `db`.
 async fn polled() -> (Health, LagMonitor, Source, Polling) {
     let (health, monitor) = started();
-    let source = Source::default();
+    let source = Source::new(2);
     source.set(&[("a", idle()), ("b", idle())]);
     let polling = monitor.poll("db", source.clone()).start().unwrap();
     polling.clone().next().await;
@@ -103,7 +112,7 @@ async fn unknown_stale_or_unproven_lag_is_too_much() {
     #[rustfmt::skip]
     let faults: [(Fault, &str, &str); 6] = [
         (|it| it.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 100))]), "a", "b: lag"),
-        (|it| it.set(&[("a", idle())]), "a", "does not name it"),
+        (|it| it.set(&[("a", idle())]), "a", "1 of 2 required; b left"),
         (|it| it.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
         (|it| it.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
         (|it| it.fail(SourceError::new("refused")), "", "refused"),
@@ -130,12 +139,11 @@ async fn unknown_stale_or_unproven_lag_is_too_much() {
 async fn the_throttle_waits_for_followers_that_it_does_not_know() {
     let (_health, monitor, _, polling) = polled().await;
     let mut throttle = monitor.throttle(LIMIT).timeout(secs(30));
-    let source = Source::default();
-    let other = monitor.poll("other", source.clone()).min_followers(2);
-    let other = other.start().unwrap();
+    let source = Source::new(2);
+    let other = monitor.poll("other", source.clone()).start().unwrap();
     assert_timeout(throttle.ready().await, "source of other");
     source.set(&[("c", idle())]);
-    assert_timeout(throttle.ready().await, "at least 2");
+    assert_timeout(throttle.ready().await, "of 2 required");
     write(&mut monitor.select().leader("db").throttle(LIMIT), 10).await;
 
     tokio::join!(other.stop(), polling.stop());
@@ -206,8 +214,6 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
     assert_timeout(follower.wait_for(101, MOMENT).await, "applied 100 of 101");
     source.set(&[("a", Sample::new(200, 101))]);
     follower.wait_for(101, MOMENT).await.unwrap();
-    let lost = monitor.get("b").unwrap();
-    assert_timeout(lost.wait_for(100, MOMENT).await, "does not name it");
 
     source.set(&[("a", Sample::new(300, 300).epoch(1))]);
     for position in [200.into(), Position::new(200, 0)] {
@@ -227,7 +233,7 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
 #[tokio::test(start_paused = true)]
 async fn polling_is_fast_only_while_a_call_needs_it() {
     let (_health, monitor) = started();
-    let source = Source::default();
+    let source = Source::new(0);
     source.set(&[("a", idle())]);
     let poller = monitor.poll("db", source).expect("a").interval(secs(20));
     let polling = poller.start().unwrap();
@@ -260,6 +266,10 @@ async fn a_slow_response_is_stale_when_it_arrives() {
 
     #[async_trait]
     impl LagSource for Slow {
+        fn expected(&self) -> Expected {
+            Expected::AtLeast(1)
+        }
+
         async fn poll(&self) -> Result<Readings, SourceError> {
             sleep(LIMIT + MOMENT).await;
             Ok(Readings::new().follower(FollowerReading::new("a", Ok(idle()))))
@@ -313,7 +323,7 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
 #[tokio::test(start_paused = true)]
 async fn sources_of_one_leader_may_use_different_units() {
     let (_health, monitor, _, _) = polled().await;
-    let source = Source::default();
+    let source = Source::new(0);
     source.set(&[("c", Sample::new(9_000, 9_000))]);
     monitor.poll("db", source).start().unwrap();
     sleep(secs(60)).await;
@@ -388,7 +398,7 @@ async fn only_a_leader_without_followers_is_not_throttled() {
         let throttle = monitor.select().leader(leader).throttle(LIMIT);
         throttle.timeout(secs(3)).ready().await
     };
-    let (source, candidate) = (Source::default(), Source::default());
+    let (source, candidate) = (Source::new(0), Source::new(0));
     source.lead(1, &[]);
     monitor.poll("db", source.clone()).start().unwrap();
     write(&mut monitor.throttle(LIMIT).timeout(MOMENT), 100).await;
@@ -396,11 +406,12 @@ async fn only_a_leader_without_followers_is_not_throttled() {
 
     assert_timeout(ready("typo").await, "no source");
     let poller = |leader| monitor.poll(leader, source.clone());
-    poller("two").min_followers(2).start().unwrap();
-    assert_timeout(ready("two").await, "at least 2");
+    let two = Source(Arc::clone(&source.0), Expected::AtLeast(2));
+    monitor.poll("two", two).start().unwrap();
+    assert_timeout(ready("two").await, "of 2 required");
     poller("named").expect("x").start().unwrap();
     assert_timeout(ready("named").await, "does not name it");
-    *candidate.0.lock().unwrap() = Some(Ok(Readings::new().complete()));
+    *candidate.0.lock().unwrap() = Some(Ok(Readings::inactive()));
     monitor.poll("raft", candidate).start().unwrap();
     assert_timeout(ready("raft").await, "no follower");
     source.fail(SourceError::new("refused"));
@@ -409,64 +420,87 @@ async fn only_a_leader_without_followers_is_not_throttled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_throttle_continues_when_a_lost_follower_is_replaced_or_expires() {
+async fn a_follower_that_leaves_while_the_number_is_met_is_a_log_line() {
     let log = Log::default();
     let _capture = log.capture();
-    let (_health, monitor, source, _) = polled().await;
-    let mut throttle = monitor.throttle(LIMIT).timeout(secs(3));
-    source.lead(0, &["a"]);
-    sleep(LIMIT).await;
-    assert_timeout(throttle.ready().await, "b: ");
-    source.lead(0, &["a", "c"]);
-    write(&mut throttle, 10).await;
-
-    source.lead(0, &[]);
-    sleep(secs(3_590)).await;
-    assert_timeout(throttle.ready().await, "does not name it");
-    sleep(secs(20)).await;
-    write(&mut throttle, 10).await;
-    assert_eq!(log.lines_with("no longer monitored").len(), 2);
-}
-
-#[tokio::test(start_paused = true)]
-async fn after_a_failover_the_throttle_waits_for_followers_and_no_alert_fires() {
-    let log = Log::default();
-    let _capture = log.capture();
-    let (_health, monitor, source, _) = polled().await;
-    let mut throttle = monitor.throttle(LIMIT).timeout(secs(30));
-    source.lead(1, &[]);
-    sleep(LIMIT).await;
-    assert_timeout(throttle.ready().await, "the new leader");
+    let (health, monitor, source, _) = polled().await;
+    let (mut throttle, old) = (monitor.throttle(LIMIT), monitor.get("b").unwrap());
+    // Then a dead connection that is still listed ends. Two connections with one name are two followers.
+    for followers in [
+        &["a", "b", "c"][..],
+        &["a", "c"],
+        &["a", "a", "a"],
+        &["a", "a"],
+    ] {
+        source.lead(0, followers);
+        sleep(LIMIT).await;
+        assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+        write(&mut throttle, 10).await;
+    }
     sleep(secs(60)).await;
-    assert_timeout(throttle.ready().await, "no follower");
-    assert_eq!(log.lines_with("and are no longer monitored").len(), 1);
-    source.lead(1, &["b"]);
-    write(&mut throttle, 10).await;
+    assert_unavailable(old.wait_for(1, MOMENT).await, "does not name it");
+    assert_eq!(log.lines_with("a follower has left").len(), 3);
     assert_eq!(alert_log(&monitor), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handle_still_works_when_its_follower_has_returned_after_a_failover() {
-    let (_health, monitor, source, _) = polled().await;
-    let follower = monitor.get("b").unwrap();
-    source.lead(1, &[]);
-    sleep(LIMIT).await;
-    source.lead(1, &["b"]);
-    sleep(LIMIT).await;
-    follower
-        .wait_for(Position::new(100, 1), MOMENT)
-        .await
-        .unwrap();
+async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
+    let (health, monitor, source, polling) = polled().await;
+    source.lead(0, &[]);
+    sleep(secs(120)).await;
+    let message = "db: too few followers: 0 of 2 required; a, b left";
+    assert_eq!(alert_log(&monitor), ["db too_few_followers:firing"]);
+    assert_eq!(monitor.alerts()[0].message, message);
+    assert_eq!(health.run_now("lag").await.unwrap().message, message);
+    let metrics = scrape(&health);
+    assert!(metrics.contains("health_lag_followers_missing{leader=\"db\"} 2"));
+    assert!(!metrics.contains("health_lag_max_seconds"), "{metrics}");
+
+    source.lead(0, &["a"]);
+    let mut throttle = monitor.throttle(LIMIT).timeout(LIMIT);
+    assert_timeout(throttle.ready().await, "1 of 2 required; b left");
+    polling.stop().await;
+    assert_eq!(alert_log(&monitor)[1..], ["db too_few_followers:resolved"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn unregistering_a_connected_follower_does_not_hide_a_lost_one() {
-    let (_health, monitor, source, _) = polled().await;
-    source.set(&[("a", idle())]);
+async fn a_short_failover_holds_the_throttle_raises_no_alert_and_keeps_handles_working() {
+    let (health, monitor, source, _) = polled().await;
+    let follower = monitor.get("b").unwrap();
+    let mut throttle = monitor.throttle(LIMIT).timeout(secs(6));
+    source.lead(1, &[]);
     sleep(LIMIT).await;
-    monitor.get("a").unwrap().unregister();
-    sleep(LIMIT).await;
-    assert!(monitor.get("b").is_some());
+    assert_timeout(throttle.ready().await, "0 of 2 required");
+    assert_eq!(health.check("lag").unwrap().status, CheckStatus::Degraded);
+    source.lead(1, &["b", "c"]);
+    write(&mut throttle, 10).await;
+    let position = Position::new(100, 1);
+    follower.wait_for(position, MOMENT).await.unwrap();
+    assert!(follower.status().unwrap().is_proven());
+    assert_eq!(alert_log(&monitor), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_for_a_single_replica_expects_it_unless_it_is_promoted() {
+    let (health, monitor) = started();
+    let source = Source(Arc::default(), Expected::Named("a".to_owned()));
+    source.fail(SourceError::new("refused"));
+    monitor.poll("db", source.clone()).start().unwrap();
+    sleep(secs(20)).await;
+    assert_eq!(alert_log(&monitor), ["a no_data:firing"]);
+    *source.0.lock().unwrap() = Some(Ok(Readings::inactive()));
+    sleep(secs(20)).await;
+    assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absent_follower_that_is_expected_by_name_raises_only_its_own_alert() {
+    let (_health, monitor) = started();
+    let source = Source::new(1);
+    source.lead(0, &[]);
+    monitor.poll("db", source).expect("a").start().unwrap();
+    sleep(secs(60)).await;
+    assert_eq!(alert_log(&monitor), ["a no_data:firing"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -488,7 +522,7 @@ async fn wait_for_awaits_the_next_report_of_a_consumer() {
 #[tokio::test(start_paused = true)]
 async fn a_permanent_error_fails_the_throttle_unless_its_followers_are_excluded() {
     let (_health, monitor, _, _) = polled().await;
-    let source = Source::default();
+    let source = Source::new(0);
     source.fail(SourceError::new("wrong password").permanent(true));
     let expected = Err(WaitError::Source("source of db: wrong password".into()));
     let polling = monitor.poll("db", source.clone()).start().unwrap();
@@ -508,6 +542,10 @@ async fn the_reason_names_a_limit_that_is_too_close_to_the_usual_delay() {
 
     #[async_trait]
     impl LagSource for Delayed {
+        fn expected(&self) -> Expected {
+            Expected::AtLeast(1)
+        }
+
         async fn poll(&self) -> Result<Readings, SourceError> {
             let leader = 10_000 + u64::try_from(self.0.elapsed().as_millis()).unwrap();
             let sample = Sample::new(leader, leader - self.1);

@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckExt, CheckStatus, Health};
 use health_lag::{
-    FollowerReading, LagError, LagMonitor, LagOptions, LagSource, Readings, Sample, SourceError,
+    Expected, FollowerReading, LagError, LagMonitor, LagOptions, LagSource, Readings, Sample,
+    SourceError,
 };
 use health_testkit::log::Log;
 use tokio::time::sleep;
@@ -17,6 +18,10 @@ struct FixedSource(Result<Readings, SourceError>);
 
 #[async_trait]
 impl LagSource for FixedSource {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(0)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         sleep(secs(1)).await;
         self.0.clone()

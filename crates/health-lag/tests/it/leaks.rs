@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use health_testkit::harness::{alone, descriptors, eventually, leak_runs, resident_bytes};
 
@@ -35,6 +35,10 @@ struct FlakySource(AtomicU64);
 
 #[async_trait]
 impl LagSource for FlakySource {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(2)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let turn = self.0.fetch_add(1, Ordering::Relaxed);
         let name = |number: u64| format!("node-{}", number % 7);
@@ -46,7 +50,7 @@ impl LagSource for FlakySource {
             0 => Err(SourceError::new(format!("the log {turn} is gone; see")).with_error("EIO")),
             // This does not call the panic hook, which would print each panic.
             1 => std::panic::resume_unwind(Box::new("no such table")),
-            2 => Ok(readings.complete()),
+            2 => Ok(Readings::inactive()),
             _ => {
                 tokio::task::yield_now().await;
                 Ok(readings)

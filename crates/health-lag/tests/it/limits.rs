@@ -120,12 +120,16 @@ async fn a_configuration_overrides_only_its_keys() {
 #[tokio::test(start_paused = true)]
 async fn a_configuration_overrides_the_options_of_a_poller() {
     use health_core::Health;
-    use health_lag::{LagMonitor, LagSource, Readings, SourceError};
+    use health_lag::{Expected, LagMonitor, LagSource, Readings, SourceError};
 
     struct NoFollowers;
 
     #[async_trait::async_trait]
     impl LagSource for NoFollowers {
+        fn expected(&self) -> Expected {
+            Expected::AtLeast(0)
+        }
+
         async fn poll(&self) -> Result<Readings, SourceError> {
             Ok(Readings::new())
         }
@@ -139,5 +143,5 @@ async fn a_configuration_overrides_the_options_of_a_poller() {
     health.start().unwrap();
     tokio::time::sleep(secs(25)).await;
     assert_eq!(polling.state().polls, 3);
-    assert!(monitor.get("missing:db").is_some());
+    assert_eq!(polling.state().missing, 1);
 }

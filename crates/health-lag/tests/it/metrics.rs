@@ -110,12 +110,15 @@ async fn the_forecast_is_exported() {
     let likely = bound(&text, "likely");
     assert!((likely - 45.0).abs() < 5.0, "{likely}: {text}");
     assert!(bound(&text, "lower") <= likely && likely <= bound(&text, "upper"));
+    assert!(text.contains("health_lag_breach_predicted{follower=\"a\"} 1"));
     let text = grow(40).await;
     assert!(text.contains("health_lag_breach_in_seconds{follower=\"a\"} 0"));
 
     tokio::time::advance(Duration::from_secs(60)).await;
     let text = scrape(&health);
     assert!(text.contains("condition=\"no_data\",follower=\"a\"} 1"));
+    assert!(text.contains("health_lag_breach_predicted{follower=\"a\"} 0"));
+    assert!(!text.contains("health_lag_max_seconds"), "{text}");
     for family in ["breach_in_seconds", "forecast_seconds", "seconds"] {
         let name = format!("health_lag_{family}{{");
         assert!(!text.contains(&name), "no forecast without data: {text}");

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_lag::{
-    Condition, FollowerReading, LagError, LagMonitor, LagSource, PollState, Polling, Readings,
-    Sample, SourceError,
+    Condition, Expected, FollowerReading, LagError, LagMonitor, LagSource, PollState, Polling,
+    Readings, Sample, SourceError,
 };
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
@@ -59,6 +59,10 @@ impl Drop for Running<'_> {
 }
 
 impl LagSource for ScriptedSource {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(0)
+    }
+
     fn poll<'a: 't, 't>(
         &'a self,
     ) -> Pin<Box<dyn Future<Output = Result<Readings, SourceError>> + Send + 't>>
@@ -145,7 +149,6 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
         PollBehaviour::Fails,
         PollBehaviour::Hangs,
         PollBehaviour::Panics,
-        PollBehaviour::Names(&[]),
     ] {
         let script = ScriptedSource::new(&[
             PollBehaviour::Names(&["a"]),

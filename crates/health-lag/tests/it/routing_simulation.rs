@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use health_lag::{FollowerReading, Lag, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, Lag, LagSource, Readings, Sample, SourceError};
 use tokio::time::{Instant, sleep};
 
 use crate::{secs, started};
@@ -70,6 +70,10 @@ struct Source<F>(Arc<Database>, Mutex<F>);
 
 #[async_trait]
 impl<F: FnMut(u64) -> Delays + Send + 'static> LagSource for Source<F> {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(0)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let database = &self.0;
         let delays = self.1.lock().unwrap()(database.now());

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -85,6 +85,10 @@ struct Source(Arc<Mutex<Database>>, Duration);
 
 #[async_trait]
 impl LagSource for Source {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(1)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let read = |database: &Database| Sample::new(database.written, database.reported);
         let sample = read(&self.0.lock().unwrap());

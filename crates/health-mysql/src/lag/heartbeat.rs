@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
 use super::reading::reading;
@@ -192,6 +192,10 @@ impl Seen {
 
 #[async_trait]
 impl LagSource for MysqlHeartbeat {
+    fn expected(&self) -> Expected {
+        Expected::Named(self.name.clone())
+    }
+
     /// Reads the replica, then the primary, and writes last. So the replica has the time between two polls
     /// to apply a heartbeat, and the position of the leader is that of the moment of the write.
     async fn poll(&self) -> Result<Readings, SourceError> {
@@ -199,7 +203,7 @@ impl LagSource for MysqlHeartbeat {
         let previous = self.seen().take();
         let replica = Server::query(&self.replica).await?;
         if self.promotion.detect(&replica, Some(&self.primary)).await {
-            return Ok(Readings::new().complete());
+            return Ok(Readings::inactive());
         }
         let primary = Server::query_primary(&self.primary).await?;
         replica.check_is_not(&primary)?;

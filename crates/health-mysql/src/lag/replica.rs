@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
 use health_checks::InvalidCheck;
-use health_lag::{LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, LagSource, Readings, Sample, SourceError};
 
 use super::heartbeat_table::HeartbeatTable;
 use super::progress::Progress;
@@ -157,11 +157,15 @@ impl MysqlReplica {
 
 #[async_trait]
 impl LagSource for MysqlReplica {
+    fn expected(&self) -> Expected {
+        Expected::Named(self.name.clone())
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
         if self.promotion.detect(&replica, self.primary.as_ref()).await {
-            return Ok(readings.complete());
+            return Ok(Readings::inactive());
         }
         let channel = replica.channel(self.channel.as_deref())?;
         let (mut sample, upstream) = match &self.primary {

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
 use health_checks::server;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
 use super::{duration, leader, position, query, text, unexpected_answer};
@@ -45,12 +45,12 @@ pub enum NamedBy {
 /// The standbys of a primary, from its `pg_stat_replication`: received (`write_lsn`), flushed
 /// (`flush_lsn`) and applied (`replay_lsn`).
 ///
-/// A standby that is not connected has no data. Neither has one that the server still counts as
-/// connected, but that has not replied for a minute: it may hang. Subscribers, and receivers that
+/// The primary lists only connected standbys, so the source is told how many there should be. A listed
+/// standby that has not replied for a minute has no data: it may hang. Subscribers, and receivers that
 /// apply nothing (`pg_receivewal`, backups), are left out; for subscribers see
 /// [`PostgresSlots`](super::PostgresSlots). Details: `state`, `sync_state`.
 ///
-/// If the address follows a failover, the standbys are counted anew. The primary cannot see that replay is
+/// The same number is required after a failover. The primary cannot see that replay is
 /// paused: such a standby is stalled once it has been behind for 10 s by default.
 ///
 /// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails while a standby is connected.
@@ -60,12 +60,13 @@ pub enum NamedBy {
 /// ```
 /// # use health_postgres::{ConnectionSource, lag::PostgresPrimary};
 /// # async fn example(monitor: health_lag::LagMonitor, pool: ConnectionSource) -> Result<(), Box<dyn std::error::Error>> {
-/// monitor.poll("db1", PostgresPrimary::new(pool)).min_followers(2).start()?;
+/// monitor.poll("db1", PostgresPrimary::new(pool, 2)).start()?;
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
 pub struct PostgresPrimary {
     source: ConnectionSource,
+    standbys: usize,
     named_by: NamedBy,
     silence: Duration,
     history: Mutex<History>,
@@ -82,23 +83,26 @@ struct History {
 
 impl PostgresPrimary {
     /// Queries through a pool or client of the service: see [`ConnectionSource`].
-    pub fn new(source: impl Into<ConnectionSource>) -> Self {
+    ///
+    /// `standbys` is the number of standbys that should be connected: see [`Expected::AtLeast`].
+    pub fn new(source: impl Into<ConnectionSource>, standbys: usize) -> Self {
         Self {
             source: source.into(),
+            standbys,
             named_by: NamedBy::default(),
             silence: Duration::from_secs(60),
             history: Mutex::default(),
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`] and [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        ConnectionSource::connect(address).map(Self::new)
+    pub fn connect(address: &str, standbys: usize) -> Result<Self, InvalidCheck> {
+        Ok(Self::new(ConnectionSource::connect(address)?, standbys))
     }
 
     /// Sets where the name of a standby comes from.
@@ -147,7 +151,6 @@ impl PostgresPrimary {
                 .reported_lag(duration(row, 10)?)
                 .partial_entry(received == Some(end) && history.flush.is_partial(applied))
                 .epoch(timeline));
-            let mut replied = None;
             if let (Some(reply_time), Some(sender)) = (text(row, 8)?, text(row, 9)?) {
                 let earlier = earlier_replies.remove(sender);
                 let reply = earlier
@@ -159,12 +162,9 @@ impl PostgresPrimary {
                         self.silence
                     )));
                 }
-                replied = Some(reply.1);
                 history.replies.insert(sender.to_owned(), reply);
             }
-            let mut reading = FollowerReading::new(name, sample)
-                .replied(replied)
-                .detail("state", state);
+            let mut reading = FollowerReading::new(name, sample).detail("state", state);
             if let Some(sync_state) = text(row, 7)? {
                 reading = reading.detail("sync_state", sync_state);
             }
@@ -190,6 +190,10 @@ impl PostgresPrimary {
 
 #[async_trait]
 impl LagSource for PostgresPrimary {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(self.standbys)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let rows = query(&self.source, SQL, Target::Primary).await?;
         self.readings(&rows, server::now())
@@ -203,7 +207,7 @@ mod tests {
     use crate::lag::tests::{primary_row as leader, row};
 
     fn source() -> PostgresPrimary {
-        PostgresPrimary::connect("host=db01").unwrap()
+        PostgresPrimary::connect("host=db01", 2).unwrap()
     }
 
     fn standby(name: &str, applied: &str, reply_time: &str) -> TextRow {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
 use super::{boolean, duration, leader, number, position, query, text, unexpected_answer};
@@ -44,8 +44,8 @@ const SQL: &str = concat!(
 /// subscription a copy belongs to.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has
-/// lost its log has no data. A slot that is dropped, or lost in a failover, is no longer monitored
-/// unless it is [expected](health_lag::Poller::expect).
+/// lost its log has no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots
+/// remain than are required, or if it is [expected](health_lag::Poller::expect) by name.
 /// Details: `type`, `active`,
 /// `retained_bytes` (the log that is kept for the slot), and from PostgreSQL 13 on `wal_status` and,
 /// with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot loses its
@@ -59,7 +59,7 @@ const SQL: &str = concat!(
 /// use health_lag::{LagMonitor, LagOptions};
 /// use health_postgres::lag::PostgresSlots;
 ///
-/// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres")?.logical_only();
+/// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres", 1)?.logical_only();
 /// # let health = health_core::Health::new();
 /// let options = LagOptions { critical_backlog: Some(10 << 30), ..LagOptions::default() };
 /// let monitor = LagMonitor::with_options(&health, options)?;
@@ -70,31 +70,35 @@ const SQL: &str = concat!(
 #[derive(Debug)]
 pub struct PostgresSlots {
     source: ConnectionSource,
+    slots: usize,
     logical_only: bool,
     flush: Mutex<FlushPosition>,
 }
 
 impl PostgresSlots {
     /// Queries through a pool or client of the service: see [`ConnectionSource`].
-    pub fn new(source: impl Into<ConnectionSource>) -> Self {
+    ///
+    /// `slots` is the number of slots that should exist: see [`Expected::AtLeast`].
+    pub fn new(source: impl Into<ConnectionSource>, slots: usize) -> Self {
         Self {
             source: source.into(),
+            slots,
             logical_only: false,
             flush: Mutex::default(),
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
+    /// Queries through a dedicated connection: see [`ConnectionSource::connect`] and [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
-        ConnectionSource::connect(address).map(Self::new)
+    pub fn connect(address: &str, slots: usize) -> Result<Self, InvalidCheck> {
+        Ok(Self::new(ConnectionSource::connect(address)?, slots))
     }
 
-    /// Leaves physical slots out.
+    /// Leaves physical slots out. They do not count towards the required number either.
     pub fn logical_only(mut self) -> Self {
         self.logical_only = true;
         self
@@ -103,7 +107,7 @@ impl PostgresSlots {
     fn readings(&self, rows: &[TextRow]) -> Result<Readings, SourceError> {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
-        let mut readings = Readings::new().leader(end, timeline).complete();
+        let mut readings = Readings::new().leader(end, timeline);
         let flush = &mut *self.flush.lock().unwrap_or_else(PoisonError::into_inner);
         flush.observe(end, text(primary, 2)?.unwrap_or_default());
         for row in slots {
@@ -118,6 +122,10 @@ impl PostgresSlots {
 
 #[async_trait]
 impl LagSource for PostgresSlots {
+    fn expected(&self) -> Expected {
+        Expected::AtLeast(self.slots)
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let rows = query(&self.source, SQL, Target::Primary).await?;
         self.readings(&rows)
@@ -231,7 +239,7 @@ mod tests {
     type Columns = [&'static str; 7];
 
     fn read(columns: Columns) -> Result<Readings, SourceError> {
-        let source = PostgresSlots::connect("host=db01").unwrap();
+        let source = PostgresSlots::connect("host=db01", 1).unwrap();
         source.readings(&[[row(&columns), row(&["", "", "f"])].concat(), primary_row()])
     }
 
@@ -323,7 +331,7 @@ mod tests {
         let slot = row(&[
             "a", "logical", "t", "0/80", "0/100", "", "", "pgoutput", "", "t",
         ]);
-        let source = PostgresSlots::connect("host=db01").unwrap();
+        let source = PostgresSlots::connect("host=db01", 1).unwrap();
         let readings = source.readings(&[slot, primary_row()]).unwrap();
         assert!(readings.followers()[0].sample.as_ref().unwrap().copying);
     }

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidCheck;
 use health_checks::server;
-use health_lag::{FollowerReading, LagSource, Readings, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError};
 use tokio::time::{sleep, timeout};
 
 use self::state::StandbyState;
@@ -108,7 +108,7 @@ impl PostgresStandby {
             let has_replayed = position(replay, 0)?.is_some();
             let promotion = self.verify_promotion(identity, timeline, has_replayed);
             return Ok(match promotion.await {
-                Ok(()) => Readings::new().complete(),
+                Ok(()) => Readings::inactive(),
                 Err(error) => {
                     Readings::new().follower(FollowerReading::new(&self.name, Err(error)))
                 }
@@ -175,6 +175,10 @@ impl PostgresStandby {
 
 #[async_trait]
 impl LagSource for PostgresStandby {
+    fn expected(&self) -> Expected {
+        Expected::Named(self.name.clone())
+    }
+
     async fn poll(&self) -> Result<Readings, SourceError> {
         let is_first = self.first_position.get().is_none();
         let readings = self.read().await?;

@@ -42,7 +42,7 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
     let (unprivileged, other) = (client(primary.port).await, admin(primary.port).await);
     let health = Health::new();
     let monitor = LagMonitor::new(&health).unwrap();
-    let source = PostgresPrimary::connect(&admin_address(primary.port)).unwrap();
+    let source = PostgresPrimary::connect(&admin_address(primary.port), 1).unwrap();
     let poller = monitor.poll("db", source).expect("walreceiver");
     poller.start().unwrap();
     let source = PostgresStandby::connect("alone", &admin_address(standby.port)).unwrap();
@@ -103,35 +103,16 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
 }
 
 #[tokio::test]
-async fn a_backfill_runs_without_standbys_and_survives_a_replacement() {
+async fn a_backfill_runs_if_no_standby_is_required_and_fails_without_the_privilege() {
     let primary = start().await;
-    let (_health, monitor) = node(primary_source(&primary));
+    let source = PostgresPrimary::connect(&admin_address(primary.port), 0).unwrap();
+    let (_health, monitor) = node(source);
     let mut throttle = monitor.throttle(LIMIT).timeout(WAIT_LIMIT);
     throttle.ready().await.unwrap();
 
-    let (first, second) = (start_standby(&primary), start_standby(&primary));
-    let rename = async |port, name: &str| {
-        let conninfo = format!("{}?application_name={name}", admin_address(primary.port));
-        set(&admin(port).await, "primary_conninfo", &conninfo).await;
-        connected(&monitor, name).await
-    };
-    rename(first.port, "first").await;
-    let old = rename(second.port, "old").await;
-    throttle.ready().await.unwrap();
-
-    end(second);
-    eventually("the loss", || {
-        old.status().filter(|it| it.source_error.is_none())
-    })
-    .await;
-    let error = throttle.clone().timeout(LIMIT).ready().await.unwrap_err();
-    assert!(error.to_string().contains("old: "), "{error}");
-    let third = start_streaming_standby(&primary).await;
-    throttle.ready().await.unwrap();
-    assert!(old.status().is_none());
-
+    let standby = start_streaming_standby(&primary).await;
     let (_health, unprivileged) =
-        node(PostgresPrimary::connect(&address("app", primary.port)).unwrap());
+        node(PostgresPrimary::connect(&address("app", primary.port), 1).unwrap());
     let result = unprivileged
         .throttle(LIMIT)
         .timeout(WAIT_LIMIT)
@@ -141,7 +122,8 @@ async fn a_backfill_runs_without_standbys_and_survives_a_replacement() {
         matches!(&result, Err(WaitError::Source(it)) if it.contains("pg_monitor")),
         "{result:?}"
     );
-    [first, third, primary].into_iter().for_each(end);
+    end(standby);
+    end(primary);
 }
 
 #[tokio::test]

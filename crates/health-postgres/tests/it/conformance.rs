@@ -31,9 +31,9 @@ impl ServerCheck for Postgres {
         let url = format!("postgres://app@{host}/app");
         vec![
             PostgresCheck::connect(&url).unwrap().into(),
-            as_check(PostgresPrimary::connect(&url).unwrap()),
+            as_check(PostgresPrimary::connect(&url, 0).unwrap()),
             as_check(PostgresStandby::connect("standby", &url).unwrap()),
-            as_check(PostgresSlots::connect(&url).unwrap()),
+            as_check(PostgresSlots::connect(&url, 0).unwrap()),
         ]
     }
 

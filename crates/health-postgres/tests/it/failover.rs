@@ -63,7 +63,7 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     let hosts = [silent, standby.port, primary.port].map(|port| format!("127.0.0.1:{port}"));
     let url = format!("postgres://app:{PASSWORD}@{}/service", hosts.join(","));
     let store = PostgresStore::connect(&url, "shop").unwrap();
-    let slots = PostgresSlots::connect(&url).unwrap();
+    let slots = PostgresSlots::connect(&url, 0).unwrap();
     let check = Monitored::start(
         PostgresCheck::connect(&url)
             .unwrap()

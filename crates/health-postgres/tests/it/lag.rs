@@ -132,7 +132,7 @@ pub(super) async fn start_streaming_standby(primary: &Server) -> Server {
 }
 
 pub(super) fn primary_source(server: &Server) -> PostgresPrimary {
-    PostgresPrimary::connect(&admin_address(server.port)).unwrap()
+    PostgresPrimary::connect(&admin_address(server.port), 1).unwrap()
 }
 
 pub(super) fn standby_source(server: &Server) -> PostgresStandby {
@@ -225,7 +225,7 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
             ..LagOptions::default()
         };
         let lag = LagMonitor::with_options(&health, options).unwrap();
-        let source = PostgresPrimary::connect(&admin_address(port)).unwrap();
+        let source = PostgresPrimary::connect(&admin_address(port), 1).unwrap();
         lag.poll("db1", source).start().unwrap();
         drop(lag);
         health.start().unwrap();
@@ -297,7 +297,7 @@ async fn connections_and_privileges() {
             .zip(pools(&at(&standby), 1))
         {
             for sample in [
-                poll_once(PostgresPrimary::new(on_primary)).await,
+                poll_once(PostgresPrimary::new(on_primary, 1)).await,
                 poll_once(PostgresStandby::new("s", on_standby)).await,
             ] {
                 match sample {
@@ -311,7 +311,7 @@ async fn connections_and_privileges() {
         }
     }
     let client = open(&at(&primary)).await.unwrap();
-    let readings = PostgresSlots::new(client).poll().await.unwrap();
+    let readings = PostgresSlots::new(client, 1).poll().await.unwrap();
     assert_eq!(readings.followers()[0].follower, "kept");
     end(standby);
     end(primary);
@@ -342,7 +342,9 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     from_standby.caught_up(STANDBY).await;
 
     standby.kill();
-    from_primary.no_data(STANDBY, "does not name it").await;
+    from_primary
+        .until("the loss", |state| state.missing == 1)
+        .await;
     from_standby.fails("accepts no connection").await;
     // The position of the leader is still known.
     let state = from_primary

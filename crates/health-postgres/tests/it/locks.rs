@@ -86,7 +86,7 @@ async fn checks_and_lag_sources_time_out_on_the_server_and_leave_no_setting() {
         .await
         .unwrap();
     let client = postgres::client(server.port).await;
-    let slots = PostgresSlots::new(client.clone());
+    let slots = PostgresSlots::new(client.clone(), 0);
     run(
         &operator,
         "BEGIN; LOCK pg_replication_slots; ALTER VIEW pg_stat_activity RENAME TO locked",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use health_core::CheckStatus::{self, Healthy, Unhealthy};
 use health_core::Health;
 use health_lag::{
-    AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, Poller, Polling,
+    AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, Polling,
 };
 use health_postgres::ConnectionSource;
 use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
@@ -32,14 +32,10 @@ struct Node {
 
 impl Node {
     fn start(source: impl LagSource) -> Self {
-        Self::with(source, LagOptions::default(), |poller| poller)
+        Self::with(source, LagOptions::default())
     }
 
-    fn with(
-        source: impl LagSource,
-        options: LagOptions,
-        configure_poller: impl FnOnce(Poller) -> Poller,
-    ) -> Self {
+    fn with(source: impl LagSource, options: LagOptions) -> Self {
         let health = Health::new();
         let short = LagOptions {
             warning: Some(CRITICAL / 2),
@@ -50,7 +46,7 @@ impl Node {
         };
         let monitor = LagMonitor::with_options(&health, options.or(short)).unwrap();
         let poller = monitor.poll("db", source).interval(INTERVAL);
-        let polls = configure_poller(poller).start().unwrap();
+        let polls = poller.start().unwrap();
         health.start().unwrap();
         Self {
             health,
@@ -223,7 +219,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     let standby = start_streaming_standby(&primary).await;
     let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
     let strict = Node::start(pair(&standby, &primary));
-    let with_limits = || Node::with(pair(&standby, &primary), lenient(STANDBY, None), |it| it);
+    let with_limits = || Node::with(pair(&standby, &primary), lenient(STANDBY, None));
     strict.reports(Healthy, "caught up").await;
     run(&on_standby, "BEGIN; SELECT FROM load").await;
     run(&on_primary, "TRUNCATE load").await;
@@ -268,7 +264,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
         "SELECT pg_create_logical_replication_slot('feed', 'test_decoding')",
     )
     .await;
-    let slots = || PostgresSlots::connect(&admin_address(primary.port)).unwrap();
+    let slots = || PostgresSlots::connect(&admin_address(primary.port), 1).unwrap();
     let sources: [&dyn LagSource; 4] = [
         &primary_source(&primary),
         &pair(&standby, &primary),
@@ -302,7 +298,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     }
     write(&writer, 200).await;
     run(&writer, "COMMIT").await;
-    Node::with(slots(), lenient("feed", Some(100_000)), |it| it)
+    Node::with(slots(), lenient("feed", Some(100_000)))
         .reports(Unhealthy, "limit 100000 (the slot has no consumer")
         .await;
     run(
@@ -310,7 +306,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
         "SELECT pg_create_logical_replication_slot('subscription', 'pgoutput')",
     )
     .await;
-    Node::with(slots(), lenient("feed", None), |it| it)
+    Node::with(slots(), lenient("feed", None))
         .reports(Unhealthy, "subscription: stopped")
         .await;
     end(standby);
@@ -318,31 +314,70 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
 }
 
 #[tokio::test]
-async fn a_lost_standby_counts_until_it_is_unregistered() {
+async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failover() {
     let primary = start().await;
-    let first = start_streaming_standby(&primary).await;
-    let two = Node::with(primary_source(&primary), LagOptions::default(), |it| {
-        it.min_followers(2)
-    });
-    two.reports(Unhealthy, "1 of at least 2 required followers")
-        .await;
-    eventually("the alert", || {
-        let alerts = two.monitor.alerts();
-        (!alerts.iter().any(|it| it.kind == AlertKind::NoData)).then_some(alerts)
+    let retired = start_streaming_standby(&primary).await;
+    follow(&retired, primary.port, "retired").await;
+    // The other standbys share one name.
+    let successor = start_streaming_standby(&primary).await;
+    let connected = async |server: &Server, count: u8| {
+        let sql = format!("SELECT count(replay_lsn) = {count} FROM pg_stat_replication");
+        wait_until_true(&admin(server.port).await, &sql).await;
+    };
+    connected(&primary, 2).await;
+    let hosts = format!(
+        "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
+        primary.port, successor.port
+    );
+    let node = || Node::start(PostgresPrimary::connect(&hosts, 2).unwrap());
+    let old = node();
+    let both_report = async |status, words| {
+        for node in [&old, &node()] {
+            node.reports(status, words).await;
+            let is_healthy = status == Healthy;
+            let timeout = if is_healthy { WAIT_LIMIT } else { CRITICAL };
+            let mut throttle = node.monitor.throttle(2 * CRITICAL).timeout(timeout);
+            let result = throttle.ready().await;
+            assert_eq!(result.is_ok(), is_healthy, "{result:?}");
+        }
+    };
+    let alerts = || {
+        let alerts = old.monitor.alerts().into_iter();
+        let alerts = alerts.filter(|it| it.kind == AlertKind::TooFewFollowers);
+        alerts.map(|it| it.message.clone()).collect::<Vec<_>>()
+    };
+    both_report(Healthy, "caught up").await;
+
+    let mut replacement = start_streaming_standby(&primary).await;
+    connected(&primary, 3).await;
+    end(retired);
+    eventually("the departure", || old.monitor.get("retired")).await;
+    both_report(Healthy, "caught up").await;
+    assert_eq!(alerts(), [""; 0]);
+
+    replacement.kill();
+    both_report(Unhealthy, "1 of 2 required").await;
+    let alert = "db: too few followers: 1 of 2 required; walreceiver left";
+    assert_eq!(alerts(), [alert]);
+    replacement.restart();
+    write(&admin(primary.port).await, 1).await;
+    both_report(Healthy, "caught up").await;
+
+    // The replacement does not follow the new primary.
+    end(primary);
+    run(&admin(successor.port).await, "SELECT pg_promote()").await;
+    let first = start_streaming_standby(&successor).await;
+    connected(&successor, 1).await;
+    eventually("the new primary", || {
+        Some(old.polls.state()).filter(|it| it.epoch != Some(2))
     })
     .await;
-    let second = start_streaming_standby(&primary).await;
-    two.reports(Healthy, "caught up").await;
-
-    let any = Node::start(primary_source(&primary));
-    any.reports(Healthy, "caught up").await;
-    end(second);
-    any.reports(Unhealthy, "only 1 of the 2 followers with this name")
-        .await;
-    any.monitor.get(STANDBY).unwrap().unregister();
-    any.reports(Healthy, "caught up").await;
-    end(first);
-    end(primary);
+    both_report(Unhealthy, "1 of 2 required").await;
+    let second = start_streaming_standby(&successor).await;
+    both_report(Healthy, "caught up").await;
+    for server in [replacement, first, second, successor] {
+        end(server);
+    }
 }
 
 #[tokio::test]
@@ -354,7 +389,7 @@ async fn a_promoted_standby_raises_no_alarm_once_the_old_primary_is_gone() {
         "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
         primary.port, standby.port
     );
-    let of_primary = || Node::start(PostgresPrimary::connect(&hosts).unwrap());
+    let of_primary = || Node::start(PostgresPrimary::connect(&hosts, 0).unwrap());
     let nodes = [Node::start(pair(&standby, &primary)), of_primary()];
     for node in &nodes {
         node.reports(Healthy, "caught up").await;

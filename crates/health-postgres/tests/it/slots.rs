@@ -16,7 +16,7 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     server.kill();
     server.restart();
     let admin = admin(server.port).await;
-    let source = || PostgresSlots::connect(&admin_address(server.port)).unwrap();
+    let source = || PostgresSlots::connect(&admin_address(server.port), 0).unwrap();
     let mut all = WatchedSource::start(source());
     let mut logical = WatchedSource::start(source().logical_only());
     let state = all.until("a poll", |state| state.error.is_none()).await;

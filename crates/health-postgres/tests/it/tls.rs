@@ -48,7 +48,7 @@ async fn start(identity: Identity, root: &str) -> Server {
 /// Asserts that a check, a lag source and a store all work, or all fail with these words.
 async fn assert_each(address: &str, expected: Result<(), &str>) {
     let state = result(PostgresCheck::connect(address).unwrap()).await;
-    let lag = PostgresPrimary::connect(address).unwrap().poll().await;
+    let lag = PostgresPrimary::connect(address, 0).unwrap().poll().await;
     let record = PostgresStore::connect(address, "shop")
         .unwrap()
         .get("key")

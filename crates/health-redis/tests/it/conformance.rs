@@ -35,7 +35,7 @@ impl ServerCheck for Redis {
             RedisCheck::connect(&url).unwrap().into(),
             KeyValueCheck::new(RedisKeyValue::connect(&url).unwrap()).into(),
             PubSubCheck::new(RedisPubSub::connect(&url).unwrap()).into(),
-            as_check(RedisPrimary::connect(&url).unwrap()),
+            as_check(RedisPrimary::connect(&url, 0).unwrap()),
             as_check(RedisReplica::connect("replica", &url).unwrap()),
         ]
     }

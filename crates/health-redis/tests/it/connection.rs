@@ -46,7 +46,7 @@ async fn a_check_sends_one_command_to_a_suspended_server() {
 
 #[tokio::test]
 async fn a_lag_source_sends_one_command_to_a_suspended_server() {
-    one_command_is_in_flight("info", |shared| as_check(RedisPrimary::new(shared))).await;
+    one_command_is_in_flight("info", |shared| as_check(RedisPrimary::new(shared, 0))).await;
 }
 
 /// However many runs time out, one `command` is in flight on a shared connection.

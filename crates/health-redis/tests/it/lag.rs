@@ -23,7 +23,7 @@ fn client(server: &Server) -> Client {
 /// As the primary sees the replica.
 fn by_primary(primary: &Server, replica: &Server) -> Polled {
     let name = format!("127.0.0.1:{}", replica.port);
-    Polled::new(name, RedisPrimary::new(client(primary)))
+    Polled::new(name, RedisPrimary::new(client(primary), 1))
 }
 
 /// As the replica sees itself.
@@ -98,7 +98,7 @@ async fn a_replica_without_a_link_is_stopped() {
     let () = execute(&mut on_replica, "CONFIG SET masterauth wrong").await;
     let () = execute(&mut on_primary, "ACL SETUSER default >right").await;
     let _: u32 = execute(&mut on_primary, "CLIENT KILL TYPE replica").await;
-    let without_password = RedisPrimary::new(client(&primary));
+    let without_password = RedisPrimary::new(client(&primary), 1);
     assert!(without_password.poll().await.unwrap_err().is_permanent());
     let with_password = format!("redis://:right@127.0.0.1:{}", primary.port);
     let source = RedisReplica::new("replica", client(&replica));

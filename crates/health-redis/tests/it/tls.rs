@@ -36,7 +36,7 @@ fn checks(url: &str) -> Vec<Registration> {
         RedisCheck::connect(url).unwrap().into(),
         KeyValueCheck::new(RedisKeyValue::connect(url).unwrap()).into(),
         PubSubCheck::new(RedisPubSub::connect(url).unwrap()).into(),
-        as_check(RedisPrimary::connect(url).unwrap()),
+        as_check(RedisPrimary::connect(url, 0).unwrap()),
     ]
 }
 

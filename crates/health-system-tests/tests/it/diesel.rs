@@ -33,12 +33,12 @@ async fn diesel_gets_the_check_and_the_lag_sources() {
     let slot = "SELECT pg_create_physical_replication_slot('backup', true)";
     admin(primary.port).await.batch_execute(slot).await.unwrap();
     for source in [
-        Polled::new("walreceiver", PostgresPrimary::new(connect(&primary))),
+        Polled::new("walreceiver", PostgresPrimary::new(connect(&primary), 1)),
         Polled::new(
             "standby",
             PostgresStandby::new("standby", connect(&standby)),
         ),
-        Polled::new("backup", PostgresSlots::new(connect(&primary))),
+        Polled::new("backup", PostgresSlots::new(connect(&primary), 1)),
     ] {
         source.sample("a position", |it| it.applied > 0).await;
     }

@@ -1,15 +1,17 @@
 //! The followers that a source names: registers them, pushes their samples, and removes them.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
-use super::group::{Group, merge};
-use super::membership::Membership;
+use super::headcount::Headcount;
+use crate::alert::level::{Level, MISSED_INTERVALS};
+use crate::alert::state::AlertState;
+use crate::alert::{Alert, AlertEvent, AlertKind};
+use crate::clock;
 use crate::error::LagError;
 use crate::measure::position::{Leader, PreviousSample};
 use crate::measure::sample::Sample;
-use crate::measure::source::{FollowerReading, PollState, Readings, SourceError};
+use crate::measure::source::{Expected, FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, valid_name};
 use crate::monitor::shared::lock;
@@ -17,7 +19,7 @@ use crate::monitor::tracker::PollTiming;
 
 /// The maximum number of followers of one source.
 const MAX_FOLLOWERS: usize = 10_000;
-const DEFAULT_EXPIRY: Duration = Duration::from_secs(3_600);
+const ALERT: AlertKind = AlertKind::TooFewFollowers;
 
 type ByName = BTreeMap<String, Vec<FollowerReading>>;
 
@@ -26,14 +28,17 @@ type ByName = BTreeMap<String, Vec<FollowerReading>>;
 pub(super) struct PolledFollowers {
     pub(super) monitor: LagMonitor,
     pub(super) prefix: String,
-    pub(super) membership: Membership,
+    pub(super) headcount: Headcount,
     pub(super) timing: PollTiming,
     leader: String,
-    /// Stands in for the followers that are missing to the minimum.
-    placeholder: Option<Follower>,
+    alert: AlertState,
+    /// The followers that the user expects by name.
+    expected: BTreeSet<String>,
+    /// The follower of a source for a single replica.
+    single: Option<String>,
     known: BTreeMap<String, PolledFollower>,
-    /// The followers own the history. Other sources of the leader do not share it, as their units may differ.
-    history: Weak<Mutex<Leader>>,
+    /// Other sources of the leader do not share the history, as their units may differ.
+    history: Arc<Mutex<Leader>>,
     /// The previous position of the leader itself.
     previous: Option<PreviousSample>,
 }
@@ -41,22 +46,28 @@ pub(super) struct PolledFollowers {
 #[derive(Debug)]
 struct PolledFollower {
     follower: Follower,
-    group: Group,
+    connections: usize,
 }
 
 impl PolledFollowers {
-    pub(super) fn new(monitor: LagMonitor, leader: &str) -> Self {
-        let mut membership = Membership::default();
-        membership.expire_after = DEFAULT_EXPIRY;
+    pub(super) fn new(monitor: LagMonitor, leader: &str, expected: Expected) -> Self {
+        let redaction = &monitor.shared.redaction;
+        let (mut headcount, mut single) = (Headcount::default(), None);
+        match expected {
+            Expected::AtLeast(count) => headcount.required = count,
+            Expected::Named(name) => single = Some(redaction.line(&name)),
+        }
         Self {
-            leader: valid_name(&monitor.shared.redaction.line(leader)),
+            leader: valid_name(&redaction.line(leader)),
             monitor,
             prefix: String::new(),
-            membership,
+            headcount,
+            alert: AlertState::default(),
             timing: PollTiming::default(),
-            placeholder: None,
+            expected: BTreeSet::new(),
+            single,
             known: BTreeMap::new(),
-            history: Weak::new(),
+            history: Arc::default(),
             previous: None,
         }
     }
@@ -65,22 +76,31 @@ impl PolledFollowers {
         &self.leader
     }
 
-    /// Registers a required follower.
-    pub(super) fn expect(&mut self, name: &str) -> Result<(), LagError> {
+    pub(super) fn expect(&mut self, name: &str) {
         let name = self.monitor.shared.redaction.line(name);
-        self.add(&name)?;
-        self.membership.expected.insert(name);
-        Ok(())
+        self.expected.insert(name);
     }
 
+    /// Registers the followers that are expected by name.
+    pub(super) fn register_expected(&mut self) -> Result<(), LagError> {
+        let names: Vec<_> = self.expected.iter().chain(&self.single).cloned().collect();
+        names.iter().try_for_each(|name| self.add(name))
+    }
+
+    /// Adds a follower, unless it is known.
     fn add(&mut self, name: &str) -> Result<(), LagError> {
+        if self.known.contains_key(name) {
+            return Ok(());
+        }
+        if self.known.len() >= MAX_FOLLOWERS {
+            return Err(LagError::Full);
+        }
+        let follower = self.register(name)?;
+        follower.set_history(Arc::clone(&self.history));
         let known = PolledFollower {
-            follower: self.register(name)?,
-            group: Group::default(),
+            follower,
+            connections: 0,
         };
-        let history = self.history.upgrade().unwrap_or_default();
-        self.history = Arc::downgrade(&history);
-        known.follower.set_history(history);
         self.known.insert(name.to_owned(), known);
         Ok(())
     }
@@ -98,26 +118,20 @@ impl PolledFollowers {
         }
     }
 
-    pub(super) fn unregister_all(&self) {
-        let known = self.known.values().map(|it| &it.follower);
-        known
-            .chain(&self.placeholder)
-            .for_each(Follower::unregister);
+    /// Removes the followers from the monitor, and resolves all alerts.
+    pub(super) fn unregister_all(&mut self) {
+        for known in self.known.values() {
+            known.follower.unregister();
+        }
+        if let Some(event) = self.alert.end() {
+            self.report_alert(event);
+        }
     }
 
     /// Pushes the result of a poll, and records it in `state`.
-    pub(super) fn update(&mut self, readings: Readings, now: Instant, state: &mut PollState) {
-        // A node that does not lead, such as a Raft follower, needs no followers.
-        let leads =
-            !readings.complete || readings.leader.is_some() || !readings.followers.is_empty();
-        let min_followers = if leads {
-            self.membership.min_followers
-        } else {
-            0
-        };
-        self.require(min_followers, readings.followers.len());
-
-        let epoch = readings.epoch();
+    pub(super) fn update(&mut self, readings: Readings, state: &mut PollState) {
+        state.is_inactive = readings.is_inactive;
+        let listed = readings.followers.len();
         let mut named = ByName::new();
         for reading in readings.followers {
             let reading = reading.redacted(&self.monitor.shared.redaction);
@@ -126,11 +140,18 @@ impl PolledFollowers {
                 .or_default()
                 .push(reading);
         }
-        self.count(&named, epoch, readings.complete, now);
-        for name in self.known.keys().chain(&self.membership.expected) {
+        let single = self.single.as_ref().filter(|_| !readings.is_inactive);
+        for name in self.expected.iter().chain(single) {
             named.entry(name.clone()).or_default();
         }
+        self.remove_unlisted(&named);
 
+        let excused = if readings.is_inactive {
+            self.headcount.required
+        } else {
+            // An absent follower that is expected by name raises its own alert.
+            named.values().filter(|it| it.is_empty()).count()
+        };
         let count = named.len();
         let pushed = named.into_iter().filter_map(|(name, readings)| {
             let reading = self.push(&name, readings)?;
@@ -138,72 +159,37 @@ impl PolledFollowers {
         });
         state.followers = pushed.collect();
         state.unmonitored = count - state.followers.len();
-        let was_reconnecting = state.is_reconnecting;
-        state.is_reconnecting = self.membership.is_reconnecting(now);
-        let (leader, missing) = (&self.leader, self.membership.missing_since_failover());
-        if was_reconnecting && !state.is_reconnecting && missing > 0 {
-            tracing::warn!(%leader, missing, "followers have not connected to the new leader, and are no longer monitored");
-        }
-        state.is_standalone =
-            leads && count + min_followers == 0 && self.membership.is_standalone(now);
-        state.epoch = epoch.or(state.epoch);
+        self.headcount.count(listed, excused, self.monitor.now());
         if let Some((position, epoch)) = readings.leader {
-            state.leader_position = Some(position);
+            (state.leader_position, state.epoch) = (Some(position), Some(epoch));
             self.push_leader(position, epoch);
         }
     }
 
-    /// Keeps the placeholder registered while there are too few followers.
-    fn require(&mut self, min: usize, count: usize) {
-        if count < min {
-            let error = SourceError::new(format!("{count} of at least {min} required followers"));
-            let placeholder = self.register(&format!("missing:{}", self.leader)).ok();
-            self.placeholder = placeholder.inspect(|it| it.failed(&error));
-        } else if let Some(placeholder) = self.placeholder.take() {
-            placeholder.unregister();
-        }
-    }
-
-    /// Updates the membership, and unregisters the followers that it no longer counts.
-    fn count(&mut self, named: &ByName, epoch: Option<u64>, is_complete: bool, now: Instant) {
-        let membership = &mut self.membership;
-        for (name, known) in &self.known {
-            if !known.follower.is_registered() {
-                membership.remove(name, named.contains_key(name));
-            }
-        }
-        let connected = named.iter().map(|(name, readings)| {
-            let known = self.known.get_mut(name);
-            let count = known.map(|it| it.group.connected(readings, membership.count(name)));
-            (name.clone(), count.unwrap_or(readings.len()))
-        });
-        let connected = connected.collect();
-        for follower in membership.update(&connected, epoch, now) {
-            let (leader, time) = (&self.leader, membership.expire_after);
-            tracing::warn!(%leader, %follower, "a follower has been lost for {time:?}, and is no longer monitored");
-        }
-        if is_complete {
-            membership.remove_lost(usize::MAX, Duration::ZERO, now);
-        }
+    /// Logs the connections that have ended, and removes the followers that are not in `named` from the monitor.
+    fn remove_unlisted(&mut self, named: &ByName) {
         self.known.retain(|name, known| {
-            if membership.count(name) == 0 && !membership.expected.contains(name) {
-                tracing::info!(
-                    follower = known.follower.name(),
-                    "a follower is no longer counted"
-                );
-                known.follower.unregister();
+            let (leader, follower) = (&self.leader, &known.follower);
+            if named.get(name).map_or(0, Vec::len) < known.connections {
+                tracing::info!(%leader, follower = follower.name(), "a follower has left");
+                self.headcount.leave(follower.name());
             }
-            known.follower.is_registered()
+            if !named.contains_key(name) {
+                follower.unregister();
+            }
+            follower.is_registered()
         });
     }
 
-    /// Pushes the readings of one name. Returns `None` if the follower cannot be registered.
+    /// Pushes the worst reading of one name. Returns `None` if the follower cannot be registered.
     fn push(&mut self, name: &str, readings: Vec<FollowerReading>) -> Option<FollowerReading> {
-        if !self.known.contains_key(name) && self.known.len() < MAX_FOLLOWERS {
-            self.add(name).ok()?;
+        self.add(name).ok()?;
+        let known = self.known.get_mut(name)?;
+        if readings.len() > known.connections {
+            self.headcount.join(known.follower.name());
         }
-        let known = self.known.get(name)?;
-        let reading = merge(name, readings, self.membership.count(name));
+        known.connections = readings.len();
+        let reading = worst(name, readings);
         known
             .follower
             .describe_poll(self.timing, reading.remark.as_deref());
@@ -217,12 +203,10 @@ impl PolledFollowers {
 
     /// Records the position of the leader as the sample of a follower that has applied everything.
     fn push_leader(&mut self, position: u64, epoch: u64) {
-        if let Some(leader) = self.history.upgrade() {
-            let sample = Sample::new(position, position).epoch(epoch);
-            let now = self.monitor.now();
-            let started = self.timing.started.unwrap_or(now);
-            lock(&leader).measure(&mut self.previous, &sample, started, now);
-        }
+        let sample = Sample::new(position, position).epoch(epoch);
+        let now = self.monitor.now();
+        let started = self.timing.started.unwrap_or(now);
+        lock(&self.history).measure(&mut self.previous, &sample, started, now);
     }
 
     /// Reports a failed poll to all followers.
@@ -236,15 +220,55 @@ impl PolledFollowers {
         });
         known.collect()
     }
+
+    /// Records in `state` whether followers are missing, and updates the alert. They may be missing for as long as a
+    /// follower may be without samples.
+    pub(super) fn report_shortage(&mut self, state: &mut PollState) {
+        let (now, policy) = (self.monitor.now(), &self.monitor.shared.policy);
+        let tolerance = policy.silence.max(self.timing.interval * MISSED_INTERVALS);
+        state.missing = self.headcount.missing();
+        state.shortage = self.headcount.shortage(now, tolerance);
+        let level = self.headcount.alert_level(now, tolerance);
+        if let Some(event) = self.alert.update(ALERT, level, now, now, policy.cooldown) {
+            self.report_alert(event);
+        }
+    }
+
+    fn report_alert(&self, event: AlertEvent) {
+        let message = match event {
+            AlertEvent::Firing => self.headcount.message(),
+            AlertEvent::Resolved => "too few followers, over".to_owned(),
+        };
+        self.monitor.shared.alerts().push(Alert {
+            follower: self.leader.as_str().into(),
+            kind: ALERT,
+            event,
+            level: Level::Critical,
+            at: clock::wall(),
+            message: format!("{}: {message}", self.leader),
+        });
+    }
+}
+
+/// The worst of the readings that share a name: an error, a stopped follower, or the slowest one.
+fn worst(name: &str, readings: Vec<FollowerReading>) -> FollowerReading {
+    let worst = readings.into_iter().min_by_key(|reading| {
+        let sample = reading.sample.as_ref().ok();
+        sample.map(|it| (!it.stopped, it.applied))
+    });
+    let error = || SourceError::new("its leader does not name it");
+    worst.unwrap_or_else(|| FollowerReading::new(name, Err(error())))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
-    fn update(followers: &mut PolledFollowers, readings: Readings, now: Instant) -> PollState {
+    fn update(followers: &mut PolledFollowers, readings: Readings) -> PollState {
         let mut state = PollState::default();
-        followers.update(readings, now, &mut state);
+        followers.update(readings, &mut state);
         state
     }
 
@@ -254,88 +278,61 @@ mod tests {
         })
     }
 
-    /// The followers that are registered after polls a minute apart.
     #[test]
-    fn followers_are_registered_when_they_are_named_and_later_expire() {
+    fn followers_are_registered_while_they_are_listed_or_expected() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
-        let origin = crate::clock::instant();
-        followers.expect("must").unwrap();
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
+        followers.expect("must");
         let names = || -> Vec<String> {
             let followers = monitor.followers();
             followers.iter().map(|it| it.name().to_owned()).collect()
         };
-        for (minute, readings, expected) in [
-            (0, readings(&["a", "b"]), &["a", "b", "must"][..]),
-            (1, readings(&["a"]), &["a", "b", "must"]),
-            (60, readings(&["a"]), &["a", "b", "must"]),
-            (61, readings(&["a"]), &["a", "must"]),
-            (62, readings(&["a", "c"]), &["a", "c", "must"]),
-            (63, readings(&["c"]).complete(), &["c", "must"]),
+        for (readings, expected) in [
+            (readings(&["a", "b"]), &["a", "b", "must"][..]),
+            (Readings::inactive(), &["must"]),
+            (readings(&["a", "c"]), &["a", "c", "must"]),
+            (readings(&["c"]), &["c", "must"]),
         ] {
-            update(
-                &mut followers,
-                readings,
-                origin + Duration::from_secs(minute * 60),
-            );
-            assert_eq!(names(), expected, "minute {minute}");
+            update(&mut followers, readings);
+            assert_eq!(names(), expected);
         }
         let status = |name: &str| monitor.get(name).unwrap().status().unwrap();
         assert!(status("must").explain().contains("does not name it"));
 
         // Names that become equal stay apart, and so do followers of other leaders.
         monitor.follower_of("z", "db2").unwrap();
-        update(&mut followers, readings(&["c", "x y", "x_y", "z"]), origin);
+        update(&mut followers, readings(&["c", "x y", "x_y", "z"]));
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);
         // Another source of the same leader goes on with its followers.
-        let mut next = PolledFollowers::new(monitor.clone(), "db1");
-        update(&mut next, readings(&["c"]), origin);
+        let mut next = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
+        update(&mut next, readings(&["c"]));
         assert_eq!(status("c").samples, 4);
         // Stopping the first source does not remove what the second one needs.
-        next.expect("must").unwrap();
+        next.expect("must");
         followers.unregister_all();
-        update(&mut next, readings(&["c"]), origin);
+        update(&mut next, readings(&["c"]));
         assert_eq!(names(), ["c", "must", "z"]);
     }
 
     #[test]
-    fn a_lost_follower_stays_until_it_is_replaced_or_unregistered() {
-        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
-        let mut now = crate::clock::instant();
-        followers.expect("a").unwrap();
-        followers.membership.min_followers = 2;
-        let mut lost_after = |readings| {
-            now += Duration::from_secs(1);
-            update(&mut followers, readings, now);
-            let lost = monitor
-                .statuses()
-                .into_iter()
-                .filter(|it| it.source_error.is_some());
-            lost.map(|it| it.follower).collect::<Vec<_>>().join(" ")
-        };
-        let of = |names, epoch| readings(names).leader(7, epoch);
-        for (readings, lost) in [
-            (of(&["a"], 1), "missing:db1"),
-            (of(&["a", "b", "b", "c"], 1), ""),
-            (of(&["a", "b"], 1), "b c"),
-            (of(&["b", "c"], 2), "a"),
-            (of(&["a", "b", "c"], 2), ""),
-            (of(&["a", "b", "d"], 2), ""),
-            (of(&["a", "b"], 2), "d"),
+    fn the_worst_reading_of_a_name_counts() {
+        let (slow, fast) = (Sample::new(100, 10), Sample::new(100, 90));
+        for (other, expected) in [
+            (Some(fast), Some(slow)),
+            (Some(fast.stopped(true)), Some(fast.stopped(true))),
+            (None, None),
         ] {
-            assert_eq!(lost_after(readings.clone()), lost, "{readings:?}");
+            let samples = [Ok(slow), other.ok_or(SourceError::new("silent"))];
+            let readings = samples.map(|it| FollowerReading::new("a", it));
+            assert_eq!(worst("a", readings.into()).sample.ok(), expected);
         }
-        monitor.get("d").unwrap().unregister();
-        assert_eq!(lost_after(of(&["a", "b"], 2)), "");
     }
 
     #[test]
     fn followers_are_bounded() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
-        let now = crate::clock::instant();
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
         let many = |from: usize| {
             let names: Vec<_> = (from..from + MAX_FOLLOWERS + 5)
                 .map(|it| it.to_string())
@@ -343,7 +340,7 @@ mod tests {
             readings(&names.iter().map(String::as_str).collect::<Vec<_>>())
         };
         for from in [0, 50_000] {
-            let state = update(&mut followers, many(from), now);
+            let state = update(&mut followers, many(from));
             assert_eq!(
                 (state.followers.len(), state.unmonitored),
                 (MAX_FOLLOWERS, 5)
@@ -357,25 +354,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_position_of_the_leader_counts_without_followers() {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-        let mut followers = PolledFollowers::new(monitor.clone(), "db1");
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
         let reading = |leader, applied| FollowerReading::new("a", Ok(Sample::new(leader, applied)));
-        let now = crate::clock::instant();
-        update(
-            &mut followers,
-            Readings::new().follower(reading(100, 100)),
-            now,
-        );
+        update(&mut followers, Readings::new().follower(reading(100, 100)));
         // The leader writes for a second after 10 s, and then no more.
         for second in 1..=20 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let position = if second > 10 { 200 } else { 100 };
-            update(&mut followers, Readings::new().leader(position, 0), now);
+            update(&mut followers, Readings::new().leader(position, 0));
         }
-        update(
-            &mut followers,
-            Readings::new().follower(reading(200, 150)),
-            now,
-        );
+        update(&mut followers, Readings::new().follower(reading(200, 150)));
         let lag = monitor.get("a").unwrap().status().unwrap().lag_duration();
         let lag = lag.unwrap().as_secs_f64();
         assert!((9.0..=10.0).contains(&lag), "{lag}");

@@ -49,6 +49,7 @@ async fn a_standby_whose_replay_is_paused_is_stalled() {
     let primary = postgres::start().await;
     let standby = postgres::start_standby(&primary);
     let node = Node::start(&[
+        "--replicas=1",
         &format!("--check=a={}", admin_address(primary.port)),
         &format!("--check=b={}:replica", admin_address(standby.port)),
     ]);

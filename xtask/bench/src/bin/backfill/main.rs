@@ -110,7 +110,7 @@ impl Servers {
         let clients = try_join_all((0..scenario.writers).map(|_| connect(&self.primary))).await?;
         let health = Health::new();
         let monitor = LagMonitor::new(&health)?;
-        let source = PostgresPrimary::new(connect(&self.primary).await?);
+        let source = PostgresPrimary::new(connect(&self.primary).await?, 1);
         let poller = monitor.poll("primary", source);
         poller.interval(POLL_INTERVAL).start()?;
         health.start()?;
