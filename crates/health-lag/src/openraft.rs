@@ -114,6 +114,8 @@ fn readings<NID: NodeId, N: Node>(
             |(leader, matched)| {
                 Ok(Sample::new(leader, matched.index)
                     .epoch(epoch)
+                    // Another leader may have taken writes since a quorum last confirmed this one.
+                    .possible_lag(quorum.unwrap_or_default() + unchanged)
                     .waitable(false))
             },
         );

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::{Outcome, Registration, check_fn_with_state};
-use health_lag::{FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_core::{Health, Outcome, Registration, check_fn_with_state};
+use health_lag::{FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError};
 use tokio::time::{sleep, timeout};
 
-use crate::harness::WAIT_LIMIT;
+use crate::harness::{WAIT_LIMIT, eventually};
 
 /// After this time a poll hangs, for a test that waits for [`HANGS`].
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,6 +26,60 @@ pub fn as_check(source: impl LagSource) -> Registration {
             Err(error) => Outcome::unhealthy(error.to_string()),
         }
     })
+}
+
+/// A monitor that routes reads by one source.
+pub struct Routed {
+    _health: Health,
+    monitor: LagMonitor,
+    follower: String,
+}
+
+impl Routed {
+    pub fn start(follower: impl Into<String>, source: impl LagSource) -> Self {
+        let health = Health::new();
+        health.start().unwrap();
+        let monitor = LagMonitor::new(&health).unwrap();
+        let poller = monitor.poll("primary", source);
+        poller.interval(Duration::from_millis(200)).start().unwrap();
+        Self {
+            _health: health,
+            monitor,
+            follower: follower.into(),
+        }
+    }
+
+    fn is_within(&self, limit: Duration) -> bool {
+        let followers = self.monitor.followers_within(limit).unwrap();
+        followers.iter().any(|it| it.name() == self.follower)
+    }
+
+    /// Waits until `followers_within` lists the follower.
+    pub async fn listed(&self) {
+        eventually("a proven lag", || {
+            (!self.is_within(WAIT_LIMIT)).then(|| self.monitor.statuses())
+        })
+        .await;
+    }
+
+    /// Asserts for three samples that the follower seems no fresher than a write that has just ended, and that it
+    /// cannot apply.
+    pub async fn assert_lacks_write(&self) {
+        let written = tokio::time::Instant::now();
+        let follower = self.monitor.get(&self.follower).unwrap();
+        let before = follower.status().unwrap().samples;
+        eventually("three samples", || {
+            let truth = written.elapsed();
+            let status = follower.status().unwrap();
+            assert!(
+                status.lag_at_most.is_none_or(|it| it >= truth),
+                "{truth:?}: {status:?}"
+            );
+            (status.samples < before + 3).then_some(status)
+        })
+        .await;
+        assert!(!self.is_within(written.elapsed().saturating_sub(PAUSE)));
+    }
 }
 
 /// A source, and the follower that is tested.

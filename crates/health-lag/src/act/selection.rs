@@ -11,8 +11,9 @@ use crate::monitor::follower::{Follower, Snapshot, valid_name};
 impl LagMonitor {
     /// The followers whose lag is proven to be at most `limit`, sorted by name.
     ///
-    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. If the result is
-    /// empty, read from the leader. To exclude followers, see [`select`](Self::select).
+    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out; its status shows
+    /// the [proven bound](crate::FollowerStatus::lag_at_most). If the result is empty, read from the leader. To exclude
+    /// followers, see [`select`](Self::select).
     ///
     /// The call does not wait. It makes the next poll of each source start at most a quarter of `limit` after the last.
     ///
@@ -23,12 +24,13 @@ impl LagMonitor {
     /// # Examples
     ///
     /// ```
-    /// use std::time::Duration;
+    /// use std::time::{Duration, Instant};
     /// use health_lag::{LagMonitor, Sample};
     ///
     /// # let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
-    /// monitor.follower("current")?.push(Sample::new(700, 700))?;
+    /// let started = Instant::now();
+    /// monitor.follower("current")?.push(Sample::new(700, 700).started(started))?;
     /// monitor.follower("silent")?;
     ///
     /// let followers = monitor.followers_within(Duration::from_secs(10))?;
@@ -130,5 +132,5 @@ pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, Un
         let follower = status.follower.clone();
         return Err(UnprovableLag { follower });
     }
-    Ok(status.is_proven() && snapshot.at_most <= limit)
+    Ok(status.lag_at_most.is_some_and(|it| it <= limit))
 }

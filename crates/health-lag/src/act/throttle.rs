@@ -272,7 +272,7 @@ impl Gate {
             };
             let status = &snapshot.status;
             if let Some(last) = snapshot.last
-                && status.is_proven()
+                && status.lag_at_most.is_some()
             {
                 let progress = Progress {
                     at: last.at,
@@ -342,18 +342,15 @@ impl Gate {
     }
 }
 
-fn beyond_limit(
-    Snapshot {
-        status, at_most, ..
-    }: &Snapshot,
-    limit: Duration,
-) -> String {
+fn beyond_limit(Snapshot { status, .. }: &Snapshot, limit: Duration) -> String {
     let explanation = format!("{}: {}", status.follower, status.explain());
-    if status.is_proven() {
+    if let Some(at_most) = status.lag_at_most {
         let silence = status.silence;
         format!(
             "{explanation}, as of {silence:.1?} ago; the limit is {limit:?}, and the lag may be {at_most:.1?}"
         )
+    } else if status.is_proven() {
+        format!("{explanation}, but no sample proves an upper bound yet")
     } else {
         explanation
     }

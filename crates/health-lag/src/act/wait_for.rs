@@ -118,7 +118,7 @@ impl Follower {
         timeout: Duration,
     ) -> Result<Option<String>, WaitError> {
         let snapshot = self.read_current(Self::snapshot);
-        let Snapshot { status, last, .. } = snapshot.ok_or_else(|| self.absence())?;
+        let Snapshot { status, last } = snapshot.ok_or_else(|| self.absence())?;
         let name = self.name();
         let report_interval = last.map(|it| it.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));

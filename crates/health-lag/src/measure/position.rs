@@ -11,6 +11,24 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The positions of a faster poll count as read at its end, as far as the estimate goes.
 const SLOW_POLL: Duration = Duration::from_millis(250);
 
+/// When the reading of a sample began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Started {
+    At(Duration),
+    /// At some time after the previous push.
+    After(Duration),
+    Unknown,
+}
+
+impl Started {
+    pub(crate) fn earliest(self) -> Option<Duration> {
+        match self {
+            Self::At(time) | Self::After(time) => Some(time),
+            Self::Unknown => None,
+        }
+    }
+}
+
 /// The previous sample of a follower, and the history of the leader that it belongs to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PreviousSample {
@@ -29,8 +47,8 @@ pub(crate) struct MeasuredLag {
     pub(crate) lag: Lag,
     /// How long before the end of its poll the positions were probably read.
     pub(crate) staleness: Duration,
-    /// The proof: the lag is at most this. [`Duration::MAX`] if the positions give no bound.
-    pub(crate) at_most: Duration,
+    /// The proof: the lag is at most this. `None` if the positions give no bound.
+    pub(crate) at_most: Option<Duration>,
     pub(crate) evidence: Evidence,
     /// The sample begins a new history: the follower's earlier samples no longer count.
     pub(crate) reset: bool,
@@ -56,7 +74,7 @@ impl Leader {
         &mut self,
         previous: &mut Option<PreviousSample>,
         sample: &Sample,
-        started: Duration,
+        started: Started,
         at: Duration,
     ) -> MeasuredLag {
         if self.epoch.is_none() {
@@ -80,7 +98,9 @@ impl Leader {
         let read_at = self.estimate_read_time(sample.leader, started, at);
         if is_current {
             self.observe(sample, read_at);
-            self.checkpoints.observe(sample.leader, started);
+            if let Some(earliest) = started.earliest() {
+                self.checkpoints.observe(sample.leader, earliest);
+            }
         }
         let reset = before.is_some_and(|it| {
             changed_epoch || it.generation != self.generation || sample.applied < it.applied
@@ -112,19 +132,21 @@ impl Leader {
         MeasuredLag {
             lag,
             staleness: at.saturating_sub(read_at),
-            at_most: complete_until.map_or(Duration::MAX, |it| at.saturating_sub(it)),
+            at_most: complete_until.map(|it| at.saturating_sub(it)),
             evidence,
             reset,
         }
     }
 
     /// A slow poll may have waited before or after it read `position`. The leader's rate suggests which.
-    fn estimate_read_time(&self, position: u64, started: Duration, end: Duration) -> Duration {
-        if end.saturating_sub(started) < SLOW_POLL {
-            return end;
+    fn estimate_read_time(&self, position: u64, started: Started, end: Duration) -> Duration {
+        match started {
+            Started::At(started) if end.saturating_sub(started) >= SLOW_POLL => {
+                let expected = self.timeline.extrapolate(position);
+                expected.map_or(started, |it| it.clamp(started, end))
+            }
+            _ => end,
         }
-        let expected = self.timeline.extrapolate(position);
-        expected.map_or(started, |it| it.clamp(started, end))
     }
 
     fn observe(&mut self, sample: &Sample, at: Duration) {
@@ -187,7 +209,7 @@ mod tests {
             let measured = self.leader.measure(
                 &mut self.followers[follower],
                 &sample,
-                at(second),
+                Started::At(at(second)),
                 at(second),
             );
             let exact = matches!(measured.lag, Lag::Exact(_));
@@ -336,7 +358,9 @@ mod tests {
             cluster.measure(0, 0, Sample::new(0, 0));
             cluster.measure(0, 1, Sample::new(1_000, 0));
             let (sample, end) = (Sample::new(position, 0), ms(2_000 + took));
-            let measured = cluster.leader.measure(&mut None, &sample, at(2), end);
+            let measured = cluster
+                .leader
+                .measure(&mut None, &sample, Started::At(at(2)), end);
             assert_eq!(measured.staleness, ms(staleness), "{took} ms, {position}");
         }
     }

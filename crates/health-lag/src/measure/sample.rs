@@ -1,6 +1,6 @@
 //! What is known of a follower at one moment, and the lag that follows from it.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -52,6 +52,8 @@ pub struct Sample {
     /// The history that the positions belong to: a timeline, a term, a replication id. Positions of
     /// different epochs are not compared.
     pub epoch: u64,
+    #[serde(skip)]
+    pub(crate) started: Option<Instant>,
 }
 
 impl Sample {
@@ -74,7 +76,18 @@ impl Sample {
             report_interval: Duration::ZERO,
             copying: false,
             epoch: 0,
+            started: None,
         }
+    }
+
+    /// When the reading of the positions began. Set it on a pushed sample if you route reads or throttle writes.
+    ///
+    /// A response may arrive late, so without this time a sample proves only what held at the previous push, and the
+    /// first sample proves nothing. That raises the [proven bound](crate::FollowerStatus::lag_at_most), but not the
+    /// lag or its level. For a polled source the default is the start of the poll.
+    pub fn started(mut self, at: Instant) -> Self {
+        self.started = Some(at);
+        self
     }
 
     /// How far the follower has received.
@@ -140,6 +153,7 @@ impl Sample {
 
     /// How large the lag may be although the positions do not show it, such as the age of the last applied
     /// heartbeat. It raises no alarm, but counts as lag when reads are routed or writes are throttled.
+    /// [`Duration::MAX`] means that there is no bound.
     pub fn possible_lag(mut self, lag: Duration) -> Self {
         self.possible_lag = lag;
         self

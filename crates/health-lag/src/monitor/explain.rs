@@ -216,6 +216,7 @@ mod tests {
             conditions: Conditions::default(),
             lasted: Duration::ZERO,
             lag,
+            lag_at_most: None,
             evidence: None,
             stopped: false,
             behind: Some(7),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use health_core::integration::Redaction;
 
 use crate::error::LagError;
-use crate::measure::position::Leader;
+use crate::measure::position::{Leader, Started};
 use crate::measure::sample::Sample;
 use crate::measure::source::{SourceError, short_message};
 use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared, lock};
@@ -42,8 +42,6 @@ pub(crate) fn valid_name(name: &str) -> String {
 pub(crate) struct Snapshot {
     pub(crate) status: FollowerStatus,
     pub(crate) last: Option<LastSample>,
-    /// The upper bound of the lag by now, if the status is proven.
-    pub(crate) at_most: Duration,
 }
 
 /// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
@@ -73,7 +71,8 @@ impl Follower {
     }
 
     /// Adds a sample with the current positions. Read the position of the follower before that of
-    /// the leader. Otherwise the follower may seem to be ahead.
+    /// the leader. Otherwise the follower may seem to be ahead. To route reads or throttle writes, also say when the
+    /// reading [started](Sample::started()).
     ///
     /// # Errors
     ///
@@ -87,7 +86,8 @@ impl Follower {
     }
 
     /// Adds the current lag, as measured elsewhere, and the number of entries that are not applied
-    /// yet. Use it for a follower whose positions are not known.
+    /// yet. Use it for a follower whose positions are not known. The measurement may be as old as the previous
+    /// push, so the time since then adds to the [proven bound](FollowerStatus::lag_at_most).
     ///
     /// # Errors
     ///
@@ -111,7 +111,29 @@ impl Follower {
         // Two samples may fall within one tick of the clock, or reach the lock out of order.
         let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
         let at = at.max(next.unwrap_or_default());
-        let changes = tracker.observe(at, measurement, &mut lock(leader), &self.entry.policy);
+        let started = match (measurement, tracker.poll.started.take()) {
+            (
+                Measurement::Positions(Sample {
+                    started: Some(time),
+                    ..
+                }),
+                _,
+            ) => {
+                let started = time.checked_duration_since(self.shared.origin);
+                started.map_or(Started::Unknown, |it| Started::At(it.min(at)))
+            }
+            (_, Some(poll)) => Started::At(poll),
+            _ => tracker
+                .last
+                .map_or(Started::Unknown, |last| Started::After(last.at)),
+        };
+        let changes = tracker.observe(
+            started,
+            at,
+            measurement,
+            &mut lock(leader),
+            &self.entry.policy,
+        );
         self.shared.samples.fetch_add(1, Ordering::Relaxed);
         self.shared.report(&self.entry, tracker, &changes, at);
         drop(state);
@@ -181,16 +203,9 @@ impl Follower {
     /// `None` if the follower is no longer registered.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let now = self.shared.now();
-        self.inspect_at(now, |tracker| {
-            let status = self.entry.status(tracker, now);
-            let last = tracker.last;
-            let bound = last.map(|it| it.at_most).max(status.lag_duration());
-            let at_most = bound.unwrap_or_default().saturating_add(status.silence);
-            Snapshot {
-                status,
-                last,
-                at_most,
-            }
+        self.inspect_at(now, |tracker| Snapshot {
+            status: self.entry.status(tracker, now),
+            last: tracker.last,
         })
     }
 

@@ -31,7 +31,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// What all handles of a monitor share.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    origin: Instant,
+    pub(crate) origin: Instant,
     pub(crate) policy: Arc<LagPolicy>,
     follower_policies: HashMap<String, Arc<LagPolicy>>,
     pub(crate) registry: Mutex<Registry>,

@@ -31,6 +31,10 @@ pub struct FollowerStatus {
     /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
     /// its leader.
     pub lag: Option<Lag>,
+    /// The proven upper bound of the lag now, which includes the age of the last sample; `None` if there is no proof.
+    /// [`followers_within`](crate::LagMonitor::followers_within) and the throttle compare it with their limit.
+    #[serde(serialize_with = "optional_seconds", rename = "lag_at_most_seconds")]
+    pub lag_at_most: Option<Duration>,
     /// The lag that the regression predicts, 60 s ahead by default; `None` if the lag is not known.
     pub predicted: Option<Forecast>,
     /// What the lag is based on; `None` before the first sample.
@@ -111,13 +115,14 @@ impl FollowerStatus {
         let since = |at: Duration| now.saturating_sub(at);
         let backlog = last.map(|last| last.backlog);
         let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
-        Self {
+        let mut status = Self {
             follower: Arc::clone(follower),
             leader: leader.cloned(),
             level: state.level,
             conditions: state.conditions,
             lasted: since(tracker.state.since()),
             lag: tracker.lag(),
+            lag_at_most: None,
             predicted: tracker.trend().map(|it| it.forecast(policy.horizon)),
             evidence: last.map(|last| last.evidence),
             stopped: last.is_some_and(|last| last.is_stopped),
@@ -143,7 +148,17 @@ impl FollowerStatus {
             history: tracker.history.clone(),
             at: now,
             retention: policy.retention,
+        };
+        if let Some(bound) = last
+            .and_then(|last| last.at_most)
+            .filter(|_| status.is_proven())
+        {
+            let bound = bound.max(status.lag_duration().unwrap_or_default());
+            status.lag_at_most = bound
+                .checked_add(status.silence)
+                .filter(|it| *it < Duration::MAX);
         }
+        status
     }
 
     /// The recent lags as `(age, lag)`, the oldest first. They reach back as far as the monitor's retention, and
@@ -155,7 +170,7 @@ impl FollowerStatus {
             .filter(|(age, _)| *age <= self.retention)
     }
 
-    /// Whether the lag is proven: a recent sample gives an upper bound of it, the source has reported no error
+    /// Whether the lag is proven: a recent sample has the leader's position, the source has reported no error
     /// since, and the follower is not stopped.
     pub fn is_proven(&self) -> bool {
         matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::alert::state::AlertState;
 use crate::alert::{AlertEvent, AlertKind};
-use crate::measure::position::{Leader, MeasuredLag, PreviousSample};
+use crate::measure::position::{Leader, MeasuredLag, PreviousSample, Started};
 use crate::measure::rates::{RateMeter, Rates};
 use crate::measure::reports::Report;
 use crate::measure::sample::{Evidence, Lag, Sample};
@@ -52,7 +52,7 @@ pub(crate) struct LastSample {
     /// A read sees all writes up to this position; `None` if the sample is not waitable.
     pub(crate) visible: Option<u64>,
     /// The proven upper bound of the lag, if the evidence is that of the leader.
-    pub(crate) at_most: Duration,
+    pub(crate) at_most: Option<Duration>,
     /// The estimated age, at `at`, of the oldest entry after `applied`. Between two reports it exceeds the lag.
     pub(crate) oldest_entry: Duration,
     pub(crate) report_interval: Duration,
@@ -116,6 +116,7 @@ impl FollowerTracker {
     /// Adds a measurement, which is later than the previous one.
     pub(crate) fn observe(
         &mut self,
+        started: Started,
         at: Duration,
         measurement: &Measurement,
         leader: &mut Leader,
@@ -123,8 +124,8 @@ impl FollowerTracker {
     ) -> Changes {
         let from = self.state.state();
         let (observation, last) = match measurement {
-            Measurement::Positions(sample) => self.observe_positions(at, sample, leader),
-            Measurement::Lag { lag, entries } => self.observe_lag(at, *lag, *entries),
+            Measurement::Positions(sample) => self.observe_positions(started, at, sample, leader),
+            Measurement::Lag { lag, entries } => self.observe_lag(started, at, *lag, *entries),
         };
         self.state.observe(&observation, self.interval(), policy);
         self.observe_trend(&observation, policy);
@@ -141,6 +142,7 @@ impl FollowerTracker {
 
     fn observe_positions(
         &mut self,
+        started: Started,
         at: Duration,
         sample: &Sample,
         leader: &mut Leader,
@@ -150,14 +152,13 @@ impl FollowerTracker {
             self.previous = None;
         }
         let leader = self.unproven_history.as_deref_mut().unwrap_or(leader);
-        let started = self.poll.started.take().unwrap_or(at);
         let measured = leader.measure(&mut self.previous, sample, started, at);
         let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
             self.rates = RateMeter::default();
             self.report = None;
         }
-        let (lag, evidence) = self.estimate(at, sample, &measured);
+        let (lag, evidence) = self.estimate(started, at, sample, &measured);
         self.rates.observe(at, sample.leader, sample.applied);
         let observation = Observation {
             at,
@@ -187,7 +188,7 @@ impl FollowerTracker {
             visible: sample
                 .waitable
                 .then_some(sample.contiguous.unwrap_or(sample.applied)),
-            at_most: measured.at_most.max(sample.possible_lag),
+            at_most: measured.at_most.map(|it| it.max(sample.possible_lag)),
             oldest_entry: (measured.lag.duration() + measured.staleness).max(sample.possible_lag),
             report_interval: sample.report_interval,
             epoch: sample.epoch,
@@ -198,6 +199,7 @@ impl FollowerTracker {
     /// The lag for the status, the level and the regression, and what it is based on.
     fn estimate(
         &mut self,
+        started: Started,
         at: Duration,
         sample: &Sample,
         measured: &MeasuredLag,
@@ -211,12 +213,17 @@ impl FollowerTracker {
         let held = report.lag(at, sample.report_interval);
 
         let interval = self.interval().unwrap_or(elapsed);
-        let accuracy = interval.saturating_add(interval / 2).max(age / 4);
+        let mut accuracy = interval.saturating_add(interval / 2).max(age / 4);
+        if matches!(started, Started::After(_)) {
+            // The bound is one interval higher even if no response is late.
+            accuracy = accuracy.saturating_add(interval);
+        }
         let is_from_gap = elapsed / 3 > interval
             && self
                 .last
                 .is_some_and(|it| sample.applied >= it.applied.saturating_add(it.behind));
-        let is_vague = is_from_gap || measured.at_most.saturating_sub(age) > accuracy;
+        let uncertainty = measured.at_most.map(|it| it.saturating_sub(age));
+        let is_vague = is_from_gap || uncertainty > Some(accuracy);
         let lag = match (measured.lag, held) {
             (Lag::Exact(Duration::ZERO), _) if sample.behind() == 0 => measured.lag,
             // The first report is still to come.
@@ -236,6 +243,7 @@ impl FollowerTracker {
     /// Turns the lag into positions, as if the leader wrote one entry per microsecond.
     fn observe_lag(
         &mut self,
+        started: Started,
         at: Duration,
         lag: Duration,
         entries: u64,
@@ -270,7 +278,9 @@ impl FollowerTracker {
             is_stopped: false,
             has_positions: false,
             visible: None,
-            at_most: lag,
+            at_most: started
+                .earliest()
+                .map(|it| lag.saturating_add(at.saturating_sub(it))),
             oldest_entry: lag,
             report_interval: Duration::ZERO,
             epoch: 0,
@@ -420,7 +430,8 @@ mod tests {
         let mut tracker = FollowerTracker::new(Duration::ZERO);
         let (mut leader, policy) = (Leader::default(), LagPolicy::default());
         for (second, measurement) in measurements {
-            tracker.observe(secs(second), &measurement, &mut leader, &policy);
+            let at = secs(second);
+            tracker.observe(Started::At(at), at, &measurement, &mut leader, &policy);
         }
         tracker
     }

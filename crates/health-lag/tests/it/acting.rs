@@ -333,7 +333,8 @@ async fn sources_of_one_leader_may_use_different_units() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_is_excluded_by_either_spelling() {
     let (_health, monitor, _, _) = polled().await;
-    monitor.follower("16_main").unwrap().push(idle()).unwrap();
+    let sample = idle().started(Instant::now().into_std());
+    monitor.follower("16_main").unwrap().push(sample).unwrap();
     for name in ["16/main", "16_main"] {
         assert_eq!(within(&monitor.select().exclude(name)), "ab");
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use health_lag::openraft::OpenraftLeader;
 use health_lag::{Condition, Level};
 use health_testkit::harness::eventually;
-use health_testkit::lag::{MISSING, Polled};
+use health_testkit::lag::{MISSING, Polled, Routed};
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -268,9 +268,12 @@ async fn states_of_a_real_cluster() {
     let polling = follower.poll(source(first));
     replicate(&leader, 20, one).await;
     follower.becomes("a normal lag", is_normal).await;
+    let routed = Routed::start(one.to_string(), source(first));
+    routed.listed().await;
 
     router.cut(one);
     write(&leader, 50).await;
+    routed.assert_lacks_write().await;
     follower
         .becomes("a stall", |status| {
             has(Condition::Stalled)(status)

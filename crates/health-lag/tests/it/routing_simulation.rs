@@ -1,11 +1,14 @@
-//! Compares `followers_within` and the status with the true lag, through the poller in paused time.
+//! Compares `followers_within` and the status with the true lag, for polled and pushed samples in paused time.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use health_lag::{Expected, FollowerReading, Lag, LagSource, Readings, Sample, SourceError};
+use health_lag::{
+    Expected, FollowerReading, Lag, LagMonitor, LagSource, Readings, Sample, SourceError,
+};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::{secs, started};
@@ -94,9 +97,67 @@ impl<F: FnMut(u64) -> Delays + Send + 'static> LagSource for Source<F> {
     }
 }
 
+/// How the samples reach the monitor.
+#[derive(Clone, Copy, Debug)]
+enum Feed {
+    Polled,
+    PushedWithTime,
+    Pushed,
+    PushedLag,
+}
+
+impl Feed {
+    fn start<F>(self, monitor: &LagMonitor, source: Source<F>) -> JoinSet<()>
+    where
+        Source<F>: LagSource,
+    {
+        let mut tasks = JoinSet::new();
+        if let Self::Polled = self {
+            monitor.poll("primary", source).start().unwrap();
+        } else {
+            tasks.spawn(self.push(monitor.clone(), source));
+        }
+        tasks
+    }
+
+    /// The loop of the guide.
+    async fn push<F>(self, monitor: LagMonitor, source: Source<F>)
+    where
+        Source<F>: LagSource,
+    {
+        let replicas = 0..source.0.applied.len();
+        let register = |it: usize| monitor.follower_of(&it.to_string(), "primary").unwrap();
+        let followers: Vec<_> = replicas.clone().map(register).collect();
+        loop {
+            let started = Instant::now().into_std();
+            let lags: Vec<_> = replicas.clone().map(|it| source.0.true_lag(it)).collect();
+            let readings = source.poll().await.unwrap_or_default();
+            for (replica, reading) in readings.followers().iter().enumerate() {
+                let (follower, sample) = (&followers[replica], reading.sample.clone().unwrap());
+                let pushed = match self {
+                    Self::PushedWithTime => follower.push(sample.started(started)),
+                    Self::PushedLag => follower.push_lag(lags[replica].as_secs_f64(), 1),
+                    _ => follower.push(sample),
+                };
+                pushed.unwrap();
+            }
+            sleep(millis(250)).await;
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn no_follower_is_fresher_than_the_truth() {
-    for seed in 0..12 {
+    let feeds = [
+        (Feed::Polled, 12),
+        (Feed::PushedWithTime, 4),
+        (Feed::Pushed, 4),
+        (Feed::PushedLag, 2),
+    ];
+    for (feed, seed) in feeds
+        .into_iter()
+        .flat_map(|(feed, runs)| (0..runs).map(move |seed| (feed, seed)))
+    {
         let (_health, monitor) = started();
         let mut rng = Rng::with_seed(seed);
         let database = Arc::new(Database::random(&mut rng));
@@ -112,32 +173,49 @@ async fn no_follower_is_fresher_than_the_truth() {
             Some(delays)
         };
         let source = Source(Arc::clone(&database), Mutex::new(delays));
-        monitor.poll("primary", source).start().unwrap();
+        let _tasks = feed.start(&monitor, source);
 
         let limits = [secs(1), secs(2), secs(5), secs(8)];
         let limits = &limits[usize::try_from(seed % 4).unwrap()..];
         let (mut fresh, mut routed) = (0, 0);
         while database.now() < END {
             sleep(millis(70)).await;
+            for status in monitor.statuses() {
+                let truth = database.true_lag(status.follower.parse().unwrap());
+                let bound = status.lag_at_most.unwrap_or(Duration::MAX);
+                // `push_lag` rounds to a float.
+                assert!(
+                    truth.saturating_sub(bound) < millis(1),
+                    "seed {seed}, {feed:?}: {bound:?} for {truth:?}"
+                );
+            }
             for &limit in limits {
                 fresh += (0..4).filter(|it| database.true_lag(*it) <= limit).count();
                 for follower in monitor.followers_within(limit).unwrap() {
                     let truth = database.true_lag(follower.name().parse().unwrap());
                     assert!(
                         truth <= limit,
-                        "seed {seed}: {truth:?} is not within {limit:?}"
+                        "seed {seed}, {feed:?}: {truth:?} is not within {limit:?}"
                     );
                     routed += 1;
                 }
             }
         }
-        assert!(2 * routed > fresh, "seed {seed}: {routed} of {fresh}");
+        assert!(
+            2 * routed > fresh,
+            "seed {seed}, {feed:?}: {routed} of {fresh}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_slow_poll_does_not_hide_a_lag() {
-    for slow in [[4_000, 0, 0], [2_000, 0, 2_000], [0, 0, 4_000]] {
+    let delays = [[4_000, 0, 0], [2_000, 0, 2_000], [0, 0, 4_000]];
+    let feeds = [Feed::Polled, Feed::PushedWithTime];
+    for (slow, feed) in delays
+        .into_iter()
+        .flat_map(|slow| feeds.map(|feed| (slow, feed)))
+    {
         let (_health, monitor) = started();
         let written: Vec<_> = (0..END).collect();
         let database = Arc::new(Database {
@@ -148,7 +226,7 @@ async fn one_slow_poll_does_not_hide_a_lag() {
         let mut slow = Some(slow);
         let delays = move |now| slow.take_if(|_| now >= 20_000).or(Some([0; 3]));
         let source = Source(Arc::clone(&database), Mutex::new(delays));
-        monitor.poll("primary", source).start().unwrap();
+        let _tasks = feed.start(&monitor, source);
         sleep(secs(10)).await;
         while database.now() < 40_000 {
             let status = &monitor.statuses()[0];

@@ -36,6 +36,37 @@ async fn one_sample_gives_no_rate_and_no_alert() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_proven_bound_counts_from_the_start_of_the_reading_or_else_from_the_previous_push() {
+    let before_the_monitor = tokio::time::Instant::now().into_std();
+    tokio::time::advance(secs(1)).await;
+    let (_monitor, follower) = one_follower();
+    let at = |second: u64| before_the_monitor + secs(1 + second);
+    let idle = Sample::new(7, 7);
+    for (case, second, sample, bound) in [
+        ("the first push", 1, idle, None),
+        (
+            "older than the monitor",
+            2,
+            idle.started(before_the_monitor),
+            None,
+        ),
+        ("no time", 5, idle, Some(3)),
+        ("a time", 7, idle.started(at(6)), Some(1)),
+        ("a time in the future", 8, idle.started(at(99)), Some(0)),
+    ] {
+        follower.push_at(secs(second), sample).unwrap();
+        let status = status(&follower, second);
+        assert_eq!(status.lag_at_most, bound.map(secs), "{case}");
+        assert_eq!(
+            (status.lag, status.level),
+            (Some(Lag::Exact(secs(0))), Level::Normal),
+            "{case}"
+        );
+    }
+    assert_eq!(status(&follower, 10).lag_at_most, Some(secs(2)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_measured_lag_has_a_level_and_a_forecast() {
     let (_monitor, follower) = one_follower();
     for second in 1..=20_u32 {

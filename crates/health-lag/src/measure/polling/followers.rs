@@ -9,7 +9,7 @@ use crate::alert::state::AlertState;
 use crate::alert::{Alert, AlertEvent, AlertKind};
 use crate::clock;
 use crate::error::LagError;
-use crate::measure::position::{Leader, PreviousSample};
+use crate::measure::position::{Leader, PreviousSample, Started};
 use crate::measure::sample::Sample;
 use crate::measure::source::{Expected, FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
@@ -205,7 +205,7 @@ impl PolledFollowers {
     fn push_leader(&mut self, position: u64, epoch: u64) {
         let sample = Sample::new(position, position).epoch(epoch);
         let now = self.monitor.now();
-        let started = self.timing.started.unwrap_or(now);
+        let started = Started::At(self.timing.started.unwrap_or(now));
         lock(&self.history).measure(&mut self.previous, &sample, started, now);
     }
 
