@@ -20,7 +20,8 @@
 //! | [`MysqlHeartbeat`] | microseconds of a time in a table | its primary, and something that writes the time: this source or `pt-heartbeat` |
 //!
 //! A replica with a stopped thread is stalled at once, even if it has applied everything. A replica
-//! that is promoted while it is polled is no longer monitored, unless its former primary still takes writes.
+//! counts as promoted, and is no longer monitored, only while the source's primary is that very server, and it is
+//! writable and follows no other. So give the primary an address that follows a failover.
 //! The epoch changes with the server id of the primary.
 //!
 //! `Seconds_Behind_Source` only raises a lower bound of the lag, as it is zero while the replica
@@ -32,6 +33,7 @@
 mod gtid_position;
 mod gtid_set;
 mod heartbeat;
+mod heartbeat_age;
 mod heartbeat_table;
 mod progress;
 mod query;

@@ -21,10 +21,10 @@
 //!
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
 //!
-//! A promoted replica is no longer monitored, unless its former primary is still a primary.
+//! A replica counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
+//! give the primary an address that follows a failover.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -32,7 +32,6 @@ use health_checks::InvalidCheck;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
 use health_lag::{Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError};
 use redis::InfoDict;
-use tokio::time::timeout;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
@@ -40,8 +39,6 @@ use crate::info::{LinkStatus, Replication, field, info};
 
 /// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// After a promotion, a former primary that does not respond within this time counts as down.
-const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A working replica acknowledges each second, and Redis rounds that time.
 const ACKNOWLEDGEMENT_SECONDS: u64 = 2;
 /// An idle primary writes a `PING` to the stream at this interval, by default.
@@ -122,7 +119,6 @@ pub struct RedisReplica {
     name: String,
     replica: ConnectionSource,
     primary: Option<ConnectionSource>,
-    was_replica: AtomicBool,
 }
 
 impl RedisReplica {
@@ -133,7 +129,6 @@ impl RedisReplica {
             name: name.into(),
             replica: replica.into(),
             primary: None,
-            was_replica: AtomicBool::new(false),
         }
     }
 
@@ -152,25 +147,13 @@ impl RedisReplica {
         self
     }
 
-    /// Distinguishes a promotion from a wrong address and from a split brain.
+    /// Whether the address of the primary leads to the replica. No two primaries share a replication id.
     async fn is_promoted(&self, replica: &InfoDict) -> bool {
-        let Ok(position) = primary_position(replica) else {
-            self.was_replica.store(true, Ordering::Relaxed);
+        let (Ok(own), Some(primary)) = (primary_position(replica), &self.primary) else {
             return false;
         };
-        if !(self.was_replica.load(Ordering::Relaxed) && has_former_history(replica)) {
-            return false;
-        }
-        let Some(primary) = &self.primary else {
-            return true;
-        };
-        match timeout(FORMER_PRIMARY_TIMEOUT, info(primary, "replication")).await {
-            Ok(Ok(former)) => primary_position(&former)
-                .ok()
-                .is_none_or(|it| it.replication_id == position.replication_id),
-            Ok(Err(error)) => !error.kind().is_permanent(),
-            Err(_elapsed) => true,
-        }
+        let primary = query(primary).await.and_then(|it| primary_position(&it));
+        primary.is_ok_and(|it| it.replication_id == own.replication_id)
     }
 }
 
@@ -250,11 +233,6 @@ async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
     let info = info(source, "replication");
     let info = within(server::now() + TIMEOUT, Stage::Query, info).await;
     info.map_err(source_error)?.map_err(source_error)
-}
-
-/// Whether the server continues the stream of another replication id, as a promoted replica does.
-fn has_former_history(info: &InfoDict) -> bool {
-    info.get::<i64>("second_repl_offset") > Some(0)
 }
 
 /// How much of a replication stream a server has.

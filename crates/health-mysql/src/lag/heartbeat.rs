@@ -8,9 +8,10 @@ use health_checks::InvalidCheck;
 use health_checks::server;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
+use super::heartbeat_age::HeartbeatAge;
 use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
 use super::reading::reading;
-use super::topology::{Promotion, Server};
+use super::topology::Server;
 use crate::connection::ConnectionSource;
 
 /// The lag of one replica, under a name of your choice, measured with a heartbeat: a timestamp that
@@ -23,7 +24,8 @@ use crate::connection::ConnectionSource;
 /// `DATETIME(6)`, in the row with the primary's id in `server_id`. With [`write`](Self::write) this
 /// source writes the time itself in each poll. A heartbeat that stands still for 10 s is an error.
 /// A heartbeat from before the first poll can show a lag, but does not prove its absence.
-/// For routing reads and throttling, the age of the replica's heartbeat counts as lag.
+/// For routing reads and throttling, the age of the replica's heartbeat counts as lag. That is at least the
+/// time between two polls.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -54,7 +56,7 @@ pub struct MysqlHeartbeat {
     is_multi_primary: bool,
     silence: Duration,
     seen: Mutex<Option<Seen>>,
-    promotion: Promotion,
+    age: Mutex<HeartbeatAge>,
 }
 
 /// The heartbeats that were seen on a primary without a gap.
@@ -88,7 +90,7 @@ impl MysqlHeartbeat {
             silence: Duration::from_secs(10),
             is_multi_primary: false,
             seen: Mutex::default(),
-            promotion: Promotion::default(),
+            age: Mutex::default(),
         })
     }
 
@@ -121,13 +123,20 @@ impl MysqlHeartbeat {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn age(&self) -> MutexGuard<'_, HeartbeatAge> {
+        self.age.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reads the primary's heartbeat, and writes the next one. Also returns the newest heartbeat.
     async fn beat(
         &self,
         primary: &Server,
         previous: Option<Seen>,
     ) -> Result<(Seen, u64), SourceError> {
+        let started = server::now();
         let written = self.table.read(&self.primary, primary.id).await?;
+        self.age()
+            .observe(primary.id, written.unwrap_or(0), started);
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
@@ -166,17 +175,10 @@ impl MysqlHeartbeat {
 }
 
 impl Seen {
-    fn sample(
-        self,
-        applied: Option<u64>,
-        reports_distance: bool,
-        now: Instant,
-    ) -> Result<Sample, SourceError> {
+    fn sample(self, applied: Option<u64>, reports_distance: bool) -> Result<Sample, SourceError> {
         let applied = applied.ok_or_else(|| SourceError::new(NOT_REPLICATED))?;
         let distance = Duration::from_micros(self.last.saturating_sub(applied));
-        // The replica may lack every write after its heartbeat.
         let sample = Sample::new(self.last, applied)
-            .possible_lag(distance + now.saturating_duration_since(self.since))
             .waitable(false)
             .epoch(self.primary_id);
         if applied < self.first {
@@ -202,11 +204,21 @@ impl LagSource for MysqlHeartbeat {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
         let previous = self.seen().take();
         let replica = Server::query(&self.replica).await?;
-        if self.promotion.detect(&replica, Some(&self.primary)).await {
+        let primary = Server::query_primary(&self.primary).await?;
+        if replica.has_become(&primary) {
             return Ok(Readings::inactive());
         }
-        let primary = Server::query_primary(&self.primary).await?;
         replica.check_is_not(&primary)?;
+        let follows_replica = primary
+            .channels
+            .iter()
+            .any(|it| it.primary_id == replica.id);
+        if follows_replica && replica.channels.is_empty() {
+            // The roles have changed. A heartbeat would be a write to a replica.
+            return Err(SourceError::new(
+                "mysql is not a replica; its primary follows it",
+            ));
+        }
         if !self.is_multi_primary && primary.upstream(&replica).is_some() {
             return Err(SourceError::new("the primary is itself a replica"));
         }
@@ -221,32 +233,15 @@ impl LagSource for MysqlHeartbeat {
         // the replica gets one interval to apply, and the server's own value takes precedence.
         let server_reports_lag = channel.is_some_and(|it| it.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
-        let sample = seen.sample(applied, reports_distance, server::now());
+        // The replica may lack every write after its heartbeat.
+        let complete_until = applied.and_then(|it| self.age().complete_until(it));
+        let age = complete_until.map(|it| server::now().saturating_duration_since(it));
+        let sample = seen.sample(applied, reports_distance);
+        let sample = sample.map(|it| it.possible_lag(age.unwrap_or(Duration::MAX)));
         let reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),
         };
         Ok(Readings::new().follower(reading).leader(newest, primary.id))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_heartbeat_proves_nothing_about_later_writes() {
-        let seen = Seen {
-            primary_id: 1,
-            first: 0,
-            last: 5_000_000,
-            since: server::now(),
-        };
-        let now = seen.since + Duration::from_secs(3);
-        for (applied, seconds) in [(5_000_000, 3), (0, 8)] {
-            let sample = seen.sample(Some(applied), true, now).unwrap();
-            assert_eq!(sample.possible_lag, Duration::from_secs(seconds));
-            assert!(!sample.waitable);
-        }
     }
 }

@@ -9,7 +9,7 @@ use health_lag::{Expected, LagSource, Readings, Sample, SourceError};
 use super::heartbeat_table::HeartbeatTable;
 use super::progress::Progress;
 use super::reading::reading;
-use super::topology::{Promotion, Server};
+use super::topology::Server;
 use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
@@ -40,7 +40,6 @@ pub struct MysqlReplica {
     channel: Option<String>,
     heartbeat: Option<HeartbeatTable>,
     progress: Mutex<Progress>,
-    promotion: Promotion,
 }
 
 impl MysqlReplica {
@@ -61,7 +60,6 @@ impl MysqlReplica {
             channel: None,
             heartbeat: None,
             progress: Mutex::default(),
-            promotion: Promotion::default(),
         }
     }
 
@@ -164,7 +162,11 @@ impl LagSource for MysqlReplica {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
-        if self.promotion.detect(&replica, self.primary.as_ref()).await {
+        if replica.is_primary()
+            && let Some(source) = &self.primary
+            && let Ok(primary) = Server::query_primary(source).await
+            && replica.has_become(&primary)
+        {
             return Ok(Readings::inactive());
         }
         let channel = replica.channel(self.channel.as_deref())?;

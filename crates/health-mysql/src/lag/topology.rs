@@ -1,22 +1,20 @@
 //! Which server follows which: channels, cascades and promotions.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use health_checks::server::{self, ServerError};
+use health_checks::server::ServerError;
 use health_lag::SourceError;
 
 use super::query::{deadline, source_error};
 use crate::connection::{ConnectionSource, is_off};
 use crate::replication::Channel;
 
-/// After a promotion, a former primary that does not respond within this time counts as down.
-const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// A server's place in replication.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Server {
     pub(super) id: u64,
+    /// Host name and port. They distinguish servers that were left with the same id.
+    pub(super) address: String,
     pub(super) version: String,
     pub(super) is_writable: bool,
     pub(super) has_binlog: bool,
@@ -24,7 +22,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    const SQL: &str = "SELECT @@global.read_only, @@global.server_id, @@global.log_bin, @@version";
+    const SQL: &str = "SELECT @@global.read_only, @@global.server_id, @@global.log_bin, @@version, \
+        CONCAT(@@global.hostname, ':', @@global.port)";
 
     pub(super) async fn query(source: &ConnectionSource) -> Result<Self, SourceError> {
         Self::read(source, false, deadline())
@@ -53,6 +52,7 @@ impl Server {
         Ok(Self {
             is_writable: is_off(&row.value::<String>(0)?),
             id: row.value(1)?,
+            address: row.value(4)?,
             has_binlog: !is_off(&row.value::<String>(2)?),
             channels: Channel::query(source, &version, deadline).await?,
             version,
@@ -99,37 +99,13 @@ impl Server {
         Ok(())
     }
 
-    fn is_primary(&self) -> bool {
-        self.is_writable && self.channels.is_empty()
+    /// Whether this server accepts writes, and follows no other.
+    pub(super) fn is_primary(&self) -> bool {
+        self.is_writable && !self.channels.iter().any(Channel::runs)
     }
-}
 
-/// Distinguishes a promoted replica from a wrong address and from a split brain.
-#[derive(Debug, Default)]
-pub(super) struct Promotion {
-    was_replica: AtomicBool,
-}
-
-impl Promotion {
-    /// Whether `replica` has replaced `primary`.
-    pub(super) async fn detect(
-        &self,
-        replica: &Server,
-        primary: Option<&ConnectionSource>,
-    ) -> bool {
-        let was_replica = self
-            .was_replica
-            .fetch_or(!replica.channels.is_empty(), Ordering::Relaxed);
-        if !(was_replica && replica.is_primary()) {
-            return false;
-        }
-        let Some(primary) = primary else { return true };
-        match Server::read(primary, false, server::now() + FORMER_PRIMARY_TIMEOUT).await {
-            Ok(former) => {
-                let follows = former.channels.iter().any(|it| it.primary_id == replica.id);
-                former.id == replica.id || !former.is_writable || follows
-            }
-            Err(error) => !error.kind().is_permanent(),
-        }
+    /// Whether this replica was promoted: the address of the primary leads to this very server.
+    pub(super) fn has_become(&self, primary: &Self) -> bool {
+        self.is_primary() && self.id == primary.id && self.address == primary.address
     }
 }

@@ -3,7 +3,7 @@
 use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
-use health_testkit::lag::{HANGS, Polled};
+use health_testkit::lag::{HANGS, Polled, Routed};
 use health_testkit::mysql::{address, admin, end, start, start_replica};
 use health_testkit::server::{PASSWORD, Server};
 use mysql_async::Conn;
@@ -171,8 +171,16 @@ async fn a_failover_begins_another_epoch() {
         run(&mut on_second, sql).await;
     }
     load(&mut on_second, 10).await;
-    old.promoted().await;
-    alone.promoted().await;
+    // Only a source whose primary is the promoted server accepts the promotion, whenever it started.
+    for source in [
+        &old,
+        &alone,
+        &by_gtid(&second, &first),
+        &by_gtid_alone(&second),
+    ] {
+        source.unknown("is not a replica").await;
+    }
+    by_gtid(&second, &second).promoted().await;
     first.restart();
     // Neither follows the other now.
     old.unknown("is not a replica").await;
@@ -192,6 +200,33 @@ async fn a_failover_begins_another_epoch() {
 }
 
 #[tokio::test]
+async fn reads_are_not_routed_to_a_replica_that_lacks_an_older_write() {
+    let primary = start().await;
+    let replica = start_replica(&primary).await;
+    let mut on_primary = admin(primary.port).await;
+    let mut on_replica = admin(replica.port).await;
+    let [gtid, writer, reader] = [
+        Routed::start(
+            "r",
+            MysqlReplica::new("r", root(&replica)).primary(root(&primary)),
+        ),
+        Routed::start("r", heartbeat(&replica, &primary).write()),
+        Routed::start("r", heartbeat(&replica, &primary)),
+    ];
+    tokio::join!(gtid.listed(), writer.listed(), reader.listed());
+    run(&mut on_replica, "FLUSH TABLES WITH READ LOCK").await;
+    load(&mut on_primary, 1).await;
+    tokio::join!(
+        gtid.assert_lacks_write(),
+        writer.assert_lacks_write(),
+        reader.assert_lacks_write()
+    );
+    run(&mut on_replica, "UNLOCK TABLES").await;
+    end(replica);
+    end(primary);
+}
+
+#[tokio::test]
 async fn a_heartbeat_that_the_source_writes() {
     let primary = start().await;
     let replica = start_replica(&primary).await;
@@ -200,7 +235,7 @@ async fn a_heartbeat_that_the_source_writes() {
     let silence = std::time::Duration::from_secs(2);
     let reader = Polled::new("r", heartbeat(&replica, &primary).silence(silence));
     reader.unknown("the primary has no heartbeat").await;
-    let same = Polled::new("r", heartbeat(&primary, &primary).write());
+    let same = Polled::new("r", heartbeat(&replica, &replica).write());
     same.unknown("the replica is its primary").await;
 
     let writer = Polled::new("r", heartbeat(&replica, &primary).write());

@@ -110,8 +110,11 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
         source.caught_up().await;
     }
     for source in &old {
-        source.promoted().await;
+        source.unknown("is not a replica").await;
     }
+    Polled::new("r", heartbeat(&second, &second).write())
+        .promoted()
+        .await;
 
     on(&second, "CREATE DATABASE mine").await;
     let written = write_position(root(&second)).await.unwrap();

@@ -10,23 +10,23 @@ use async_trait::async_trait;
 use health_checks::InvalidCheck;
 use health_checks::server;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use self::state::StandbyState;
-use super::{TIMEOUT, error_of, leader, position, query, text, unexpected_answer};
+use super::{TIMEOUT, error_of, leader, query, text, unexpected_answer};
 use crate::NAME;
 use crate::connection::{ConnectionSource, Target, TextRow};
 
-/// Adds the identity of the database system to the position of a primary.
+/// Adds the identity of the database system to the position of a primary. The start time, in microseconds,
+/// distinguishes the servers of one system.
 const IDENTITY_SQL: &str = concat!(
     leader_sql!(),
-    ", system_identifier FROM pg_catalog.pg_control_system()"
+    ", system_identifier, (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::int8 \
+     FROM pg_catalog.pg_control_system()"
 );
 
 /// The time in which a working standby applies a write.
 const APPLY_TIME: Duration = Duration::from_millis(250);
-/// How long a poll waits for the former primary of a promoted standby.
-const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The lag of one standby, under a name of your choice.
 ///
@@ -36,8 +36,14 @@ const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(500);
 /// includes the time for which the primary was idle after the commit.
 ///
 /// A standby is not healthy while replay is paused, while it is not connected (also if it restores from an
-/// archive), or after a minute without a message from its primary. A remark says why replay waits. A promoted
-/// standby is no longer monitored, unless the given primary still runs as another primary. Detail: `paused`.
+/// archive), or after a minute without a message from its primary. A remark says why replay waits. Detail:
+/// `paused`.
+///
+/// A standby counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
+/// give the primary an address that follows a failover, such as a list of all hosts.
+///
+/// To route reads, use the address that the service reads from. It must name one server: behind a load balancer the
+/// source and a read may reach different standbys.
 ///
 /// The user needs `pg_monitor` on the standby. Without it there is no data.
 ///
@@ -105,17 +111,15 @@ impl PostgresStandby {
             return Err(unexpected_answer());
         };
         if let Ok((_, timeline)) = leader(identity) {
-            let has_replayed = position(replay, 0)?.is_some();
-            let promotion = self.verify_promotion(identity, timeline, has_replayed);
-            return Ok(match promotion.await {
-                Ok(()) => Readings::inactive(),
-                Err(error) => {
-                    Readings::new().follower(FollowerReading::new(&self.name, Err(error)))
-                }
-            });
+            if timeline > 1 && self.is_own_primary(identity).await? {
+                return Ok(Readings::inactive());
+            }
+            let error = SourceError::new("postgres is a primary where a standby is expected");
+            return Ok(Readings::new().follower(FollowerReading::new(&self.name, Err(error))));
         }
         let state = StandbyState::read(replay, receiver, self.silence)?;
         let primary = self.query_primary(identity).await?;
+        let primary = primary.as_ref().map(leader).transpose()?;
         let sample = state.sample(primary).map(|sample| {
             let end = sample.applied + sample.behind();
             let first_position = *self.first_position.get_or_init(|| end);
@@ -134,41 +138,28 @@ impl PostgresStandby {
         })
     }
 
-    /// The position and the timeline of the primary, if there is one.
-    async fn query_primary(&self, identity: &TextRow) -> Result<Option<(u64, u64)>, SourceError> {
+    /// The primary's row of [`IDENTITY_SQL`], if there is a primary.
+    async fn query_primary(&self, identity: &TextRow) -> Result<Option<TextRow>, SourceError> {
         let Some(primary) = &self.primary else {
             return Ok(None);
         };
         let name = format!("the primary of {}: {NAME}", self.name);
         let answer = primary.query(IDENTITY_SQL, Target::Primary, server::now() + TIMEOUT);
         let rows = answer.await.map_err(|error| error_of(&name, error))?.rows;
-        let row = rows.first().ok_or_else(unexpected_answer)?;
-        if text(row, 2)? != text(identity, 2)? {
+        let row = rows.into_iter().next().ok_or_else(unexpected_answer)?;
+        if text(&row, 2)? != text(identity, 2)? {
             return Err(
                 SourceError::new("the standby is not a copy of this primary").permanent(true),
             );
         }
-        leader(row).map(Some)
+        Ok(Some(row))
     }
 
-    /// Distinguishes a promotion from a wrong address and from a split brain.
-    async fn verify_promotion(
-        &self,
-        identity: &TextRow,
-        timeline: u64,
-        has_replayed: bool,
-    ) -> Result<(), SourceError> {
-        let was_standby = has_replayed || self.first_position.get().is_some();
-        if timeline == 1 || !was_standby {
-            return Err(SourceError::new(
-                "postgres is a primary where a standby is expected",
-            ));
-        }
-        match timeout(FORMER_PRIMARY_TIMEOUT, self.query_primary(identity)).await {
-            Ok(Ok(Some((_, other)))) if other != timeline => Err(SourceError::new(
-                "the standby was promoted, but its primary still takes writes",
-            )),
-            _ => Ok(()),
+    /// Whether the address of the primary leads to the server with this identity.
+    async fn is_own_primary(&self, identity: &TextRow) -> Result<bool, SourceError> {
+        match self.query_primary(identity).await {
+            Ok(Some(primary)) => Ok(text(&primary, 3)? == text(identity, 3)?),
+            _ => Ok(false),
         }
     }
 }

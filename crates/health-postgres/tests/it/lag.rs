@@ -397,9 +397,7 @@ async fn a_failover_begins_another_epoch() {
     let on_standby = admin(standby.port).await;
     run(&on_standby, "SELECT pg_promote()").await;
     follower
-        .until("the promotion", |state| {
-            state.error.is_none() && state.followers.is_empty()
-        })
+        .no_data(STANDBY, "is a primary where a standby is expected")
         .await;
     let state = new
         .until("the new timeline", |state| state.epoch == Some(2))

@@ -10,6 +10,7 @@ use health_lag::{
 use health_postgres::ConnectionSource;
 use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::harness::{WAIT_LIMIT, eventually};
+use health_testkit::lag::Routed;
 use health_testkit::postgres::{admin, admin_address, end, start, start_standby};
 use health_testkit::server::{PASSWORD, Server};
 use tokio::time::{Instant, sleep};
@@ -381,33 +382,67 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
 }
 
 #[tokio::test]
-async fn a_promoted_standby_raises_no_alarm_once_the_old_primary_is_gone() {
+async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() {
+    const FAULT: &str = "where a standby is expected";
     let primary = start().await;
     let standby = start_streaming_standby(&primary).await;
-    follow(&standby, primary.port, "db2").await;
     let hosts = format!(
         "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
         primary.port, standby.port
     );
-    let of_primary = || Node::start(PostgresPrimary::connect(&hosts, 0).unwrap());
-    let nodes = [Node::start(pair(&standby, &primary)), of_primary()];
-    for node in &nodes {
+    let with_hosts = || {
+        let source = standby_source(&standby);
+        Node::start(source.primary(ConnectionSource::connect(&hosts).unwrap()))
+    };
+    let (old, old_fixed) = (with_hosts(), Node::start(pair(&standby, &primary)));
+    for node in [&old, &old_fixed] {
         node.reports(Healthy, "caught up").await;
     }
-    Node::start(standby_source(&primary))
-        .reports(Unhealthy, "where a standby is expected")
+    Node::start(pair(&primary, &primary))
+        .reports(Unhealthy, FAULT)
         .await;
 
+    // Both servers take writes.
     run(&admin(standby.port).await, "SELECT pg_promote()").await;
-    nodes[0]
-        .reports(Unhealthy, "its primary still takes writes")
-        .await;
+    for node in [&old, &with_hosts()] {
+        node.reports(Unhealthy, FAULT).await;
+    }
+    let new_fixed = pair(&standby, &primary);
     end(primary);
-    for node in nodes
-        .into_iter()
-        .chain([of_primary(), Node::start(standby_source(&standby))])
-    {
+    for node in [old, with_hosts()] {
         node.reports(Healthy, "no followers").await;
     }
+    for node in [
+        old_fixed,
+        Node::start(new_fixed),
+        Node::start(standby_source(&standby)),
+    ] {
+        node.reports(Unhealthy, FAULT).await;
+    }
     end(standby);
+}
+
+#[tokio::test]
+async fn reads_are_not_routed_to_a_standby_that_lacks_an_older_write() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (writer, reader) = (admin(primary.port).await, admin(standby.port).await);
+    let by_standby = Routed::start(STANDBY, pair(&standby, &primary));
+    let by_primary = Routed::start(STANDBY, primary_source(&primary));
+    write(&writer, 1).await;
+    tokio::join!(by_standby.listed(), by_primary.listed());
+    // A delay, unlike a pause, does not mark the standby as stopped.
+    set(&reader, "recovery_min_apply_delay", "1h").await;
+    wait_until_true(
+        &reader,
+        "SELECT current_setting('recovery_min_apply_delay') = '1h'",
+    )
+    .await;
+    write(&writer, 1).await;
+    tokio::join!(
+        by_standby.assert_lacks_write(),
+        by_primary.assert_lacks_write()
+    );
+    end(standby);
+    end(primary);
 }

@@ -2,6 +2,7 @@
 
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::WAIT_LIMIT;
+use health_testkit::lag::Routed;
 use health_testkit::postgres::{admin, admin_address, end, start};
 use tokio::time::Instant;
 
@@ -50,11 +51,19 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
 
     let before = sample(&state, "feed").unwrap().applied;
     let consume = "SELECT pg_logical_slot_get_changes('feed', NULL, NULL)";
+    let routed = Routed::start("feed", source().logical_only());
     run(&admin, consume).await;
     all.sample("feed", "the confirmation", |sample| {
         sample.applied > before + 1_000_000 && sample.behind() < 100_000
     })
     .await;
+
+    tokio::select! {
+        () = routed.listed() => {}
+        () = async { loop { run(&admin, consume).await } } => {}
+    }
+    write(&admin, 1).await;
+    routed.assert_lacks_write().await;
 
     run(&admin, "SELECT pg_drop_replication_slot('kept')").await;
     all.until("the end of the slot", |state| {

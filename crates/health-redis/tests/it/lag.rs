@@ -2,7 +2,7 @@
 
 use health_lag::{LagSource, Position};
 use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
-use health_testkit::lag::{HANGS, MISSING, Polled};
+use health_testkit::lag::{HANGS, MISSING, Polled, Routed};
 use health_testkit::server::Server;
 use redis::Client;
 use redis::aio::MultiplexedConnection;
@@ -132,12 +132,16 @@ async fn a_failover_begins_another_epoch() {
     assert!(alone.remarked("has no link").await.stopped);
     let mut on_replica = connection(&replica).await;
     let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
-    for source in [&alone, &old] {
-        source.promoted().await;
+    // Only a source whose primary is the promoted server accepts the promotion, whenever it started.
+    for source in [
+        &alone,
+        &old,
+        &by_replica(&replica),
+        &by_both(&primary, &replica),
+    ] {
+        source.unknown("is a primary where a replica").await;
     }
-    by_replica(&replica)
-        .unknown("is a primary where a replica")
-        .await;
+    by_both(&replica, &replica).promoted().await;
     let second = start_replica(&replica);
     load(&mut on_replica, 1_000).await;
     let after = by_primary(&replica, &second).caught_up().await;
@@ -178,8 +182,18 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     by_both(&middle, &leaf)
         .unknown("is a replica where a primary")
         .await;
+    let of_leaf = RedisReplica::new("replica", client(&leaf)).primary(client(&top));
+    let of_top = RedisPrimary::new(client(&top), 1);
+    let by_replica = Routed::start("replica", of_leaf);
+    let by_primary = Routed::start(format!("127.0.0.1:{}", middle.port), of_top);
+    load(&mut connection(&top).await, 10).await;
+    tokio::join!(by_replica.listed(), by_primary.listed());
     middle.suspend();
     load(&mut connection(&top).await, 1_000).await;
+    tokio::join!(
+        by_replica.assert_lacks_write(),
+        by_primary.assert_lacks_write()
+    );
     source.sample("the load", |it| it.behind() > 1_000).await;
 
     let written = write_position(client(&top)).await.unwrap();
