@@ -196,7 +196,10 @@ mod tests {
         assert_eq!((two.follower.as_str(), four.follower.as_str()), ("2", "4"));
         assert_eq!(
             *two.sample.as_ref().unwrap(),
-            Sample::new(100, 90).epoch(3).waitable(false)
+            Sample::new(100, 90)
+                .epoch(3)
+                .waitable(false)
+                .possible_lag(Duration::from_millis(50))
         );
         let error = four.sample.as_ref().unwrap_err();
         assert!(error.message().contains("has not answered"), "{error}");
