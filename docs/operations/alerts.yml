@@ -93,7 +93,7 @@ groups:
           summary: "replication lag of {{ $labels.follower }} is critical, measured by {{ $labels.instance }}"
           description: "Send no more reads to this follower. /health/ui shows the lag and its forecast."
 
-      # No `for`: a breach is predicted only a minute ahead.
+      # No `for`: a breach is predicted only a minute ahead, and only once the lag has reached the warning limit.
       - alert: HealthLagBreachPredicted
         expr: health_lag_breach_predicted == 1
         labels: { severity: warning }
@@ -101,6 +101,7 @@ groups:
           summary: "replication lag of {{ $labels.follower }} will be critical within a minute, predicted by {{ $labels.instance }}"
           description: "The follower applies changes more slowly than the leader writes them. Reduce the writes to the leader or the reads from this follower."
 
+      # By default a follower is stalled once it has applied nothing for as long as its critical limit, or is stopped.
       - alert: HealthReplicationBroken
         expr: health_lag_condition{condition=~"stalled|no_data|follower_ahead"} == 1
         for: 30s

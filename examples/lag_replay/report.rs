@@ -242,14 +242,14 @@ mod tests {
     #[test]
     fn no_row_that_gets_on_is_stalled() {
         // It gets on when it would be stalled, or has been for a moment.
-        let every_5 = [(0.0, 5), (5.0, 5), (10.0, 5), (15.0, 6), (20.0, 6)];
+        let every_5 = [(0.0, 5), (5.0, 5), (10.0, 5), (35.0, 6), (40.0, 6)];
         assert_eq!(stalled_of(&every_5), [""; 0]);
-        let seldom = [(0.0, 5), (4.0, 5), (8.0, 5), (14.0, 6), (18.0, 6)];
+        let seldom = [(0.0, 5), (4.0, 5), (8.0, 5), (34.0, 6), (38.0, 6)];
         assert_eq!(stalled_of(&seldom), [""; 0]);
-        let caught_up = [(0.0, 5), (4.0, 5), (8.0, 5), (14.0, 1_000)];
+        let caught_up = [(0.0, 5), (4.0, 5), (8.0, 5), (34.0, 1_000)];
         assert_eq!(stalled_of(&caught_up), [""; 0]);
-        let stands = [(0.0, 5), (4.0, 5), (8.0, 5), (14.0, 5), (18.0, 6)];
-        assert_eq!(stalled_of(&stands), ["14"]);
+        let stands = [(0.0, 5), (4.0, 5), (8.0, 5), (34.0, 5), (38.0, 6)];
+        assert_eq!(stalled_of(&stands), ["34"]);
     }
 
     #[test]
@@ -269,7 +269,7 @@ mod tests {
                 printed.push(format!("{second} {}", of("alerts")));
             }
             if second == 31 {
-                assert_eq!(of("conditions"), "stalled");
+                assert_eq!(of("level"), "warning");
                 let breach: f64 = of("breach_in_secs").parse().unwrap();
                 assert!((15.0..25.0).contains(&breach), "{breach}");
             }
@@ -283,7 +283,7 @@ mod tests {
         let printed = printed.join(", ");
         for word in [
             "predicted_breach:firing",
-            "31 stalled:firing",
+            "51 stalled:firing",
             "50 lag:firing",
         ] {
             assert!(printed.contains(word), "{printed}");

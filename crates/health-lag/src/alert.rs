@@ -5,12 +5,12 @@ pub(crate) mod list;
 pub(crate) mod state;
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
 use crate::alert::level::Level;
-use crate::convert::unix_seconds;
+use crate::convert::{optional_seconds, unix_seconds};
 
 /// What an alert is about. A follower has at most one alert of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -25,7 +25,7 @@ pub enum AlertKind {
     NoData,
     /// The follower has applied more than its leader has.
     FollowerAhead,
-    /// At the current rate the lag will soon be critical.
+    /// The lag has reached the warning limit, and at the current rate it will soon be critical.
     PredictedBreach,
     /// A source lists fewer followers than are [required](crate::Expected::AtLeast). The alert is about the leader.
     TooFewFollowers,
@@ -90,6 +90,11 @@ pub struct Alert {
     pub event: AlertEvent,
     /// The severity of the alert.
     pub level: Level,
+    /// The lag at that time, or its lower bound; `None` if it is unknown, as for a follower without data.
+    #[serde(serialize_with = "optional_seconds", rename = "lag_seconds")]
+    pub lag: Option<Duration>,
+    /// The [backlog](crate::FollowerStatus::backlog) at that time; `None` if it is unknown.
+    pub backlog: Option<u64>,
     /// When it happened.
     #[serde(serialize_with = "unix_seconds", rename = "at_unix_seconds")]
     pub at: SystemTime,

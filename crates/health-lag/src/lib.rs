@@ -81,7 +81,7 @@
 //! | the check is | if a follower | or if a source |
 //! |---|---|---|
 //! | unhealthy | has a critical lag or backlog, has stalled or stopped, is ahead of its leader, or has no data | has never responded, or has failed or listed too few followers for [`LagOptions::silence`] |
-//! | degraded | is at the warning level, is predicted to become critical, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
+//! | degraded | is at the warning level, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
 //!
 //! Each source says which followers are [`Expected`]. The check is healthy without any followers if none are.
 //!
@@ -96,7 +96,7 @@
 //! | `health_lag_level{follower}` | the [`Level`]: 0 is normal, 1 is warning and 2 is critical |
 //! | `health_lag_condition{follower,condition}` | 1 while the [`Condition`] holds, otherwise 0 |
 //! | `health_lag_last_sample_age_seconds{follower}` | the age of the last sample |
-//! | `health_lag_breach_predicted{follower}` | 1 while the lag is predicted to become critical; 0 otherwise, and without data |
+//! | `health_lag_breach_predicted{follower}` | 1 while the lag has reached the warning limit and is predicted to become critical; 0 otherwise, and without data |
 //! | `health_lag_breach_in_seconds{follower}` | the time until the lag is critical at the current rate; 0 if it already is, and absent if it never will be |
 //! | `health_lag_forecast_seconds{follower,bound}` | the [`Forecast`] for the horizon, with the bounds `lower`, `likely` and `upper`; absent while the lag is unknown |
 //! | `health_lag_followers{level}` | the number of followers that are `normal`, `warning`, `critical` or `unknown` |

@@ -46,7 +46,7 @@ pub struct LagOptions {
     /// The lag at which the level becomes warning; 5 s by default. A level ends 10 % below its limit.
     ///
     /// A follower whose limit is above the monitor's may be delayed on purpose: until its lag reaches the limit,
-    /// standing still counts neither as a stall nor as the start of a breach.
+    /// standing still does not count as a stall.
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub warning: Option<Duration>,
     /// The lag at which the level becomes critical; 30 s by default.
@@ -59,7 +59,7 @@ pub struct LagOptions {
     /// The backlog at which the level becomes critical; none by default.
     pub critical_backlog: Option<u64>,
     /// A follower that is behind and makes no progress for this time, and for 3 intervals between
-    /// samples, is stalled; 10 s by default.
+    /// samples, is stalled, which is critical. The default is the critical limit, and at least 10 s.
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub stalled: Option<Duration>,
     /// A follower without a sample for this time, and for 3 intervals, has no data; 10 s by default.
@@ -70,8 +70,8 @@ pub struct LagOptions {
     /// If the condition still holds after the cooldown, a suppressed alert fires.
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub cooldown: Option<Duration>,
-    /// How far ahead the lag and a breach of the critical limit are predicted; 60 s by default. With zero,
-    /// no breach is predicted.
+    /// How far ahead the lag and a breach of the critical limit are predicted; 60 s by default. A breach
+    /// raises an alert once the lag has reached the warning limit, and never with a horizon of zero.
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub horizon: Option<Duration>,
     /// How far back the history of a follower reaches; 5 min by default.

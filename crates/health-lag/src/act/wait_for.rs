@@ -54,7 +54,7 @@ impl Follower {
     /// - [`WaitError::Timeout`] with the reason.
     /// - [`WaitError::Unavailable`], without waiting, if the follower has left, has had no sample for 2 s, or is in
     ///   another epoch: a failover may have lost the write. Also if it lacks the position and is stopped, is stalled,
-    ///   or has applied nothing for both 2 s and `timeout`.
+    ///   or has applied nothing for `timeout` (at least 2 s, and by default at most 10 s).
     /// - Another error if the follower is unregistered or has no positions, or if the node has stopped.
     ///
     /// # Cancel safety
@@ -170,6 +170,7 @@ fn is_unavailable(status: &FollowerStatus, patience: Duration) -> bool {
         .unwrap_or_default()
         .saturating_sub(status.silence);
     has(Condition::Stalled)
+        || status.is_stuck
         || has(Condition::NoData)
         || (has(Condition::FollowerAhead) && status.lasted >= GRACE)
         || (status.source_error.is_some() && status.silence >= GRACE)

@@ -13,6 +13,8 @@ use crate::policy::LagPolicy;
 pub(crate) const MISSED_INTERVALS: u32 = 3;
 /// A follower that reports its position from time to time is stalled after this many missed reports.
 const MISSED_REPORTS: u32 = 2;
+/// By default a follower without progress is stuck after this time, and stalled only at its critical limit.
+const STUCK_TIME: Duration = Duration::from_secs(10);
 /// The interval that is assumed before the second sample.
 const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 /// A level ends once the lag is this share below its limit.
@@ -67,8 +69,8 @@ impl Level {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Condition {
-    /// The follower is behind and has made no progress for 10 s by default, or for 3 intervals between
-    /// samples if that is longer. A [stopped](crate::Sample::stopped()) follower is stalled at once.
+    /// The follower is behind and has made no progress for [`stalled`](crate::LagOptions::stalled), 30 s by
+    /// default. A [stopped](crate::Sample::stopped()) follower is stalled at once.
     Stalled,
     /// No sample has arrived for 10 s by default, or for 3 intervals if that is longer.
     NoData,
@@ -193,6 +195,8 @@ pub(crate) struct StateTracker {
     last_sample: Duration,
     /// Since when the follower is behind and makes no progress.
     no_progress: Option<Duration>,
+    /// Whether that has lasted too long for a caller to wait, even if it is no stall yet.
+    pub(crate) is_stuck: bool,
     applied: u64,
     /// The number of samples since the last reset, up to [`RESET_SAMPLES`].
     samples: Option<u8>,
@@ -205,6 +209,7 @@ impl StateTracker {
             since: now,
             last_sample: now,
             no_progress: None,
+            is_stuck: false,
             applied: 0,
             samples: None,
         }
@@ -257,16 +262,13 @@ impl StateTracker {
             }
             level => reached.max(level),
         };
-        let stalled = policy.stalled.max(
-            interval
-                .unwrap_or_default()
-                .saturating_mul(MISSED_INTERVALS),
-        );
-        let stalled = stalled.max(observation.report_interval.saturating_mul(MISSED_REPORTS));
-        let is_stalled = observation.lag.duration() >= policy.delay
-            && self
-                .no_progress
-                .is_some_and(|since| observation.at.saturating_sub(since) >= stalled);
+        let standstill = self.no_progress.map(|it| observation.at.saturating_sub(it));
+        let lasts = |time| standstill >= Some(time);
+        self.is_stuck = observation.lag.duration() >= policy.delay
+            && lasts(policy.stalled.unwrap_or(STUCK_TIME))
+            && interval.is_none_or(|it| lasts(it.saturating_mul(MISSED_INTERVALS)))
+            && lasts(observation.report_interval.saturating_mul(MISSED_REPORTS));
+        let is_stalled = self.is_stuck && lasts(policy.stalled.unwrap_or(policy.critical));
         let mut conditions = self.state.conditions.without(Condition::NoData);
         conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);
         conditions.set(Condition::FollowerAhead, observation.is_ahead);
@@ -351,7 +353,10 @@ mod tests {
             Self {
                 tracker: StateTracker::new(Duration::ZERO),
                 interval,
-                policy: LagPolicy::default(),
+                policy: LagPolicy {
+                    stalled: Some(secs(10)),
+                    ..LagPolicy::default()
+                },
             }
         }
 
@@ -506,6 +511,23 @@ mod tests {
             "stalled",
             "3 intervals"
         );
+    }
+
+    #[test]
+    fn by_default_a_follower_is_stuck_after_10_s_and_stalled_at_the_critical_limit() {
+        for (critical, stalled) in [(6, 10), (30, 30), (300, 300)] {
+            let mut follower = Follower::new(Some(SECOND));
+            follower.policy = LagPolicy {
+                critical: secs(critical),
+                ..LagPolicy::default()
+            };
+            for second in 0..=stalled {
+                follower.observe(&observation(secs(second), 2, 1, Lag::Exact(secs(second))));
+                assert_eq!(follower.tracker.is_stuck, second >= 10, "{second}");
+                let is_stalled = follower.conditions() == "stalled";
+                assert_eq!(is_stalled, second == stalled, "{second} of {critical}");
+            }
+        }
     }
 
     #[test]

@@ -81,11 +81,13 @@ impl FollowerStatus {
             };
         }
         let mut words = Vec::new();
+        let quiet = DisplayDuration(self.no_progress.unwrap_or_default());
         if self.stopped {
             words.push("stopped".to_owned());
         } else if has(Condition::Stalled) {
-            let quiet = self.no_progress.unwrap_or_default();
-            words.push(format!("stalled for {}", DisplayDuration(quiet)));
+            words.push(format!("stalled for {quiet}"));
+        } else if self.is_stuck {
+            words.push(format!("no progress for {quiet}"));
         }
         if has(Condition::FollowerAhead) {
             words.push("ahead of its leader".to_owned());
@@ -120,16 +122,14 @@ impl FollowerStatus {
             );
         }
         // Just after a catch-up the forecast may still be based on earlier samples.
-        if !caught_up || self.breach_predicted {
+        if !caught_up {
             words.extend(self.trend());
         }
         words.join(", ") + &because
     }
 
     fn cause(&self) -> Option<&str> {
-        let is_blocked = self.conditions.has(Condition::Stalled)
-            && !self.stopped
-            && self.not_received == Some(0);
+        let is_blocked = self.is_stuck && !self.stopped && self.not_received == Some(0);
         let blocked = "it receives the log but does not apply it";
         let reported = self.source_error.as_deref().or(self.remark.as_deref());
         reported.or(is_blocked.then_some(blocked))
@@ -158,7 +158,7 @@ impl FollowerStatus {
                 "reaches {} {ahead}",
                 DisplayDuration(self.critical)
             ));
-        } else if self.lag_duration() >= Some(SMALL_LAG)
+        } else if self.lag_duration().is_none_or(|lag| lag >= SMALL_LAG)
             && let Some(ahead) = ahead(self.catch_up)
         {
             words.push(format!("caught up {ahead}"));
@@ -239,6 +239,7 @@ mod tests {
             samples: u64::from(lag.is_some()),
             refused: 0,
             predicted: None,
+            is_stuck: false,
             history: History::default(),
             at: Duration::ZERO,
             retention: Duration::ZERO,
@@ -307,14 +308,6 @@ mod tests {
                     ..caught_up()
                 },
                 "caught up",
-            ),
-            (
-                FollowerStatus {
-                    breach: within(20.0, 25.0, Some(30.0)),
-                    breach_predicted: true,
-                    ..caught_up()
-                },
-                "caught up, growing 0.31 s/s, reaches 30 s in 25 s (20–30 s)",
             ),
             (exact(0.004), "lag 4 ms"),
             (

@@ -161,6 +161,8 @@ impl Shared {
                 kind,
                 event,
                 level,
+                lag: status.lag_duration().filter(|_| !status.is_lost()),
+                backlog: status.backlog.filter(|_| !status.is_lost()),
                 at: clock::wall(),
                 message: explain::alert(kind, event, level, &status),
             });

@@ -84,7 +84,7 @@ pub struct FollowerStatus {
     pub critical: Duration,
     /// When the lag reaches the critical limit, at the current rate.
     pub breach: Crossing,
-    /// Whether a breach of the critical limit is predicted; see
+    /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit within
     /// the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
     /// When the follower will have caught up, at the current rate.
@@ -93,6 +93,8 @@ pub struct FollowerStatus {
     pub samples: u64,
     /// The number of refused samples.
     pub refused: u64,
+    #[serde(skip)]
+    pub(crate) is_stuck: bool,
     #[serde(skip)]
     pub(crate) history: History,
     /// When the status was taken, and how far back its history reaches.
@@ -145,6 +147,7 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             refused: tracker.refused,
+            is_stuck: tracker.state.is_stuck,
             history: tracker.history.clone(),
             at: now,
             retention: policy.retention,

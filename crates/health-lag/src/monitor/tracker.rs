@@ -536,7 +536,7 @@ mod tests {
     #[test]
     fn a_measured_lag_is_a_stall_if_it_grows_with_the_time_while_entries_wait() {
         for (growth, entries, is_stalled) in [(1, 5, true), (1, 0, false), (0, 5, false)] {
-            let tracker = track((0..20).map(|second| {
+            let tracker = track((0..40).map(|second| {
                 let lag = secs(100 + growth * second);
                 (second, Measurement::Lag { lag, entries })
             }));

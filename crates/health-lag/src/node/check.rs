@@ -92,11 +92,7 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
         return Status::Unhealthy;
     }
     let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_lost();
-    if status.level == Level::Warning
-        || status.breach_predicted
-        || unknown
-        || status.conditions != Conditions::default()
-    {
+    if status.level == Level::Warning || unknown || status.conditions != Conditions::default() {
         return Status::Degraded;
     }
     Status::Healthy
@@ -182,8 +178,8 @@ mod tests {
             ("reset", vec![(0, 7, 7), (1, 3, 3)], 1, Degraded),
             (
                 "stalled",
-                (0..20).map(|second| (second, 100 + second, 100)).collect(),
-                19,
+                (0..32).map(|second| (second, 100 + second, 100)).collect(),
+                31,
                 Unhealthy,
             ),
         ];

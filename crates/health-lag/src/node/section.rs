@@ -39,7 +39,7 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
 fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     let mut row = Row::new(&*status.follower)
         .status(CheckStatus::from(Some(health_status(status))))
-        .message(status.explain());
+        .message(message(status));
     if let Some(leader) = &status.leader {
         row = row.field("leader", Field::Text(leader.to_string()));
     }
@@ -48,11 +48,6 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     }
     if let Some(predicted) = status.predicted {
         row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
-    }
-    if let Some((written, applied)) = status.leader_per_second.zip(status.applied_per_second) {
-        row = row
-            .field("written/s", Field::Number(written))
-            .field("applied/s", Field::Number(applied));
     }
     let points = status
         .history()
@@ -75,6 +70,17 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         Crossing::Already => row.field("critical in", Field::Text("now".to_owned())),
         Crossing::Never | Crossing::Unknown => row,
     }
+}
+
+/// Explains the status without the values that have a column. A lag stays if its number alone would mislead.
+fn message(status: &FollowerStatus) -> String {
+    let mut rest = status.clone();
+    rest.predicted = None;
+    rest.breach = Crossing::Unknown;
+    if status.is_proven() && status.behind != Some(0) {
+        rest.lag = None;
+    }
+    rest.explain()
 }
 
 /// A forecast counts from the last sample, which is `age` old. The chart counts from now.
@@ -135,7 +141,8 @@ mod tests {
     fn the_worst_follower_comes_first_with_its_lags_and_forecasts() {
         let rows = rows_after(30, u64::MAX);
         assert_eq!((&*rows[0].name, &*rows[1].name), ("b", "a"));
-        assert_eq!(rows[0].status, Some(CheckStatus::Unhealthy), "stalled");
+        assert_eq!(rows[0].status, Some(CheckStatus::Degraded));
+        assert_eq!(rows[0].message, "no progress for 19 s, growing 1.00 s/s");
         assert_eq!(rows[1].status, Some(CheckStatus::Healthy));
         assert_eq!(rows[1].message, "caught up");
         assert_eq!(field(&rows[0], "lag"), Some(&Field::Seconds(20.0)));

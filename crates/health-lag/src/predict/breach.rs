@@ -46,7 +46,8 @@ impl BreachPredictor {
                 let since = *self.since.get_or_insert(at);
                 self.peak = self.peak.max(lag);
                 at.saturating_sub(since) >= CONFIRM_TIME
-                    && lag > self.usual_peak(at).max(policy.delay)
+                    && lag >= policy.warning
+                    && lag > self.usual_peak(at)
             }
             _ => {
                 self.end(at, CONFIRM_TIME);
@@ -112,12 +113,12 @@ mod tests {
     }
 
     #[test]
-    fn a_breach_is_predicted_once_the_forecast_has_held_for_the_pending_time() {
+    fn a_breach_is_predicted_once_the_forecast_has_held_and_the_lag_is_a_warning() {
         assert_eq!(
-            predicted([(1, 29), (2, 28), (3, 27), (4, 26), (0, 0)]),
-            [2, 3]
+            predicted((1..=6).map(|lag| (lag, 30 - lag)).chain([(0, 0)])),
+            [4, 5]
         );
-        assert_eq!(predicted([(1, 90), (2, 80), (3, 70), (4, 61)]), [0; 0]);
+        assert_eq!(predicted([(5, 90), (6, 80), (7, 70), (8, 61)]), [0; 0]);
         assert_eq!(
             predicted([(27, 3), (28, 2), (29, 1), (30, 0), (31, 0)]),
             [2]

@@ -347,7 +347,7 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
     let faults: [(Fault, u64, &str, bool); 7] = [
         (|it| it.set(&[("a", idle().stopped(true))]), 1, "stopped", true),
         (|it| it.set(&[("a", Sample::new(200, 100))]), 4, "applied 100 of 150", true),
-        (|it| it.set(&[("a", Sample::new(200, 100))]), 15, "stalled", true),
+        (|it| it.set(&[("a", Sample::new(200, 100))]), 15, "no progress for", true),
         (|it| it.set(&[("a", Sample::new(100, 150))]), 4, "ahead", false),
         (|it| it.set(&[("b", idle())]), 3, "does not name it", false),
         (|it| it.fail(SourceError::new("refused")), 3, "refused", false),
@@ -369,6 +369,15 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
         sleep(secs(10)).await;
         follower.wait_for(150, MOMENT).await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_gives_up_after_10_s_without_progress_although_that_is_no_stall() {
+    let (_health, monitor, source, _) = polled().await;
+    let follower = monitor.get("a").unwrap();
+    source.set(&[("a", Sample::new(200, 100))]);
+    assert_unavailable(follower.wait_for(150, secs(60)).await, "no progress for 10");
+    assert!(follower.status().unwrap().conditions.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

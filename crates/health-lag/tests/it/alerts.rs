@@ -1,7 +1,9 @@
 //! The list of alerts and the subscription: both are bounded, and what is dropped is counted.
 
+use std::time::Duration;
+
 use health_core::CheckStatus;
-use health_lag::{AlertEvent, LagMonitor, Level};
+use health_lag::{AlertEvent, AlertKind, LagMonitor, Level, Sample};
 use health_testkit::log::Log;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::sleep;
@@ -79,6 +81,46 @@ async fn a_warning_that_becomes_critical_fires_within_the_cooldown() {
     assert_eq!(levels, [Level::Warning, Level::Critical]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pause_is_no_worse_than_the_lag_that_it_causes() {
+    use CheckStatus::{Degraded, Healthy, Unhealthy};
+    for (pause, expected_status, expected_level) in [
+        (3_500, Healthy, None),
+        (14_000, Degraded, Some(Level::Warning)),
+        (31_000, Unhealthy, Some(Level::Critical)),
+    ] {
+        let (health, monitor) = started();
+        let follower = monitor.follower("b").unwrap();
+        for millis in (0..=10_000 + pause).step_by(500) {
+            sleep(Duration::from_millis(500)).await;
+            let sample = Sample::new(millis, millis.min(10_000));
+            follower.push(sample).unwrap();
+        }
+        let check = health.run_now("lag").await.unwrap();
+        let level = monitor.alerts().iter().map(|it| it.level).max();
+        assert_eq!((check.status, level), (expected_status, expected_level));
+        let status = follower.status().unwrap();
+        assert!(status.predicted.unwrap().lag > status.critical, "{status}");
+        assert_eq!(status.breach_predicted, expected_status == Degraded);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_has_the_lag_and_the_backlog_unless_they_are_out_of_date() {
+    let (monitor, follower) = one_follower();
+    follower.push_lag_at(secs(0), 40.0, 5).unwrap();
+    status(&follower, 60);
+    let alerts = monitor.alerts();
+    let numbers = alerts.iter().map(|it| (it.kind, it.lag, it.backlog));
+    assert_eq!(
+        numbers.collect::<Vec<_>>(),
+        [
+            (AlertKind::Lag, Some(secs(40)), Some(5)),
+            (AlertKind::NoData, None, None)
+        ]
+    );
+}
+
 #[test]
 fn the_keys_in_json_name_the_units() {
     let monitor = unstarted();
@@ -87,6 +129,7 @@ fn the_keys_in_json_name_the_units() {
     assert_eq!(json["kind"], "lag");
     assert_eq!(json["event"], "firing");
     assert_eq!(json["level"], "critical");
+    assert_eq!(json["lag_seconds"], 40.0);
     assert!(json["at_unix_seconds"].is_f64());
     let message = json["message"].as_str().unwrap();
     assert!(

@@ -40,12 +40,12 @@ async fn a_delayed_follower_raises_no_alarm_within_its_limits() {
         push(&delayed, second, second, second.saturating_sub(60));
     }
     assert_eq!(alert_log(&monitor), [""; 0]);
-    for second in 201..=215 {
+    for second in 201..=290 {
         push(&delayed, second, second, 140);
     }
-    assert_eq!(conditions(&status(&delayed, 215)), ["stalled"]);
+    assert_eq!(conditions(&status(&delayed, 290)), ["stalled"]);
     let other = monitor.follower("other").unwrap();
-    assert_eq!(status(&other, 215).critical, secs(30));
+    assert_eq!(status(&other, 290).critical, secs(30));
 }
 
 #[tokio::test(start_paused = true)]

@@ -67,7 +67,7 @@ async fn the_pause_is_a_stall_and_there_is_no_other() {
         }
     }
     let after = stalled[0] - STOPPED;
-    assert!((10.0..=11.0).contains(&after), "{after}");
+    assert!((30.0..=31.0).contains(&after), "{after}");
     let last = stalled.last().unwrap();
     assert!((RESUMED - 1.0..RESUMED + 1.0).contains(last), "{last}");
     let alerts = alert_log(&monitor);

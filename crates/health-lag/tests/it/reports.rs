@@ -74,7 +74,7 @@ async fn a_healthy_consumer_raises_no_alarm_and_is_no_fresher_for_routing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_20_s() {
+async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_30_s() {
     for (seed, healthy_samples) in (0..20).zip([0, 40].into_iter().cycle()) {
         let (_health, monitor) = started();
         let mut consumer = Consumer::new(monitor.follower("feed").unwrap(), seed);
@@ -83,7 +83,7 @@ async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_20_
         }
         consumer.next_report = u64::MAX;
         let stopped = consumer.now;
-        while consumer.now < stopped + 25_000 {
+        while consumer.now < stopped + 35_000 {
             consumer.sample(1_000).await;
             let (status, waited) = (consumer.follower.status().unwrap(), consumer.now - stopped);
             assert!(
@@ -91,7 +91,7 @@ async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_20_
                 "seed {seed}: {status}"
             );
             let is_stalled = status.conditions.has(Condition::Stalled);
-            assert!(waited < 21_100 || is_stalled, "seed {seed}: {status}");
+            assert!(waited < 31_100 || is_stalled, "seed {seed}: {status}");
         }
     }
 }

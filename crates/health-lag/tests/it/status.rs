@@ -15,10 +15,10 @@ async fn a_follower_stalls_when_it_stops_and_not_with_a_steady_backlog() {
     }
     let rate = status(&follower, 119).applied_per_second.unwrap();
     assert!((rate - 10_000.0).abs() < 1.0);
-    for second in 120..130 {
+    for second in 120..=150 {
         push(&follower, second, 10_000 * second, 1_190_000);
     }
-    assert_eq!(conditions(&status(&follower, 129)), ["stalled"]);
+    assert_eq!(conditions(&status(&follower, 150)), ["stalled"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -82,7 +82,7 @@ async fn a_measured_lag_has_a_level_and_a_forecast() {
         (status.level, status.applied_per_second),
         (Level::Warning, None)
     );
-    assert_eq!(conditions(&status), ["stalled"]);
+    assert_eq!(status.no_progress, Some(secs(19)));
     let ahead = follower.forecast(secs(60)).unwrap().lag.as_secs_f64();
     assert!((ahead - 80.0).abs() < 0.5, "{ahead}");
 }

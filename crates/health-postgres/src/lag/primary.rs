@@ -51,7 +51,7 @@ pub enum NamedBy {
 /// [`PostgresSlots`](super::PostgresSlots). Details: `state`, `sync_state`.
 ///
 /// The same number is required after a failover. The primary cannot see that replay is
-/// paused: such a standby is stalled once it has been behind for 10 s by default.
+/// paused: such a standby is stalled once it has been behind for 30 s by default.
 ///
 /// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails while a standby is connected.
 ///

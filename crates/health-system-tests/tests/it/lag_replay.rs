@@ -82,7 +82,7 @@ fn a_real_trace_has_a_status_for_each_row() {
     }
     assert!(!replayed[0].contains_key("forecast_60"));
     // The last progress before the pause is at 150.495 s.
-    assert!((160.495..=161.495).contains(&stalled[0]), "{}", stalled[0]);
+    assert!((180.495..=181.495).contains(&stalled[0]), "{}", stalled[0]);
     let critical = replayed
         .iter()
         .find(|row| row["level"] == "critical")

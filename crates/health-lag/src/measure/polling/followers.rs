@@ -244,6 +244,8 @@ impl PolledFollowers {
             kind: ALERT,
             event,
             level: Level::Critical,
+            lag: None,
+            backlog: None,
             at: clock::wall(),
             message: format!("{}: {message}", self.leader),
         });
