@@ -24,7 +24,7 @@ const SCRIPT: &str = include_str!("page/page.js");
 /// Allows only the document's own style and script, by their SHA-256. After a change of either, a test
 /// prints the new hashes.
 const POLICY: &str = "default-src 'none'; \
-    style-src 'sha256-RSWKwKyphSLDw2vvv95wNknIOUzJw/hlpbQg98riS1c='; \
+    style-src 'sha256-lcZgpGNYFlOKy4pRvzBQabyMgSw7/adItbdJhMDePBA='; \
     script-src 'sha256-tolQDHKEQDSQ/LXYgOsQM8ngfnTonYAD6V4YAYPrPiA='; \
     connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 

@@ -6,6 +6,8 @@ use health_core::{
     CheckExt, CheckStatus, check_fn,
     extension::{Extension, Field, Row, Section, Series},
 };
+use health_testkit::postgres::{self, admin, admin_address};
+use serde_json::json;
 
 use super::browser::browse;
 use super::served::Served;
@@ -111,41 +113,45 @@ fn rows_and_charts() {
     });
 }
 
+/// Both sources of PostgreSQL watch a standby whose replay is paused, which fills every column.
 #[test]
-fn no_table_is_cut_off() {
-    let served = Served::new(|service| service);
-    let mut series = Series::new("s", vec![[-30.0, 1.0], [0.0, 17.0]]);
-    series.forecast = vec![[60.0, 1.0, 40.0, 77.0]];
-    series.limits = vec![("critical".to_owned(), 30.0)];
-    // The widest row that health-lag shows.
-    let row = Row::new("orders-postgres-replica-2")
-        .status(CheckStatus::Degraded)
-        .field(
-            "leader",
-            Field::Text("orders-postgres-primary-0".to_owned()),
-        )
-        .field("lag", Field::Seconds(17.0))
-        .field("written/s", Field::Number(0.508))
-        .field("applied/s", Field::Number(0.293))
-        .field("lag over time", Field::Series(series))
-        .field("critical in", Field::Seconds(35.0))
-        .message("lag 17 s, growing 0.40 s/s, reaches 30 s in 35 s (13 s at the earliest)");
-    served.health.attach("lag", Rows(vec![row])).unwrap();
+fn nothing_in_the_lag_table_is_cut_off() {
     browse(async |browser| {
-        browser.open_page(&served.address).await;
+        let primary = postgres::start().await;
+        let standby = postgres::start_standby(&primary);
+        let [writer, reader] = [primary.port, standby.port].map(admin_address);
+        let node = Node::start(&[
+            "--replicas=1",
+            &format!("--check=orders-postgres-primary={writer}"),
+            &format!("--check=orders-postgres-standby-2={reader}:replica"),
+        ]);
+        browser.open_page(&node.address).await;
+        let primary_row = "[...document.querySelectorAll('#sections tbody tr')]\
+                           .find((it) => it.innerText.includes('walreceiver'))?.innerText";
         browser
-            .until("document.querySelector('.card .chart')")
+            .until(&format!("{primary_row}?.includes('caught up')"))
             .await;
+        let execute = async |port, sql| admin(port).await.batch_execute(sql).await.unwrap();
+        execute(standby.port, "SELECT pg_wal_replay_pause()").await;
+        execute(
+            primary.port,
+            "CREATE TABLE load AS SELECT generate_series(1, 100000)",
+        )
+        .await;
+        browser
+            .until(&format!("{primary_row}?.includes('does not apply it')"))
+            .await;
+        let clipped = "[...document.querySelectorAll('.card, .card th, .card td')]\
+                       .filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.innerText)";
         for width in [1400, 1200, 1180, 1179, 1100, 900, 820, 390] {
             browser.set_width(width).await;
             browser
                 .until(&format!("window.innerWidth === {width}"))
                 .await;
-            let overflow = browser
-                .eval("(card => card.scrollWidth - card.clientWidth)(document.querySelector('.card'))")
-                .await;
-            assert_eq!(overflow, 0, "at a width of {width}");
+            assert_eq!(browser.eval(clipped).await, json!([]), "at {width} px");
         }
+        postgres::end(standby);
+        postgres::end(primary);
     });
 }
 
@@ -174,11 +180,11 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
         browser
             .until(&format!("/^[0-9.]+ (s|min)$/.test({cell})"))
             .await;
-        // A column on a desktop; on a phone the name is beside the value. The message has it as well.
-        let in_message = "(() => { const row = document.querySelector('#sections tbody tr'); \
-                    const name = [...document.querySelectorAll('#sections thead th')].some((it) => it.innerText === 'critical in'); \
-                    return name && /reaches 30 s in [0-9.]+ (s|min)/.test(row.querySelector('.words').innerText); })()";
-        browser.until(in_message).await;
+        // A column on a desktop; on a phone the name is beside the value. The message does not repeat it.
+        let head = browser.text("#sections thead").await;
+        assert!(head.contains("critical in"), "{head}");
+        let message = browser.text("#sections .words").await;
+        assert!(!message.contains("reaches"), "{message}");
         browser
             .until("document.querySelector('#sections .chart .forecast')?.getAttribute('d')")
             .await;
