@@ -111,21 +111,18 @@ impl Follower {
         // Two samples may fall within one tick of the clock, or reach the lock out of order.
         let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
         let at = at.max(next.unwrap_or_default());
-        let started = match (measurement, tracker.poll.started.take()) {
-            (
-                Measurement::Positions(Sample {
-                    started: Some(time),
-                    ..
-                }),
-                _,
-            ) => {
+        let stated = match measurement {
+            Measurement::Positions(sample) => sample.started,
+            Measurement::Lag { .. } => None,
+        };
+        let started = match (stated, tracker.poll.started.take(), tracker.last) {
+            (Some(time), ..) => {
                 let started = time.checked_duration_since(self.shared.origin);
                 started.map_or(Started::Unknown, |it| Started::At(it.min(at)))
             }
-            (_, Some(poll)) => Started::At(poll),
-            _ => tracker
-                .last
-                .map_or(Started::Unknown, |last| Started::After(last.at)),
+            (None, Some(poll), _) => Started::At(poll),
+            (None, None, Some(last)) => Started::After(last.at),
+            (None, None, None) => Started::Unknown,
         };
         let changes = tracker.observe(
             started,

@@ -174,7 +174,8 @@ impl FollowerStatus {
     }
 
     /// Whether the lag is proven: a recent sample has the leader's position, the source has reported no error
-    /// since, and the follower is not stopped.
+    /// since, and the follower is not stopped. To route reads, use [`lag_at_most`](Self::lag_at_most), which also
+    /// counts the age of that sample.
     pub fn is_proven(&self) -> bool {
         matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))
             && !self.is_lost()

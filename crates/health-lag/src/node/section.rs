@@ -80,7 +80,7 @@ fn message(status: &FollowerStatus) -> String {
     if status.is_proven() && status.behind != Some(0) {
         rest.lag = None;
     }
-    rest.explain()
+    rest.explain().trim_start().to_owned()
 }
 
 /// A forecast counts from the last sample, which is `age` old. The chart counts from now.

@@ -268,12 +268,12 @@ async fn states_of_a_real_cluster() {
     let polling = follower.poll(source(first));
     replicate(&leader, 20, one).await;
     follower.becomes("a normal lag", is_normal).await;
-    let routed = Routed::start(one.to_string(), source(first));
-    routed.listed().await;
+    let reads = Routed::start(one.to_string(), source(first));
+    reads.listed().await;
 
     router.cut(one);
     write(&leader, 50).await;
-    routed.assert_lacks_write().await;
+    reads.assert_lacks_write().await;
     follower
         .becomes("a stall", |status| {
             has(Condition::Stalled)(status)

@@ -135,10 +135,8 @@ impl PolledFollowers {
         let mut named = ByName::new();
         for reading in readings.followers {
             let reading = reading.redacted(&self.monitor.shared.redaction);
-            named
-                .entry(reading.follower.clone())
-                .or_default()
-                .push(reading);
+            let name = reading.follower.clone();
+            named.entry(name).or_default().push(reading);
         }
         let single = self.single.as_ref().filter(|_| !readings.is_inactive);
         for name in self.expected.iter().chain(single) {
@@ -189,14 +187,12 @@ impl PolledFollowers {
             self.headcount.join(known.follower.name());
         }
         known.connections = readings.len();
-        let reading = worst(name, readings);
-        known
-            .follower
-            .describe_poll(self.timing, reading.remark.as_deref());
+        let (follower, reading) = (&known.follower, worst(name, readings));
+        follower.describe_poll(self.timing, reading.remark.as_deref());
         match &reading.sample {
             // The follower counts the samples that it refuses.
-            Ok(sample) => drop(known.follower.push(*sample)),
-            Err(error) => known.follower.failed(error),
+            Ok(sample) => drop(follower.push(*sample)),
+            Err(error) => follower.failed(error),
         }
         Some(reading)
     }
@@ -213,10 +209,8 @@ impl PolledFollowers {
     pub(super) fn fail(&self, error: &SourceError) -> BTreeMap<String, FollowerReading> {
         let known = self.known.iter().map(|(name, known)| {
             known.follower.failed(error);
-            (
-                name.clone(),
-                FollowerReading::new(name.clone(), Err(error.clone())),
-            )
+            let reading = FollowerReading::new(name.clone(), Err(error.clone()));
+            (name.clone(), reading)
         });
         known.collect()
     }
