@@ -58,7 +58,7 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
 /// present one. The primary lists only connected replicas, so the source is told how many there should be.
-/// A replica that is receiving the whole data set has no data until it has received it.
+/// A replica counts once it has received the whole data set, so adding one raises no alert.
 ///
 /// # Examples
 ///
@@ -269,8 +269,10 @@ fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
     let lines = (0..MAX_REPLICAS).map_while(|number| info.get::<String>(&format!("slave{number}")));
     let mut readings = Readings::new().leader(primary.offset, primary.replication_id);
     for line in lines {
-        readings =
-            readings.follower(connected_replica(&line, primary).ok_or_else(unexpected_answer)?);
+        let reading = connected_replica(&line, primary).ok_or_else(unexpected_answer)?;
+        if line.contains("state=online") {
+            readings = readings.follower(reading);
+        }
     }
     Ok(readings)
 }
@@ -290,9 +292,7 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     let acknowledged: u64 = fields.get("offset")?.parse().ok()?;
     let silent: u64 = fields.get("lag")?.parse().ok()?;
     let overdue = Duration::from_secs(silent.saturating_sub(ACKNOWLEDGEMENT_SECONDS));
-    let sample = if state != "online" {
-        Err(SourceError::new(SYNCHRONISING))
-    } else if acknowledged == 0 && primary.offset > 0 {
+    let sample = if acknowledged == 0 && primary.offset > 0 {
         Err(SourceError::new("the replica has acknowledged nothing yet"))
     } else {
         Ok(Sample::new(primary.offset, acknowledged)
@@ -305,7 +305,7 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
         format!("{ip}:{port}")
     };
     let reading = FollowerReading::new(name, sample).detail("state", state);
-    if overdue.is_zero() || state != "online" {
+    if overdue.is_zero() {
         return Some(reading);
     }
     Some(reading.remark("it acknowledges nothing"))
@@ -407,11 +407,6 @@ mod tests {
                 "[::1]:2",
                 "the replica has acknowledged nothing yet",
             ),
-            (
-                "ip=::1,port=2,state=wait_bgsave,offset=0,lag=0,type=rdb-channel",
-                "[::1]:2",
-                "the replica is being sent the whole data",
-            ),
         ] {
             let readings = replicas(&info(&format!("{primary}slave0:{line}"))).unwrap();
             let [replica] = readings.followers() else {
@@ -422,6 +417,9 @@ mod tests {
                 (name, expected)
             );
         }
+        let joining = "slave0:ip=::1,port=2,state=wait_bgsave,offset=0,lag=0,type=rdb-channel";
+        let readings = replicas(&info(&format!("{primary}{joining}"))).unwrap();
+        assert!(readings.followers().is_empty(), "{readings:?}");
         for (lines, words) in [
             (
                 format!("{primary}slave0:ip=a,port=1"),

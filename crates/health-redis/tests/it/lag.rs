@@ -155,7 +155,7 @@ async fn a_failover_begins_another_epoch() {
 }
 
 #[tokio::test]
-async fn a_replica_that_receives_the_whole_data_set_is_unknown() {
+async fn a_replica_that_receives_the_whole_data_set_does_not_count_yet() {
     let primary = start(&[
         "--enable-debug-command",
         "yes",
@@ -166,8 +166,10 @@ async fn a_replica_that_receives_the_whole_data_set_is_unknown() {
     let () = execute(&mut on_primary, "DEBUG POPULATE 1000").await;
     let replica = start_replica(&primary);
     let by_primary = by_primary(&primary, &replica);
-    by_primary.unknown("being sent the whole data set").await;
-    by_both(&primary, &replica).unknown("").await;
+    by_both(&primary, &replica)
+        .unknown("being sent the whole data set")
+        .await;
+    by_primary.unknown(MISSING).await;
     by_primary.caught_up().await;
 }
 
