@@ -111,11 +111,11 @@ impl Follower {
         // Two samples may fall within one tick of the clock, or reach the lock out of order.
         let next = tracker.last.map(|last| last.at + Duration::from_nanos(1));
         let at = at.max(next.unwrap_or_default());
-        let stated = match measurement {
+        let given = match measurement {
             Measurement::Positions(sample) => sample.started,
             Measurement::Lag { .. } => None,
         };
-        let started = match (stated, tracker.poll.started.take(), tracker.last) {
+        let started = match (given, tracker.poll.started.take(), tracker.last) {
             (Some(time), ..) => {
                 let started = time.checked_duration_since(self.shared.origin);
                 started.map_or(Started::Unknown, |it| Started::At(it.min(at)))
