@@ -280,13 +280,12 @@ mod tests {
                 );
             }
         }
-        let printed = printed.join(", ");
-        for word in [
-            "predicted_breach:firing",
-            "51 stalled:firing",
+        let expected = [
+            "25 predicted_breach:firing",
+            "27 lag:firing",
             "50 lag:firing",
-        ] {
-            assert!(printed.contains(word), "{printed}");
-        }
+            "51 predicted_breach:resolved|stalled:firing",
+        ];
+        assert_eq!(printed, expected);
     }
 }
