@@ -7,7 +7,7 @@ pub(crate) mod tasks;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, Guard};
 use tokio::sync::{Notify, broadcast, watch};
 
 use crate::clock::{self, Clock};
@@ -62,7 +62,7 @@ impl Shared {
         engine.seed = fastrand::u64(..);
         let (events, _) = broadcast::channel(EVENT_BACKLOG);
         Self {
-            verdicts: ArcSwap::from_pointee(engine.verdicts()),
+            verdicts: ArcSwap::new(Arc::clone(engine.verdicts())),
             state: Mutex::new(State {
                 engine,
                 unwritten: Vec::new(),
@@ -106,6 +106,16 @@ impl Shared {
         result
     }
 
+    /// The verdicts that hold now. The sweeper normally replaces them when they expire. If it is late or dead, the
+    /// reader has the engine judge again, so that old results cannot keep a node healthy.
+    pub(crate) fn current_verdicts(&self) -> Guard<Arc<Verdicts>> {
+        let verdicts = self.verdicts.load();
+        if self.clock.mono() < verdicts.valid_until {
+            return verdicts;
+        }
+        Guard::from_inner(self.read(|engine, _| Arc::clone(engine.verdicts())))
+    }
+
     /// Carries out what is due, and returns when something is due next.
     pub(crate) fn sweep(&self) -> Moment {
         let mut locked = self.lock();
@@ -140,8 +150,8 @@ impl Shared {
     fn finish_step(&self, locked: &mut State) -> PendingLogs {
         let engine = &mut locked.engine;
         let mut lines = std::mem::take(&mut locked.unwritten);
-        if let Some(verdicts) = engine.changed_verdicts() {
-            self.verdicts.store(Arc::new(verdicts));
+        if !Arc::ptr_eq(&self.verdicts.load(), engine.verdicts()) {
+            self.verdicts.store(Arc::clone(engine.verdicts()));
         }
         let next_due = engine.next_due();
         if next_due < locked.sweeps_at {

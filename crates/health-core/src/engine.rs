@@ -6,6 +6,7 @@
 pub(crate) mod effect;
 mod entry;
 mod groups;
+mod judge;
 mod lifecycle;
 mod messages;
 pub(crate) mod node;
@@ -14,215 +15,150 @@ mod read;
 mod registry;
 mod runs;
 mod schedule;
-mod scope;
 mod transition_log;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::model::event::{Event, EventKind};
 use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
-use crate::model::status::Probe;
+use crate::model::status::{Lifecycle, Probe};
+use crate::verdict::Verdicts;
 
 use effect::Effect;
 use entry::Entry;
 pub(crate) use entry::Key;
+use groups::GroupEntry;
+use judge::{Excluded, Scope, judge};
 use node::Node;
 use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
-use scope::Scope;
 
+/// Each step changes `checks`, `groups` or `node`, and then calls [`recompute`](Self::recompute), which derives the rest.
 #[derive(Debug)]
 pub(crate) struct Engine {
+    /// The checks and reporters, sorted by name.
+    checks: Vec<Entry>,
+    groups: Vec<GroupEntry>,
+    node: Node,
+
+    verdicts: Arc<Verdicts>,
+    /// When [`catch_up`](Self::catch_up) has something to do next.
+    next_due: Moment,
+    /// The last report, until something changes.
+    report: Option<Arc<Report>>,
+    /// The logs of readiness and of liveness.
+    probe_logs: [ProbeLog; 2],
+    effects: Vec<Effect>,
+
     identity: Identity,
     /// When the node was made, for display.
     start_time: SystemTime,
-    entries: BTreeMap<Key, Entry>,
-    /// How many checks and reporters were registered.
-    registered: u64,
-    names: BTreeMap<Arc<str>, Key>,
-    /// At most one timer for each entry. A timer may fire too early; then it is set again.
-    timers: BTreeSet<(Moment, Key)>,
-    /// The probes in their order, then the groups.
-    scopes: Vec<Scope>,
-    verdicts_changed: bool,
-    /// The last report, until something changes.
-    report: Option<Arc<Report>>,
-    /// The revision of the last report.
-    revision: u64,
-    node: Node,
-    /// Whether a check is being replaced. Probes are evaluated after that.
-    replacing: bool,
-    /// The logs of readiness and of liveness.
-    probe_logs: [ProbeLog; 2],
     /// The seed of the jitter, which differs between replicas.
     pub(crate) seed: u64,
+    last_key: u64,
+    last_revision: u64,
     last_event: u64,
-    effects: Vec<Effect>,
 }
 
 impl Engine {
     pub(crate) fn new(identity: Identity, start_time: SystemTime) -> Self {
-        let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup];
         let node = Node::default();
         Self {
+            verdicts: Arc::new(judge_all(&[], &[], &node, Moment(0))),
+            checks: Vec::new(),
+            groups: Vec::new(),
+            node,
+            next_due: Moment::NEVER,
+            report: None,
+            probe_logs: [Probe::Ready, Probe::Live].map(ProbeLog::new),
+            effects: Vec::new(),
             identity,
             start_time,
-            entries: BTreeMap::new(),
-            registered: 0,
-            names: BTreeMap::new(),
-            timers: BTreeSet::new(),
-            scopes: probes.map(|probe| Scope::for_probe(probe, &node)).into(),
-            verdicts_changed: true,
-            report: None,
-            revision: 0,
-            node,
-            replacing: false,
-            probe_logs: [Probe::Ready, Probe::Live].map(ProbeLog::new),
             seed: 0,
+            last_key: 0,
+            last_revision: 0,
             last_event: 0,
-            effects: Vec::new(),
         }
-    }
-
-    /// Changes an entry, and updates what is derived from it: the probes and groups in which
-    /// it counts, the report, events and the log.
-    ///
-    /// The entry is taken out of all sums before it changes, and added again afterwards.
-    fn change<R>(&mut self, key: Key, now: Now, change: impl FnOnce(&mut Entry) -> R) -> Option<R> {
-        let entry = self.entries.get_mut(&key)?;
-        for (scope, impact) in &entry.memberships {
-            if let Some(scope) = self.scopes.get_mut(*scope) {
-                scope.remove(entry, *impact);
-            }
-        }
-        let counts = |Entry { state, .. }: &Entry| {
-            let is_kept_ready = state.kept_ready.is_some();
-            (state.enabled, state.counted, state.effective, is_kept_ready)
-        };
-        let (before, from) = (counts(entry), entry.state.status);
-
-        let result = change(entry);
-
-        entry.update_state(now);
-        let line = entry.log_line(self.node.lifecycle, now.mono);
-        update_timer(&mut self.timers, entry);
-        let mut affected = Vec::new();
-        for (index, impact) in &entry.memberships {
-            let Some(scope) = self.scopes.get_mut(*index) else {
-                continue;
-            };
-            scope.add(entry, *impact);
-            self.verdicts_changed |= scope.update_expiries(&self.node);
-            let reads_scores = scope.verdict.aggregation.reads_scores();
-            if counts(entry) != before
-                || reads_scores && scope.answers(&self.node) != scope.verdict.answers
-            {
-                affected.push(*index);
-            }
-        }
-        let state = Arc::clone(&entry.state);
-        let is_awaited_changed = self.node.set_awaited(entry);
-        self.report = None;
-        if state.status != from {
-            let check = Arc::clone(&state);
-            self.emit(EventKind::Transition { check, from }, now);
-        }
-        self.effects.extend(line.map(Effect::Log));
-        if is_awaited_changed && self.node.started && !self.replacing {
-            self.update_lifecycle(now);
-        }
-        for index in affected {
-            self.evaluate(index, now);
-        }
-        Some(result)
     }
 
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
-        if now.mono < self.next_due() {
-            return;
-        }
-        while let Some(&(at, key)) = self.timers.first()
-            && at <= now.mono
-        {
-            self.timers.pop_first();
-            let Some(entry) = self.entries.get_mut(&key) else {
-                continue;
-            };
-            entry.timer = Moment::NEVER;
-            if entry.run_overdue_at().is_some_and(|at| at <= now.mono) {
-                self.abandon_run(key, now);
-            } else if entry.next_change() <= now.mono {
-                self.change(key, now, |entry| entry.expire(now.mono));
-            } else {
-                update_timer(&mut self.timers, entry);
-            }
-        }
-        if self.node.shutdown_deadline <= now.mono && !self.node.shutdown_overrun {
-            self.node.shutdown_overrun = true;
-            self.evaluate_all(now);
-        }
-        for log in &mut self.probe_logs {
-            let due = log.due().is_some_and(|due| due <= now.mono);
-            let line = due.then(|| log.line(now.mono)).flatten();
-            self.effects.extend(line.map(Effect::Log));
+        if self.next_due <= now.mono {
+            self.recompute(now);
+            self.abandon_overdue_runs(now);
         }
     }
 
     /// When [`catch_up`](Self::catch_up) has something to do next.
     pub(crate) fn next_due(&self) -> Moment {
-        let entry = self.timers.first().map(|(at, _)| *at);
-        let logs = self.probe_logs.iter().filter_map(ProbeLog::due);
-        let shutdown = (!self.node.shutdown_overrun).then_some(self.node.shutdown_deadline);
-        let next = entry.into_iter().chain(logs).chain(shutdown).min();
-        next.unwrap_or(Moment::NEVER)
+        self.next_due
     }
 
-    /// Updates the answer of a probe or group, and emits an event if it has changed.
-    fn evaluate(&mut self, index: usize, now: Now) {
-        if self.replacing {
-            return;
+    /// Derives everything from the results and the time, in the order in which it depends on each other: the checks,
+    /// the critical groups, the lifecycle, and the verdicts.
+    fn recompute(&mut self, now: Now) {
+        for index in 0..self.checks.len() {
+            self.update_check(index, now);
         }
-        let Some(scope) = self.scopes.get_mut(index) else {
-            return;
-        };
-        let before = scope.verdict.answers.fresh;
-        scope.update(&self.node);
-        self.verdicts_changed = true;
+        self.record_critical_groups(now);
+        let is_starting = self.node.started && self.node.lifecycle == Lifecycle::Starting;
+        if is_starting && !self.checks.iter().any(Entry::is_awaited) {
+            self.node.has_run = true;
+            self.enter_lifecycle(Lifecycle::Running, now);
+        }
+        self.update_verdicts(now);
         self.report = None;
-        let Some(probe) = scope.probe() else {
-            return self.record_group(index, now);
-        };
-        let (to, passing) = scope.verdict.answers.fresh;
-        let reason = Arc::clone(&scope.verdict.message);
-        let log = self.probe_logs.iter_mut().find(|log| log.probe() == probe);
-        if before == (to, passing) {
-            if let Some(log) = log {
-                log.set_reason(&reason);
-            }
-            return;
-        }
-        let line = log.and_then(|log| log.observe(to, passing, &reason, now.mono));
-        self.effects.extend(line.map(Effect::Log));
-        let from = before.0;
-        self.emit(
-            EventKind::Probe {
-                probe,
-                from,
-                to,
-                passing,
-                reason,
-            },
-            now,
-        );
+
+        let checks = self.checks.iter();
+        let checks = checks.map(|check| {
+            check
+                .schedule
+                .overdue_at()
+                .min(check.log.due().unwrap_or(Moment::NEVER))
+        });
+        let logs = self.probe_logs.iter().filter_map(ProbeLog::due);
+        self.next_due = checks
+            .chain(logs)
+            .fold(self.verdicts.valid_until, Moment::min);
     }
 
-    fn evaluate_all(&mut self, now: Now) {
-        for index in 0..self.scopes.len() {
-            self.evaluate(index, now);
+    /// Expires the result of a check if it is too old, and announces a change of its status.
+    fn update_check(&mut self, index: usize, now: Now) {
+        let Some(entry) = self.checks.get_mut(index) else {
+            return;
+        };
+        entry.expire(now.mono);
+        let from = entry.update_state(now);
+        let line = entry.log_line(self.node.lifecycle, now.mono);
+        if let Some(from) = from {
+            let check = Arc::clone(&entry.state);
+            self.emit(EventKind::Transition { check, from }, now);
+        }
+        self.effects.extend(line.map(Effect::Log));
+    }
+
+    /// Judges all probes and groups, and announces the probes whose answer has changed.
+    fn update_verdicts(&mut self, now: Now) {
+        let new = Arc::new(judge_all(&self.checks, &self.groups, &self.node, now.mono));
+        let old = std::mem::replace(&mut self.verdicts, Arc::clone(&new));
+        for &probe in Probe::ALL {
+            let (old, new) = (old.probe(probe), new.probe(probe));
+            let log = self.probe_logs.iter_mut().find(|log| log.probe() == probe);
+            let line =
+                log.and_then(|log| log.observe(new.status, new.passing, &new.message, now.mono));
+            self.effects.extend(line.map(Effect::Log));
+            if (old.status, old.passing) != (new.status, new.passing) {
+                let event = EventKind::Probe {
+                    probe,
+                    from: old.status,
+                    to: new.status,
+                    passing: new.passing,
+                    reason: Arc::clone(&new.message),
+                };
+                self.emit(event, now);
+            }
         }
     }
 
@@ -246,13 +182,24 @@ impl Engine {
     }
 }
 
-/// Sets the timer of an entry, unless the timer fires early enough already.
-fn update_timer(timers: &mut BTreeSet<(Moment, Key)>, entry: &mut Entry) {
-    let next = entry.next_change();
-    if next < entry.timer {
-        timers.remove(&(entry.timer, entry.key));
-        timers.insert((next, entry.key));
-        entry.timer = next;
+/// The verdicts of all probes and groups. They hold until the next result expires, or the shutdown is overdue.
+fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) -> Verdicts {
+    let verdict = |scope| judge(checks, node, scope, &Excluded::new(), now);
+    let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup];
+    let groups = groups.iter().map(|entry| &entry.group);
+    let groups = groups.map(|group| (Arc::clone(&group.name), verdict(Scope::Group(group))));
+    let deadlines = checks
+        .iter()
+        .map(Entry::expires)
+        .chain([node.shutdown_deadline]);
+    Verdicts {
+        lifecycle: node.lifecycle,
+        probes: probes.map(|probe| verdict(Scope::Probe(probe))),
+        groups: groups.collect(),
+        valid_until: deadlines
+            .filter(|at| now < *at)
+            .min()
+            .unwrap_or(Moment::NEVER),
     }
 }
 

@@ -227,7 +227,8 @@ impl Health {
     ///
     /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
     pub fn group(&self, group: Group) -> Result<(), Error> {
-        self.shared().update(|engine, now| engine.group(group, now))
+        self.shared()
+            .update(|engine, now| engine.add_group(group, now))
     }
 
     /// A stream of the events from now on.
@@ -315,16 +316,14 @@ impl Health {
         tasks.end(STOP_TIMEOUT).await;
     }
 
-    /// The answer of `probe`. Takes no lock, and costs the same for any number of checks.
+    /// The answer of `probe`. It is published with each change, so reading it costs the same for any number of checks.
     pub fn verdict(&self, probe: Probe) -> Verdict {
-        let now = self.shared().clock.mono();
-        self.shared().verdicts.load().probe(probe).at(now)
+        self.shared().current_verdicts().probe(probe).clone()
     }
 
     /// The answer of a group; `None` if there is no such group.
     pub fn group_verdict(&self, name: &str) -> Option<Verdict> {
-        let now = self.shared().clock.mono();
-        Some(self.shared().verdicts.load().groups.get(name)?.at(now))
+        self.shared().current_verdicts().groups.get(name).cloned()
     }
 
     /// The names of all groups, sorted.

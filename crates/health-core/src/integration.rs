@@ -4,11 +4,11 @@
 
 #[cfg(feature = "deserialize")]
 pub mod duration;
-mod exclusion;
 mod requests;
 mod task;
 mod worker;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::engine::effect::LogLine;
 use crate::health::Health;
 use crate::model::readiness::KeptReady;
 use crate::model::state::CheckState;
-use crate::model::status::{Lifecycle, Status};
+use crate::model::status::{Lifecycle, Probe, Status};
 use crate::reporter::ReporterSpec;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
@@ -30,7 +30,6 @@ pub use crate::health::extensions::{
     extension_metrics, extension_sections, extension_state,
 };
 pub use crate::health::maintenance::MaintenanceRequest;
-pub use crate::integration::exclusion::{group_passes_without, passes_without};
 pub use crate::integration::requests::{HealthResponse, RequestGuard, requests_finished};
 pub use crate::integration::task::TaskOutput;
 pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};
@@ -51,6 +50,25 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
     });
     lines.retain(|line| !matches!(line, LogLine::Lifecycle { .. }));
     PendingLogs(lines)
+}
+
+/// Whether `probe` would pass if the `excluded` checks were healthy.
+///
+/// Exclusions have no effect while the node is starting, stopping, stalled or in maintenance.
+pub fn passes_without(health: &Health, probe: Probe, excluded: &BTreeSet<String>) -> bool {
+    let shared = health.shared();
+    shared.read(|engine, now| engine.passes_without(probe, excluded, now))
+}
+
+/// Like [`passes_without`], for a group; `None` if there is no such group. A failing group keeps failing if all of
+/// its checks are excluded.
+pub fn group_passes_without(
+    health: &Health,
+    name: &str,
+    excluded: &BTreeSet<String>,
+) -> Option<bool> {
+    let shared = health.shared();
+    shared.read(|engine, now| engine.group_passes_without(name, excluded, now))
 }
 
 /// Keeps the node ready while the critical check `name` fails. `reason` is shown with the check; `None` lets the

@@ -13,7 +13,6 @@ pub(crate) mod report;
 pub(crate) mod spec;
 pub(crate) mod state;
 pub(crate) mod status;
-pub(crate) mod tallies;
 
 pub use history::{History, HistoryEntry};
 pub use hysteresis::{Confirmation, Thresholds};

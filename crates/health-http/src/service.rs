@@ -306,10 +306,9 @@ impl Inner {
             matches!(status, NodeStatus::Healthy | NodeStatus::Degraded)
         } else {
             let health = &self.health;
-            let is_excluded = |name: &str| excluded.contains(name);
             match group {
-                None => passes_without(health, Probe::Health, &report, is_excluded),
-                Some(name) => group_passes_without(health, name, &report, is_excluded)?,
+                None => passes_without(health, Probe::Health, excluded),
+                Some(name) => group_passes_without(health, name, excluded)?,
             }
         };
         let groups = self.health.group_names();
@@ -344,9 +343,7 @@ impl Inner {
         let passes = if excluded.is_empty() {
             verdict.passing
         } else {
-            passes_without(health, probe, &health.report(), |name| {
-                excluded.contains(name)
-            })
+            passes_without(health, probe, excluded)
         };
         let fails_while_stopping = probe == Probe::Live && self.live_fails_while_stopping;
         let passing = passes && !(fails_while_stopping && status == NodeStatus::Stopping);

@@ -11,7 +11,6 @@ use crate::model::status::Lifecycle;
 use super::Engine;
 use super::effect::{Effect, LogLine};
 use super::node::MaintenanceSource;
-use super::scope::ScopeKind;
 
 impl Engine {
     /// Starts the schedules of all checks, unless the node was started or is stopping.
@@ -19,35 +18,19 @@ impl Engine {
         if self.node.started || self.node.lifecycle >= Lifecycle::Stopping {
             return Ok(());
         }
-        for scope in &self.scopes {
-            if let ScopeKind::Group { name, members } = &scope.kind {
-                self.check_members(name, members, scope.check.is_some())?;
-            }
+        for entry in &self.groups {
+            self.check_members(&entry.group)?;
         }
         self.node.started = true;
-        for key in self.entries.keys().copied().collect::<Vec<_>>() {
-            self.expect_result(key, false, now);
+        for index in 0..self.checks.len() {
+            self.expect_result(index, false, now);
         }
-        self.update_lifecycle(now);
+        self.recompute(now);
         Ok(())
     }
 
     pub(crate) fn is_started(&self) -> bool {
         self.node.started
-    }
-
-    /// Enters `Running` if no check is awaited any more. Otherwise the messages of the probes are updated:
-    /// they name the awaited checks.
-    pub(super) fn update_lifecycle(&mut self, now: Now) {
-        if self.node.lifecycle == Lifecycle::Starting
-            && self.node.started
-            && !self.node.is_waiting()
-        {
-            self.node.has_run = true;
-            self.enter_lifecycle(Lifecycle::Running, now);
-        } else {
-            self.evaluate_all(now);
-        }
     }
 
     /// Begins the maintenance of `source`, or ends it if there is no `reason`.
@@ -61,14 +44,14 @@ impl Engine {
             && *current != reason
         {
             *current = reason;
-            self.evaluate_all(now);
+            self.recompute(now);
         }
     }
 
     /// Sets how long the application's runtime has not responded.
     pub(crate) fn set_stall(&mut self, stall: Duration, now: Now) {
         if std::mem::replace(&mut self.node.stall, stall) != stall {
-            self.evaluate_all(now);
+            self.recompute(now);
         }
     }
 
@@ -77,10 +60,8 @@ impl Engine {
         self.node.shutdown_deadline = self.node.shutdown_deadline.min(deadline);
         if self.node.lifecycle < Lifecycle::Stopping {
             self.enter_lifecycle(Lifecycle::Stopping, now);
-        } else {
-            self.evaluate_all(now);
         }
-        self.catch_up(now);
+        self.recompute(now);
     }
 
     /// Enters `Stopped`, and ends all runs.
@@ -88,20 +69,19 @@ impl Engine {
         self.begin_shutdown(Moment::NEVER, now);
         if self.node.lifecycle != Lifecycle::Stopped {
             self.enter_lifecycle(Lifecycle::Stopped, now);
-            for entry in self.entries.values_mut() {
-                // A run in progress is dropped. It must not be reported as timed out later.
-                entry.run = None;
-                entry.waiting.clear();
-                self.effects.push(Effect::Wake(Arc::clone(&entry.wake)));
+            for entry in &mut self.checks {
+                entry.schedule.cancel();
+                self.effects
+                    .push(Effect::Wake(Arc::clone(&entry.schedule.wake)));
             }
+            self.recompute(now);
         }
     }
 
-    fn enter_lifecycle(&mut self, to: Lifecycle, now: Now) {
+    pub(super) fn enter_lifecycle(&mut self, to: Lifecycle, now: Now) {
         let from = std::mem::replace(&mut self.node.lifecycle, to);
         self.emit(EventKind::Lifecycle { from, to }, now);
         let line = LogLine::Lifecycle { from, to };
         self.effects.push(Effect::Log(line));
-        self.evaluate_all(now);
     }
 }

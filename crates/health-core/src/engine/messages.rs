@@ -1,101 +1,108 @@
-//! The messages of probes.
+//! The messages of probes and groups.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::model::tallies::Tallies;
+use crate::model::aggregation::{Aggregation, Input};
+use crate::model::status::{Impact, Status};
+
+use super::entry::Entry;
 
 /// How many names a sentence lists.
-pub(crate) const MAX_NAMES: usize = 3;
+const MAX_NAMES: usize = 3;
+
+pub(super) const EMPTY_GROUP: &str =
+    "no check counts in this group: none matches, or all are disabled or informational";
+pub(super) const OVERRUN: &str = "stopping: the shutdown has overrun its deadline";
 
 /// `a, b, c and 4 more`.
-fn names<'a>(names: impl Iterator<Item = &'a str>, total: usize) -> String {
-    let mut text = String::new();
-    let mut listed = 0;
-    for name in names.take(MAX_NAMES) {
-        if listed > 0 {
-            text.push_str(", ");
+fn list(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(MAX_NAMES);
+    let listed = names.take(MAX_NAMES).collect::<Vec<_>>().join(", ");
+    match more {
+        0 => listed,
+        _ => format!("{listed} and {more} more"),
+    }
+}
+
+/// Names the failing checks, the worst first, or says that all are healthy.
+pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str> {
+    let is_failing = |input: &&Input<'_>| input.status != Some(Status::Healthy);
+    let mut failing: Vec<_> = inputs.iter().filter(is_failing).collect();
+    failing.sort_by_key(|input| match input.status {
+        Some(Status::Unhealthy) => (input.impact, 0),
+        None => (input.impact, 1),
+        Some(_) => (Impact::NonCritical, 2),
+    });
+    let names = failing.iter().map(|input| {
+        let remark = if input.is_stale {
+            " (no fresh result)"
+        } else {
+            ""
+        };
+        format!("{}{remark}", input.name)
+    });
+    let total = inputs.len();
+    let noun = if total == 1 { "check" } else { "checks" };
+    match (aggregation, failing.len(), total) {
+        (_, _, 0) => "no checks".into(),
+        (Aggregation::Quorum(needed), ..) if total < needed as usize => {
+            format!("{total} {noun}; at least {needed} are required").into()
         }
-        text.push_str(name);
-        listed += 1;
-    }
-    if total > listed {
-        // Writing to a `String` cannot fail.
-        let _ = write!(text, " and {} more", total - listed);
-    }
-    text
-}
-
-/// The sentence for a probe or group: the failing checks, or that all are healthy.
-pub(crate) fn checks<'a>(
-    tallies: &Tallies,
-    failing: impl Iterator<Item = &'a str>,
-    failing_count: usize,
-) -> Arc<str> {
-    let total = tallies.total();
-    let noun = if total == 1 { "check" } else { "checks" };
-    match (failing_count, total) {
-        (0, 0) => "no checks".into(),
-        (0, 1) => "1 check healthy".into(),
-        (0, _) => format!("all {total} checks healthy").into(),
-        (n, _) => format!("{n} of {total} {noun} not healthy: {}", names(failing, n)).into(),
+        (_, 0, 1) => "1 check healthy".into(),
+        (_, 0, _) => format!("all {total} checks healthy").into(),
+        (_, count, _) => format!("{count} of {total} {noun} not healthy: {}", list(names)).into(),
     }
 }
 
-/// The sentence for a group in which no check counts.
-pub(crate) const EMPTY_GROUP: &str =
-    "no check counts in this group: none matches, or all are disabled or informational";
-
-/// The sentence for a quorum of more checks than there are.
-pub(crate) fn too_few(tallies: &Tallies, needed: u32) -> Arc<str> {
-    let total = tallies.total();
-    let noun = if total == 1 { "check" } else { "checks" };
-    format!("{total} {noun}; at least {needed} are required").into()
-}
-
-/// The sentence while the node is starting.
-pub(crate) fn starting<'a>(
-    started: bool,
-    (awaited, total): (impl Iterator<Item = &'a str>, usize),
-) -> Arc<str> {
+/// Names the checks that a starting node waits for, the startup checks first.
+pub(super) fn starting(started: bool, checks: &[Entry]) -> Arc<str> {
     if !started {
         return "starting: `Health::start` has not been called".into();
     }
-    format!("starting: waiting for {}", names(awaited, total)).into()
+    let mut awaited: Vec<_> = checks.iter().filter(|check| check.is_awaited()).collect();
+    awaited.sort_by_key(|check| !check.is_for_startup());
+    let names = awaited.iter().map(|check| check.name().to_owned());
+    format!("starting: waiting for {}", list(names)).into()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::status::{Impact, Status};
 
     #[test]
-    fn sentences() {
-        let healthy = |n: usize| {
-            (0..n).fold(Tallies::EMPTY, |t, _| {
-                t.with(Impact::Critical, Some(Status::Healthy))
-            })
+    fn the_worst_checks_are_named_first() {
+        use Impact::{Critical, NonCritical};
+        let [healthy, degraded, unhealthy] =
+            [Status::Healthy, Status::Degraded, Status::Unhealthy].map(Some);
+        let input = |name, impact, status| Input {
+            name,
+            ..Input::new(impact, status)
         };
-        let none: [&str; 0] = [];
-        for (tallies, failing, expected) in [
-            (healthy(0), &none[..], "no checks"),
-            (healthy(1), &none[..], "1 check healthy"),
-            (healthy(4), &none[..], "all 4 checks healthy"),
-            (healthy(1), &["db"][..], "1 of 1 check not healthy: db"),
+        let fine = input("fine", Critical, healthy);
+        let stale = Input {
+            is_stale: true,
+            ..input("db", Critical, None)
+        };
+        let mixed = vec![
+            input("a", Critical, degraded),
+            input("b", NonCritical, None),
+            input("c", NonCritical, unhealthy),
+            input("d", Critical, None),
+            input("e", Critical, unhealthy),
+            fine,
+        ];
+        for (inputs, expected) in [
+            (vec![], "no checks"),
+            (vec![fine], "1 check healthy"),
+            (vec![fine; 4], "all 4 checks healthy"),
             (
-                healthy(9),
-                &["a", "b", "c", "d", "e"][..],
-                "5 of 9 checks not healthy: a, b, c and 2 more",
+                vec![stale],
+                "1 of 1 check not healthy: db (no fresh result)",
             ),
+            (mixed[..3].to_vec(), "3 of 3 checks not healthy: c, b, a"),
+            (mixed, "5 of 6 checks not healthy: e, d, c and 2 more"),
         ] {
-            assert_eq!(
-                &*checks(&tallies, failing.iter().copied(), failing.len()),
-                expected
-            );
+            assert_eq!(&*checks(Aggregation::WorstOf, &inputs), expected);
         }
-        assert_eq!(
-            &*starting(true, (["db", "cache"].into_iter(), 2)),
-            "starting: waiting for db, cache"
-        );
     }
 }

@@ -7,8 +7,6 @@ use crate::model::moment::Moment;
 use crate::model::readiness::ReadinessOverride;
 use crate::model::status::{Lifecycle, Probe};
 
-use super::entry::{Entry, Names};
-
 /// How long the application's runtime may be stalled before readiness fails, and before liveness does.
 const READINESS_STALL: Duration = Duration::from_secs(3);
 const LIVENESS_STALL: Duration = Duration::from_secs(10);
@@ -29,13 +27,8 @@ pub(super) struct Node {
     pub(super) started: bool,
     /// Whether the node has been running, which the startup probe remembers.
     pub(super) has_run: bool,
-    /// The startup checks that have not passed.
-    pub(super) awaited_startup: Names,
-    /// The other critical checks that have never had a result.
-    pub(super) awaited_critical: Names,
+    /// From this moment on, liveness of a stopping node fails.
     pub(super) shutdown_deadline: Moment,
-    /// Whether the shutdown is past its deadline.
-    pub(super) shutdown_overrun: bool,
     /// The reasons for maintenance, indexed by [`MaintenanceSource`].
     pub(super) maintenance: [Option<Arc<str>>; 3],
     /// How long the application's runtime has not responded.
@@ -48,10 +41,7 @@ impl Default for Node {
             lifecycle: Lifecycle::Starting,
             started: false,
             has_run: false,
-            awaited_startup: Names::new(),
-            awaited_critical: Names::new(),
             shutdown_deadline: Moment::NEVER,
-            shutdown_overrun: false,
             maintenance: Default::default(),
             stall: Duration::ZERO,
         }
@@ -59,53 +49,8 @@ impl Default for Node {
 }
 
 impl Node {
-    /// Records whether the node waits for this check, and returns whether that has changed.
-    pub(super) fn set_awaited(&mut self, check: &Entry) -> bool {
-        let names = if check.is_for_startup() {
-            &mut self.awaited_startup
-        } else {
-            &mut self.awaited_critical
-        };
-        if check.is_awaited() {
-            names.insert(Arc::clone(&check.name))
-        } else {
-            names.remove(&check.name)
-        }
-    }
-
-    /// The names of the awaited checks, and their number.
-    pub(super) fn awaited(&self) -> (impl Iterator<Item = &str>, usize) {
-        let (startup, critical) = (&self.awaited_startup, &self.awaited_critical);
-        let names = startup.iter().chain(critical).map(AsRef::as_ref);
-        (names, startup.len() + critical.len())
-    }
-
-    /// Whether the node waits for any check.
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.awaited_startup.is_empty() || !self.awaited_critical.is_empty()
-    }
-
     pub(super) fn is_in_maintenance(&self) -> bool {
         self.maintenance.iter().any(Option::is_some)
-    }
-
-    /// Whether the startup probe passes.
-    pub(super) fn has_started(&self) -> bool {
-        self.has_run && self.awaited_startup.is_empty()
-    }
-
-    /// The lifecycle as a probe sees it. A check that is added to a running node starts the node again for the probes
-    /// that wait for that check. `None` stands for a group.
-    pub(super) fn lifecycle_for(&self, probe: Option<Probe>) -> Lifecycle {
-        let waits = match probe {
-            Some(Probe::Health | Probe::Ready) => self.is_waiting(),
-            Some(Probe::Startup) => !self.has_started(),
-            Some(Probe::Live) | None => false,
-        };
-        match self.lifecycle {
-            Lifecycle::Running if waits => Lifecycle::Starting,
-            lifecycle => lifecycle,
-        }
     }
 
     /// The maintenance or stall that fails a probe whatever the checks report. `None` stands for a group.
@@ -120,9 +65,7 @@ impl Node {
             )
         };
         match (probe, self.maintenance.iter().flatten().next()) {
-            (Some(Probe::Health | Probe::Ready), Some(reason))
-                if self.lifecycle < Lifecycle::Stopping =>
-            {
+            (Some(Probe::Health | Probe::Ready), Some(reason)) => {
                 Some(ReadinessOverride::Maintenance(Arc::clone(reason)))
             }
             (Some(Probe::Startup), _) => None,

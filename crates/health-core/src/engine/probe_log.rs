@@ -47,11 +47,6 @@ impl ProbeLog {
         self.probe
     }
 
-    /// Replaces the reason of an answer that has not changed. A line that is still due will contain it.
-    pub(super) fn set_reason(&mut self, message: &Arc<str>) {
-        self.message = Arc::clone(message);
-    }
-
     /// Records the answer of the probe since `now`. Returns a line if one is due.
     pub(super) fn observe(
         &mut self,
@@ -83,7 +78,7 @@ impl ProbeLog {
     }
 
     /// The line that is due at `now`, if any.
-    pub(super) fn line(&mut self, now: Moment) -> Option<LogLine> {
+    fn line(&mut self, now: Moment) -> Option<LogLine> {
         let flips = self.passing != self.logged_passing && self.status != self.log.logged();
         if flips && self.flipped.is_none_or(|at| at.after(LOG_INTERVAL) <= now) {
             self.log.release();

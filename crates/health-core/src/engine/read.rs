@@ -1,44 +1,55 @@
-//! Reads reports, checks and histories, and makes the verdicts that probes read.
+//! Reads verdicts, reports, checks and histories.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use crate::model::aggregation::mean_score;
 use crate::model::history::History;
 use crate::model::moment::Now;
 use crate::model::readiness::ReadinessOverride;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
-use crate::model::status::{Lifecycle, NodeStatus, Probe, Status};
-use crate::verdict::{ScopeVerdict, Verdicts};
+use crate::model::status::{Lifecycle, Probe};
+use crate::verdict::Verdicts;
 
 use super::Engine;
-use super::scope::{Scope, ScopeKind};
+use super::entry::Entry;
+use super::judge::{Excluded, Scope, inputs, judge};
 
 impl Engine {
-    /// The verdicts, if one of them has changed since the last call.
-    pub(crate) fn changed_verdicts(&mut self) -> Option<Verdicts> {
-        std::mem::take(&mut self.verdicts_changed).then(|| self.verdicts())
+    pub(crate) fn verdicts(&self) -> &Arc<Verdicts> {
+        &self.verdicts
     }
 
-    pub(crate) fn verdicts(&self) -> Verdicts {
-        let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup].map(|probe| {
-            let scope = self.scopes.get(probe as usize);
-            let mut verdict = scope.map_or_else(ScopeVerdict::default, |it| it.verdict.clone());
-            if matches!(probe, Probe::Health | Probe::Ready) {
-                let expires = &mut verdict.expiries.critical;
-                *expires = self.critical_groups_expire().min(*expires);
-            }
-            verdict
-        });
-        let groups = self.scopes.iter().filter_map(|scope| match &scope.kind {
-            ScopeKind::Probe(_) => None,
-            ScopeKind::Group { name, .. } => Some((Arc::clone(name), scope.verdict.clone())),
-        });
-        Verdicts {
-            lifecycle: self.node.lifecycle,
-            probes,
-            groups: groups.collect(),
-        }
+    /// Whether `probe` passes if the `excluded` checks count as healthy.
+    pub(crate) fn passes_without(&self, probe: Probe, excluded: &Excluded, now: Now) -> bool {
+        judge(
+            &self.checks,
+            &self.node,
+            Scope::Probe(probe),
+            excluded,
+            now.mono,
+        )
+        .passing
+    }
+
+    /// Like [`passes_without`](Self::passes_without), for a group; `None` if there is none of that name.
+    pub(crate) fn group_passes_without(
+        &self,
+        name: &str,
+        excluded: &Excluded,
+        now: Now,
+    ) -> Option<bool> {
+        let entry = self
+            .groups
+            .iter()
+            .find(|entry| &*entry.group.name == name)?;
+        let scope = Scope::Group(&entry.group);
+        let passes = |excluded: &Excluded| {
+            judge(&self.checks, &self.node, scope, excluded, now.mono).passing
+        };
+        // Excluding all members leaves an empty group, which must not fail a group that passes.
+        Some(passes(&Excluded::new()) || passes(excluded))
     }
 
     /// The report on the node; the same `Arc` as long as nothing changes.
@@ -46,74 +57,67 @@ impl Engine {
         if let Some(report) = &self.report {
             return Arc::clone(report);
         }
-        self.revision += 1;
-        let entries = self.names.values();
-        let entries = entries.filter_map(|key| self.entries.get(key));
-        let checks: Vec<_> = entries.map(|entry| Arc::clone(&entry.state)).collect();
-        let mut report = Report {
-            revision: self.revision,
-            status: NodeStatus::Unhealthy,
-            message: Arc::default(),
+        self.last_revision += 1;
+        let checks: Vec<_> = self
+            .checks
+            .iter()
+            .map(|entry| Arc::clone(&entry.state))
+            .collect();
+        let verdict = self.verdicts.probe(Probe::Health);
+        let report = Arc::new(Report {
+            revision: self.last_revision,
+            status: verdict.status,
+            message: Arc::clone(&verdict.message),
             lifecycle: self.node.lifecycle,
-            readiness_override: self.readiness_override(&checks),
+            readiness_override: self.readiness_override(),
             at: now.wall,
             uptime: Duration::from_nanos(now.mono.0),
             start_time: self.start_time,
-            last_update: self.start_time,
+            last_update: last_update(&checks).unwrap_or(self.start_time),
             version: Arc::clone(&self.identity.version),
             node_id: Arc::clone(&self.identity.node_id),
+            score: score(&self.checks, Scope::Probe(Probe::Health)),
             checks,
-            score: 1.0,
-        };
-        if let Some(scope) = self.scopes.get(Probe::Health as usize) {
-            summarize(&mut report, scope);
-        }
-        let report = Arc::new(report);
+        });
         self.report = Some(Arc::clone(&report));
         report
     }
 
-    fn readiness_override(&self, checks: &[Arc<CheckState>]) -> Option<ReadinessOverride> {
+    fn readiness_override(&self) -> Option<ReadinessOverride> {
         if self.node.lifecycle >= Lifecycle::Stopping {
             return Some(ReadinessOverride::Stopping);
         }
         self.node.overriding(Some(Probe::Ready)).or_else(|| {
-            let (_, is_ready) = self
-                .scopes
-                .get(Probe::Ready as usize)?
-                .verdict
-                .answers
-                .fresh;
-            let mut failing = checks.iter().filter(|check| {
-                check.counted && matches!(check.effective, None | Some(Status::Unhealthy))
-            });
-            let reason = failing.find_map(|check| check.kept_ready)?;
+            let mut failing = self.checks.iter().filter(|check| check.is_failing());
+            let reason = failing.find_map(|check| check.state.kept_ready)?;
+            let is_ready = self.verdicts.probe(Probe::Ready).passing;
             is_ready.then_some(ReadinessOverride::KeptReady(reason))
         })
     }
 
-    /// The report on a group, derived from the report on the node; `None` if there is none of that
-    /// name.
+    /// The report on a group, derived from the report on the node; `None` if there is none of that name.
     pub(crate) fn group_report(&mut self, name: &str, now: Now) -> Option<Arc<Report>> {
         let node = self.node_report(now);
-        let index = self.group_index(name)?;
-        let scope = self.scopes.get_mut(index)?;
-        if let Some(report) = scope
+        let verdict = self.verdicts.groups.get(name)?;
+        let entry = self
+            .groups
+            .iter_mut()
+            .find(|entry| &*entry.group.name == name)?;
+        entry
             .report
-            .as_ref()
-            .filter(|it| it.revision == node.revision)
-        {
-            return Some(Arc::clone(report));
-        }
-        let ScopeKind::Group { members, .. } = &scope.kind else {
-            return None;
-        };
-        let mut report = Report::clone(&node);
-        report.checks.retain(|check| members.contains(&check.spec));
-        summarize(&mut report, scope);
-        let report = Arc::new(report);
-        scope.report = Some(Arc::clone(&report));
-        Some(report)
+            .take_if(|report| report.revision != node.revision);
+        let report = entry.report.get_or_insert_with(|| {
+            let mut report = Report::clone(&node);
+            report
+                .checks
+                .retain(|check| entry.group.members.contains(&check.spec));
+            report.status = verdict.status;
+            report.message = Arc::clone(&verdict.message);
+            report.last_update = last_update(&report.checks).unwrap_or(report.start_time);
+            report.score = score(&self.checks, Scope::Group(&entry.group));
+            Arc::new(report)
+        });
+        Some(Arc::clone(report))
     }
 
     pub(crate) fn check(&self, name: &str) -> Option<Arc<CheckState>> {
@@ -126,12 +130,10 @@ impl Engine {
     }
 }
 
-/// Fills in the fields of a report that depend on its checks.
-fn summarize(report: &mut Report, scope: &Scope) {
-    let (status, _) = scope.verdict.answers.fresh;
-    report.status = status;
-    report.message = Arc::clone(&scope.verdict.message);
-    report.score = scope.tallies.score();
-    let latest = report.checks.iter().filter_map(|check| check.at).max();
-    report.last_update = latest.unwrap_or(report.start_time);
+fn last_update(checks: &[Arc<CheckState>]) -> Option<SystemTime> {
+    checks.iter().filter_map(|check| check.at).max()
+}
+
+fn score(checks: &[Entry], scope: Scope<'_>) -> f64 {
+    mean_score(&inputs(checks, scope, &Excluded::new()))
 }

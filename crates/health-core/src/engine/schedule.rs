@@ -3,9 +3,19 @@
 //! Checks with the same interval share a few slots, so that the process wakes rarely. There are at
 //! least five, so that the checks do not all start at once.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::{Notify, oneshot};
+
+use crate::model::hysteresis::Hysteresis;
 use crate::model::moment::{Moment, nanos};
+use crate::model::spec::Spec;
+use crate::model::state::CheckState;
+use crate::model::status::Status;
+
+/// If a check blocks its thread, the engine reports the timeout this long after the deadline.
+const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
 /// The first 500 checks of a node share five slots for each interval, later ones fifty.
 const FIRST_SLOTS: u64 = 5;
@@ -13,6 +23,114 @@ const MORE_SLOTS: u64 = 50;
 const MORE_SLOTS_FROM: u64 = 500;
 
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// The runs of one check.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    /// Selects the slot, so that not all checks start at once.
+    pub(super) slot: u64,
+    pub(super) starts_at: Moment,
+    /// Whether a caller has requested a run that has not started yet.
+    pub(super) is_requested: bool,
+    pub(super) run: Option<Run>,
+    /// The callers that wait for the next result.
+    pub(super) waiting: Vec<oneshot::Sender<Arc<CheckState>>>,
+    /// Wakes the task of the check when the schedule changes.
+    pub(super) wake: Arc<Notify>,
+    started_runs: u64,
+    /// How many runs in a row have left the status unhealthy. A success below the threshold counts too, so that a
+    /// flapping check backs off.
+    unhealthy_runs: u32,
+}
+
+/// A run in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Run {
+    pub(super) began: Moment,
+    pub(super) deadline: Moment,
+    /// Whether its result will be dropped.
+    pub(super) is_abandoned: bool,
+}
+
+impl Schedule {
+    pub(super) fn new(slot: u64) -> Self {
+        Self {
+            slot,
+            starts_at: Moment::NEVER,
+            is_requested: false,
+            run: None,
+            waiting: Vec::new(),
+            wake: Arc::default(),
+            started_runs: 0,
+            unhealthy_runs: 0,
+        }
+    }
+
+    pub(super) fn plan_first_run(&mut self, spec: &Spec, seed: u64, now: Moment) {
+        let jitter = jitter(seed, self.started_runs, spec.jitter);
+        self.starts_at = now.after(spec.initial_delay).after(jitter);
+    }
+
+    /// Begins a run, and returns its deadline.
+    pub(super) fn begin_run(&mut self, spec: &Spec, now: Moment) -> Moment {
+        let deadline = now.after(spec.timeout);
+        self.is_requested = false;
+        self.started_runs += 1;
+        self.run = Some(Run {
+            began: now,
+            deadline,
+            is_abandoned: false,
+        });
+        deadline
+    }
+
+    /// Plans the run after one that `began` and has ended `now`. It comes earlier than the next slot if the result
+    /// has to be confirmed, or the check is unhealthy.
+    pub(super) fn plan_next_run(
+        &mut self,
+        spec: &Spec,
+        hysteresis: Hysteresis,
+        seed: u64,
+        began: Moment,
+        now: Moment,
+    ) {
+        self.unhealthy_runs = match hysteresis.status() {
+            Some(Status::Unhealthy) => self.unhealthy_runs.saturating_add(1),
+            _ => 0,
+        };
+        let jitter = |max| jitter(seed, self.started_runs, max);
+        let regular = next_slot(self.slot, spec.interval, now).after(jitter(spec.jitter));
+        let confirm = spec.effective_confirm_interval();
+        let confirm = confirm.filter(|_| hysteresis.wants_confirmation());
+        let retry = backoff(self.unhealthy_runs, spec.interval);
+        // Replicas that see the same outage must not repeat the check at the same time.
+        let repeated = confirm
+            .into_iter()
+            .chain(retry)
+            .min()
+            .map_or(Moment::NEVER, |pause| {
+                now.after(pause.saturating_sub(jitter(pause / 4)))
+            });
+        self.starts_at = regular.min(repeated).max(began.after(spec.min_interval));
+    }
+
+    /// When the run in progress counts as timed out, even if its task is blocked.
+    pub(super) fn overdue_at(&self) -> Moment {
+        let run = self.run.filter(|run| !run.is_abandoned);
+        run.map_or(Moment::NEVER, |run| run.deadline.after(TIMEOUT_GRACE))
+    }
+
+    /// Abandons the run in progress, and plans no other.
+    pub(super) fn cancel(&mut self) {
+        if let Some(run) = &mut self.run {
+            run.is_abandoned = true;
+        }
+        self.starts_at = Moment::NEVER;
+        self.is_requested = false;
+        self.waiting.clear();
+        self.unhealthy_runs = 0;
+    }
+}
 
 /// The offset of the node's `index`-th check within an interval.
 fn offset(index: u64, interval: u64) -> u64 {
@@ -26,7 +144,7 @@ fn offset(index: u64, interval: u64) -> u64 {
 
 /// The next slot of the `index`-th check after `now`. Slots that were missed during a long run
 /// are skipped.
-pub(crate) fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
+fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
     let interval = nanos(interval).max(1);
     let offset = offset(index, interval);
     let periods = match now.0.checked_sub(offset) {
@@ -38,13 +156,13 @@ pub(crate) fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
 
 /// The pause before a check is retried, if its status has been unhealthy for `runs` runs: 1 s, doubling up to a
 /// minute. `None` if the check runs as scheduled, because it is not unhealthy or the pause has reached its interval.
-pub(crate) fn backoff(runs: u32, interval: Duration) -> Option<Duration> {
+fn backoff(runs: u32, interval: Duration) -> Option<Duration> {
     let pause = Duration::from_secs(2_u64.saturating_pow(runs.checked_sub(1)?)).min(MAX_BACKOFF);
     (pause < interval).then_some(pause)
 }
 
 /// A pseudorandom delay in `0..max`, different for each run.
-pub(crate) fn jitter(seed: u64, run: u64, max: Duration) -> Duration {
+fn jitter(seed: u64, run: u64, max: Duration) -> Duration {
     let mut random = fastrand::Rng::with_seed(seed.rotate_left(32) ^ run);
     Duration::from_nanos(random.u64(..nanos(max).max(1)))
 }

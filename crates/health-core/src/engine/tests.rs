@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use super::effect::{Effect, LogLine};
+use super::entry::Counts;
 use super::node::MaintenanceSource;
 use super::{Engine, Key, NextStep};
 use crate::error::Error;
@@ -75,7 +76,7 @@ impl Engine {
     }
 
     fn verdict(&self, probe: Probe) -> Verdict {
-        self.verdicts().probe(probe).at(Moment(0))
+        self.verdicts().probe(probe).clone()
     }
 
     /// The statuses of checks that were logged since the last call.
@@ -114,21 +115,25 @@ impl Engine {
 
 #[test]
 fn a_reporter_keeps_its_last_report_unless_another_one_is_expected() {
-    for (heartbeat, steps, status, effective, since) in [
-        (Some(3), "h..", "healthy", Some(Healthy), 0),
-        (Some(3), "h....", "unhealthy", Some(Unhealthy), 3),
-        (Some(3), "h.b..", "healthy", Some(Healthy), 0),
-        (Some(3), "hsb....", "stopping", Some(Unhealthy), 1),
-        (Some(3), "h-+", "starting", None, 2),
-        (None, "h-+", "healthy", Some(Healthy), 2),
-        (None, "-b+", "starting", None, 2),
+    for (heartbeat, steps, status, counts, since) in [
+        (Some(3), "h..", "healthy", Counts::As(Healthy), 0),
+        (Some(3), "h....", "unhealthy", Counts::As(Unhealthy), 3),
+        (Some(3), "h.b..", "healthy", Counts::As(Healthy), 0),
+        (Some(3), "hsb....", "stopping", Counts::As(Unhealthy), 1),
+        (Some(3), "h-+", "starting", Counts::NotAtAll, 2),
+        (None, "h-+", "healthy", Counts::As(Healthy), 2),
+        (None, "-b+", "starting", Counts::NotAtAll, 2),
     ] {
         let mut engine = started();
         engine.play(heartbeat, steps);
         let state = engine.check("part").unwrap();
         assert_eq!(
-            (state.status.as_str(), state.effective, state.since),
-            (status, effective, at(since).wall),
+            (
+                state.status.as_str(),
+                engine.entry("part").unwrap().counts(),
+                state.since
+            ),
+            (status, counts, at(since).wall),
             "{steps}"
         );
     }
@@ -246,9 +251,11 @@ fn a_run_wakes_the_sweeper_if_its_deadline_is_the_earliest() {
     ];
     for (name, timeout, expected) in runs {
         let key = engine.add_check(spec(name, |it| {
-            (it.timeout, it.impact) = (secs(timeout), Impact::Critical);
+            // The deadline of the first result is later than that of any run.
+            (it.timeout, it.initial_delay) = (secs(timeout), secs(60));
         }));
         engine.start(at(0)).unwrap();
+        let _next = engine.run_now(name).unwrap();
         let step = engine.begin(key, at(0));
         let woke = matches!(
             step,
@@ -271,7 +278,7 @@ fn the_jitter_differs_between_replicas_checks_and_runs() {
             let key = engine.add_check(spec(name, |it| it.jitter = secs(1)));
             for second in [10, 20, 30] {
                 // Slots begin at whole seconds.
-                delays.insert(engine.entries[&key].starts_at.0 % 1_000_000_000);
+                delays.insert(engine.entry(name).unwrap().schedule.starts_at.0 % 1_000_000_000);
                 assert!(engine.starts_run(key, at(second)));
                 engine.finish(key, result(Healthy), at(second));
             }
@@ -371,8 +378,8 @@ fn a_critical_group_has_a_new_result_when_its_status_or_message_changes() {
     let mut engine = started();
     let [a, b] = ["a", "b"].map(|name| engine.add_reporter(Spec::new(name), Healthy));
     let group = |name| Group::listed(name, ["a", "b"]);
-    engine.group(group("both").critical(), at(0)).unwrap();
-    engine.group(group("plain"), at(0)).unwrap();
+    engine.add_group(group("both").critical(), at(0)).unwrap();
+    engine.add_group(group("plain"), at(0)).unwrap();
     for (key, status, runs, message) in [
         (a, Degraded, 2, "1 of 2 checks not healthy: a"),
         (a, Unhealthy, 3, "1 of 2 checks not healthy: a"),
@@ -401,7 +408,7 @@ fn a_critical_group_waits_for_a_new_member_only_if_that_can_save_it() {
         let group = Group::tagged("pool", "pool")
             .aggregation(aggregation)
             .critical();
-        engine.group(group, at(0)).unwrap();
+        engine.add_group(group, at(0)).unwrap();
         engine.add_check(member("new"));
         engine.report(key, result(status), None, at(1));
         let actual = engine.check("pool").unwrap().status;
@@ -445,7 +452,7 @@ fn a_quorum_says_when_it_has_too_few_members() {
         let mut engine = started();
         engine.add_reporter(Spec::new("a"), Healthy);
         let group = Group::listed("pool", ["a"]).aggregation(Aggregation::Quorum(needed));
-        engine.group(group, at(0)).unwrap();
+        engine.add_group(group, at(0)).unwrap();
         assert_eq!(
             &*engine.group_report("pool", at(0)).unwrap().message,
             expected
@@ -454,15 +461,12 @@ fn a_quorum_says_when_it_has_too_few_members() {
 }
 
 #[test]
-fn liveness_fails_at_the_deadline_of_a_shutdown_even_if_the_engine_does_not_run() {
+fn the_verdicts_of_a_stopping_node_hold_until_its_deadline_and_then_liveness_fails() {
     let mut engine = started();
     engine.begin_shutdown(at(30).mono, at(0));
-    let passes = |second| {
-        engine
-            .verdicts()
-            .probe(Probe::Live)
-            .at(at(second).mono)
-            .passing
-    };
-    assert!(passes(29) && !passes(30));
+    for (second, passing, valid_until) in [(29, true, at(30).mono), (30, false, Moment::NEVER)] {
+        engine.catch_up(at(second));
+        assert_eq!(engine.verdict(Probe::Live).passing, passing);
+        assert_eq!(engine.verdicts().valid_until, valid_until);
+    }
 }

@@ -1,10 +1,11 @@
 //! Aggregates the statuses of many checks into one.
 
-use crate::model::status::Status;
-use crate::model::tallies::Tallies;
+use crate::model::status::{Impact, Status};
 
 pub(super) const HEALTHY_SCORE: f64 = 0.95;
 pub(super) const DEGRADED_SCORE: f64 = 0.75;
+/// Scores are summed in millionths, so that the sums are exact.
+pub(super) const SCORE_ONE: u64 = 1_000_000;
 
 /// How the checks of a [`Group`](crate::Group) become one status. A group in which no check counts is unhealthy.
 ///
@@ -40,43 +41,73 @@ impl Aggregation {
         }
     }
 
-    /// The status that `tallies` amount to; healthy if no check counts.
-    pub(crate) fn status(&self, tallies: &Tallies) -> Status {
-        if tallies.total() == 0 {
-            return Status::Healthy;
-        }
-        let healthy = tallies.counted(Some(Status::Healthy));
-        let serving = healthy + tallies.counted(Some(Status::Degraded));
+    /// The status that `inputs` amount to; healthy if there are none.
+    pub(crate) fn status(self, inputs: &[Input<'_>]) -> Status {
         match self {
-            Self::WorstOf => worst_of(tallies),
-            Self::All => at_least(tallies.total(), healthy, serving),
-            Self::Any => at_least(1, healthy, serving),
-            Self::Quorum(needed) => at_least((*needed).max(1), healthy, serving),
-            Self::Score { healthy, degraded } => by_score(tallies.score(), *healthy, *degraded),
+            _ if inputs.is_empty() => Status::Healthy,
+            Self::WorstOf => inputs
+                .iter()
+                .map(Input::node_status)
+                .fold(Status::Healthy, Status::max),
+            Self::All => at_least(inputs.len(), inputs),
+            Self::Any => at_least(1, inputs),
+            Self::Quorum(needed) => at_least(needed.max(1) as usize, inputs),
+            Self::Score { healthy, degraded } => by_score(mean_score(inputs), healthy, degraded),
+        }
+    }
+}
+
+/// A check that counts for a probe or group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Input<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) impact: Impact,
+    /// `None` is unknown.
+    pub(crate) status: Option<Status>,
+    pub(crate) score: f64,
+    /// Whether the status is unknown because the latest result is too old.
+    pub(crate) is_stale: bool,
+}
+
+impl Input<'_> {
+    /// An unnamed check that has always had `status`.
+    pub(crate) fn new(impact: Impact, status: Option<Status>) -> Self {
+        Self {
+            name: "",
+            impact,
+            status,
+            score: f64::from(status == Some(Status::Healthy)),
+            is_stale: false,
         }
     }
 
-    pub(crate) fn reads_scores(&self) -> bool {
-        matches!(self, Self::Score { .. })
+    pub(crate) fn node_status(&self) -> Status {
+        self.impact.node_status(self.status)
     }
 }
 
-fn worst_of(tallies: &Tallies) -> Status {
-    tallies
-        .iter()
-        .map(|(impact, status, _)| impact.node_status(status))
-        .max()
-        .unwrap_or(Status::Healthy)
-}
-
-fn at_least(needed: u32, healthy: u32, serving: u32) -> Status {
-    if healthy >= needed {
-        Status::Healthy
-    } else if serving >= needed {
-        Status::Degraded
+/// The mean score, weighted by impact, in 0..=1; 1 if there are no inputs.
+#[allow(clippy::cast_precision_loss, reason = "a million")]
+pub(crate) fn mean_score(inputs: &[Input<'_>]) -> f64 {
+    let one = SCORE_ONE as f64;
+    let weighted = |input: &Input<'_>| input.impact.weight() * (input.score * one).round();
+    let sum: f64 = inputs.iter().map(weighted).sum();
+    let weight: f64 = inputs.iter().map(|input| input.impact.weight()).sum();
+    if weight > 0.0 {
+        sum / (weight * one)
     } else {
-        Status::Unhealthy
+        1.0
     }
+}
+
+/// The best status that at least `needed` inputs reach.
+fn at_least(needed: usize, inputs: &[Input<'_>]) -> Status {
+    let is_reached = |limit: &Status| {
+        let statuses = inputs.iter().filter_map(|input| input.status);
+        statuses.filter(|status| status <= limit).count() >= needed
+    };
+    let mut candidates = [Status::Healthy, Status::Degraded].into_iter();
+    candidates.find(is_reached).unwrap_or(Status::Unhealthy)
 }
 
 /// A threshold that is NaN is never reached, so the status is unhealthy.
@@ -93,13 +124,12 @@ pub(super) fn by_score(score: f64, healthy: f64, degraded: f64) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::status::Impact;
     use proptest::prelude::*;
 
-    fn tallies(cells: &[(Impact, Option<Status>)]) -> Tallies {
-        cells.iter().fold(Tallies::EMPTY, |sum, (impact, status)| {
-            sum.with(*impact, *status)
-        })
+    /// Informational checks are never inputs.
+    fn inputs(cells: &[(Impact, Option<Status>)]) -> Vec<Input<'static>> {
+        let counted = cells.iter().filter(|cell| cell.0 != Impact::Informational);
+        counted.map(|cell| Input::new(cell.0, cell.1)).collect()
     }
 
     #[test]
@@ -156,7 +186,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                aggregation.status(&tallies(&cells)),
+                aggregation.status(&inputs(&cells)),
                 expected,
                 "{aggregation:?} {cells:?}"
             );
@@ -176,7 +206,7 @@ mod tests {
         fn worst_of_is_associative_commutative_idempotent(a in cells(), b in cells(), c in cells()) {
             let of = |parts: &[&Vec<(Impact, Option<Status>)>]| {
                 let all: Vec<_> = parts.iter().flat_map(|p| p.iter().copied()).collect();
-                Aggregation::WorstOf.status(&tallies(&all))
+                Aggregation::WorstOf.status(&inputs(&all))
             };
             let join = |x: Status, y: Status| x.max(y);
             prop_assert_eq!(of(&[&a, &b]), join(of(&[&a]), of(&[&b])));
@@ -188,9 +218,10 @@ mod tests {
         #[test]
         fn one_more_unknown_never_improves(a in cells(), critical: bool) {
             let impact = if critical { Impact::Critical } else { Impact::NonCritical };
-            let before = tallies(&a);
+            let before = inputs(&a);
+            let after = [&before[..], &[Input::new(impact, None)]].concat();
             for aggregation in [Aggregation::WorstOf, Aggregation::Any, Aggregation::Quorum(3), Aggregation::score()] {
-                prop_assert!(aggregation.status(&before.with(impact, None)) >= aggregation.status(&before));
+                prop_assert!(aggregation.status(&after) >= aggregation.status(&before));
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Groups: named subsets of the checks with an aggregation of their own.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::model::aggregation::Aggregation;
 use crate::model::spec::Spec;
@@ -26,7 +27,7 @@ use crate::model::spec::Spec;
 #[derive(Clone, Debug)]
 #[must_use = "a group does nothing until it is added"]
 pub struct Group {
-    pub(crate) name: String,
+    pub(crate) name: Arc<str>,
     pub(crate) members: Members,
     pub(crate) aggregation: Aggregation,
     pub(crate) is_critical: bool,
@@ -51,7 +52,7 @@ impl Group {
     /// All checks that carry `tag`, also those registered later.
     pub fn tagged(name: impl Into<String>, tag: impl Into<String>) -> Self {
         Self {
-            name: name.into(),
+            name: name.into().into(),
             members: Members::Tag(tag.into()),
             aggregation: Aggregation::WorstOf,
             is_critical: false,
@@ -64,7 +65,7 @@ impl Group {
         checks: impl IntoIterator<Item = S>,
     ) -> Self {
         Self {
-            name: name.into(),
+            name: name.into().into(),
             members: Members::Listed(checks.into_iter().map(Into::into).collect()),
             aggregation: Aggregation::WorstOf,
             is_critical: false,
@@ -86,5 +87,12 @@ impl Group {
     pub fn critical(mut self) -> Self {
         self.is_critical = true;
         self
+    }
+
+    pub(crate) fn effective_aggregation(&self) -> Aggregation {
+        match self.aggregation {
+            Aggregation::WorstOf if self.is_critical => Aggregation::All,
+            aggregation => aggregation,
+        }
     }
 }

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::model::aggregation::SCORE_ONE;
 use crate::model::outcome::Outcome;
 use crate::model::status::{Cause, Status};
-use crate::model::tallies::SCORE_ONE;
 
 /// One past run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::model::status::Status;
 
-/// How many results in a row it takes to change the effective status.
+/// How many results in a row it takes to change the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
     /// Consecutive worse results until the status falls; at least 1.
@@ -35,11 +35,11 @@ pub struct Confirmation {
     pub needed: u32,
 }
 
-/// The effective status and the run of results that may change it.
+/// The status after the thresholds, and the run of results that may change it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hysteresis {
-    effective: Option<Status>,
-    /// Consecutive results that are all better, or all worse, than `effective`.
+    status: Option<Status>,
+    /// Consecutive results that are all better, or all worse, than `status`.
     streak: Option<Streak>,
 }
 
@@ -48,16 +48,16 @@ struct Streak {
     worse: bool,
     length: u32,
     nearest: Status,
-    /// Whether the result before it was on the other side of `effective`.
+    /// Whether the result before it was on the other side of `status`.
     reversed: bool,
 }
 
 impl Hysteresis {
-    pub(crate) fn effective(self) -> Option<Status> {
-        self.effective
+    pub(crate) fn status(self) -> Option<Status> {
+        self.status
     }
 
-    /// The progress towards a threshold; `None` if the last result agreed with the effective status.
+    /// The progress towards a threshold; `None` if the last result agreed with the status.
     pub(crate) fn confirmation(self, thresholds: Thresholds) -> Option<Confirmation> {
         self.streak.map(|streak| Confirmation {
             count: streak.length,
@@ -65,7 +65,7 @@ impl Hysteresis {
         })
     }
 
-    /// Whether to confirm the last result soon: it disagrees with the effective status. Results that
+    /// Whether to confirm the last result soon: it disagrees with the status. Results that
     /// alternate between better and worse are not confirmed, because that might never end.
     pub(crate) fn wants_confirmation(self) -> bool {
         self.streak
@@ -73,16 +73,16 @@ impl Hysteresis {
     }
 
     /// The first result applies at once. Then: `down` consecutive results worse
-    /// than the effective status lower it to the mildest of them, `up`
+    /// than the status lower it to the mildest of them, `up`
     /// consecutive better ones raise it to the worst of them.
     pub(crate) fn observe(self, raw: Status, thresholds: Thresholds) -> Self {
-        let Some(effective) = self.effective else {
+        let Some(status) = self.status else {
             return Self::stable(raw);
         };
-        if raw == effective {
-            return Self::stable(effective);
+        if raw == status {
+            return Self::stable(status);
         }
-        let worse = raw > effective;
+        let worse = raw > status;
         let streak = match self.streak {
             Some(run) if run.worse == worse => Streak {
                 length: run.length.saturating_add(1),
@@ -102,7 +102,7 @@ impl Hysteresis {
         };
         if streak.length < thresholds.needed(worse) {
             return Self {
-                effective: Some(effective),
+                status: Some(status),
                 streak: Some(streak),
             };
         }
@@ -114,14 +114,14 @@ impl Hysteresis {
             reversed: false,
         };
         Self {
-            effective: Some(streak.nearest),
+            status: Some(streak.nearest),
             streak: (raw != streak.nearest).then_some(beyond),
         }
     }
 
     fn stable(status: Status) -> Self {
         Self {
-            effective: Some(status),
+            status: Some(status),
             streak: None,
         }
     }
@@ -138,7 +138,7 @@ mod tests {
             .iter()
             .map(|raw| {
                 state = state.observe(*raw, Thresholds { down, up });
-                state.effective().unwrap()
+                state.status().unwrap()
             })
             .collect()
     }

@@ -28,8 +28,6 @@ pub struct CheckState {
     pub enabled: bool,
     /// The status, with the thresholds applied.
     pub status: CheckStatus,
-    /// The status that counts for the probes; `None` is unknown.
-    pub(crate) effective: Option<Status>,
     /// The status of the latest result, before thresholds.
     pub(crate) raw: Option<Status>,
     /// The progress towards a threshold, while the latest result disagrees with the status.
@@ -106,9 +104,8 @@ impl CheckState {
         Self {
             spec: Arc::clone(spec),
             reporter,
-            enabled: false,
+            enabled: spec.enabled,
             status,
-            effective: None,
             raw: None,
             confirmation: None,
             cause: Cause::Pending,
@@ -185,11 +182,6 @@ impl CheckState {
         })
     }
 
-    /// Whether its results count in a group.
-    pub(crate) fn can_count(&self) -> bool {
-        self.enabled && self.spec.impact != Impact::Informational
-    }
-
     /// Explains the status: the latest message, or the cause if there is none. While a threshold
     /// holds the status, it begins with the progress towards that threshold:
     /// `failing 1 of 3: connection refused`, or `recovering 1 of 2`. It ends with why the node stays
@@ -219,10 +211,10 @@ impl CheckState {
             None if message.is_empty() => Cow::Borrowed(self.status.as_str()),
             None => Cow::Borrowed(message),
             Some(Confirmation { count, needed }) => {
-                let change = match self.raw {
-                    raw if raw < self.effective => "recovering",
-                    Some(Status::Degraded) => "degraded",
-                    _ => "failing",
+                let change = match (self.raw, self.status) {
+                    (Some(Status::Degraded), CheckStatus::Healthy) => "degraded",
+                    (Some(Status::Unhealthy), _) => "failing",
+                    _ => "recovering",
                 };
                 let colon = if message.is_empty() { "" } else { ": " };
                 Cow::Owned(format!("{change} {count} of {needed}{colon}{message}"))

@@ -202,11 +202,11 @@ impl Impact {
     }
 
     /// The weight in the node's score: critical 2, non-critical 1, informational 0.
-    pub(crate) const fn weight(self) -> u64 {
+    pub(crate) const fn weight(self) -> f64 {
         match self {
-            Self::Critical => 2,
-            Self::NonCritical => 1,
-            Self::Informational => 0,
+            Self::Critical => 2.0,
+            Self::NonCritical => 1.0,
+            Self::Informational => 0.0,
         }
     }
 }

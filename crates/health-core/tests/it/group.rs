@@ -7,7 +7,7 @@ use health_core::{
     ReporterSpec, Status, check_fn,
 };
 
-use crate::support::{ManualCheck, settle};
+use crate::support::{ManualCheck, names, settle};
 use NodeStatus::{Degraded as D, Healthy as H, Unhealthy as U};
 
 fn part(name: &str, status: Status) -> Registration {
@@ -148,9 +148,7 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
         assert_eq!(verdict(&health, &group), U, "{group}");
         let message = message(&health, &group);
         assert!(message.starts_with("no check counts in this group"));
-        let report = health.group_report(&group).unwrap();
-        let passes =
-            health_core::integration::group_passes_without(&health, &group, &report, |_| false);
+        let passes = health_core::integration::group_passes_without(&health, &group, &names(&[]));
         assert_eq!(passes, Some(false), "{group}");
     }
     for probe in Probe::ALL {
@@ -234,11 +232,8 @@ async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
     health.register(shown).unwrap();
     health.start().unwrap();
     settle().await;
-    let report = health.group_report("storage").unwrap();
     let passes = |excluded: &[&str]| {
-        health_core::integration::group_passes_without(&health, "storage", &report, |name| {
-            excluded.contains(&name)
-        })
+        health_core::integration::group_passes_without(&health, "storage", &names(excluded))
     };
     assert_eq!(passes(&["a"]), Some(false));
     assert_eq!(passes(&["a", "b"]), Some(false), "none is left");

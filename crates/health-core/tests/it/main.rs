@@ -18,6 +18,7 @@ mod config;
 mod critical_group;
 mod disclosure;
 mod events;
+mod exclusion;
 mod extension;
 mod first_success;
 mod group;

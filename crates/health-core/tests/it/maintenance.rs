@@ -7,6 +7,8 @@ use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Health, NodeStatus, Probe, ReporterSpec};
 use tokio::time::sleep;
 
+use crate::support::names;
+
 #[tokio::test(start_paused = true)]
 async fn neither_a_budget_nor_an_exclusion_overrides_maintenance() {
     let health = Health::new();
@@ -26,12 +28,7 @@ async fn neither_a_budget_nor_an_exclusion_overrides_maintenance() {
         ReadinessOverride::Maintenance("moving to postgres://***@db".into())
     );
     assert!(health.report().message.starts_with("in maintenance: "));
-    assert!(!passes_without(
-        &health,
-        Probe::Ready,
-        &health.report(),
-        |_| true
-    ));
+    assert!(!passes_without(&health, Probe::Ready, &names(&["db"])));
 
     health.end_maintenance();
     assert!(health.verdict(Probe::Ready).passing);

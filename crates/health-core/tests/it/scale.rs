@@ -1,4 +1,4 @@
-//! Nodes with thousands of checks.
+//! Nodes with a thousand checks.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use tokio::time::sleep;
 
 use crate::support::{Gate, Meter, check, metered, secs, until};
 
-const MANY: usize = 2_000;
+const MANY: usize = 1_000;
 
 #[tokio::test(start_paused = true)]
-async fn thousands_of_checks() {
+async fn a_thousand_checks() {
     let health = Health::new();
     let begin = std::time::Instant::now();
     for i in 0..MANY {

@@ -1,115 +1,123 @@
 //! What must hold after each step of a schedule.
+//!
+//! The oracle works from the schedule's model of the checks, and shares no code with `judge` or the aggregations.
 
 use std::sync::Arc;
 
+use crate::model::aggregation::Aggregation;
+use crate::model::group::Members;
 use crate::model::state::CheckState;
-use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
-use crate::model::tallies::Tallies;
-use crate::verdict::ScopeVerdict;
+use crate::model::status::{CheckStatus, Impact, Lifecycle, NodeStatus, Probe, Status};
+use crate::verdict::Verdict;
 
 use super::schedule::{CheckModel, Schedule};
+
+/// A check that counts.
+#[derive(Clone, Copy)]
+struct Expected {
+    is_critical: bool,
+    /// `None` is unknown.
+    status: Option<Status>,
+    score: f64,
+}
 
 impl Schedule {
     pub(super) fn check_invariants(&mut self) {
         for (name, model) in &mut self.checks {
             model.has_passed |= self.engine.check(name).unwrap().last_success.is_some();
         }
-        // Probes read the last verdicts, even if the engine has not run since.
-        self.check_verdicts(false);
+        // Probes read the published verdicts until they expire, even if the engine has not run since.
+        if self.now < self.verdicts.valid_until {
+            self.check_verdicts();
+        }
         self.step(|_, _| ());
         for (name, model) in &self.checks {
             let state = self.state(name);
-            let counted = state.counted.then_some(state.effective);
-            assert_eq!(counted, self.expected(model, &state), "{name}: {state:?}");
-            assert!(!state.healthy() || state.effective == Some(Status::Healthy));
-            if model.is_first_result && state.effective.is_some() && model.is_valid(self.now) {
-                assert_eq!(state.effective, state.raw, "{name} has no other result");
+            let expected = self.expected(model, &state);
+            assert_eq!(state.counted, expected.is_some(), "{name}: {state:?}");
+            let status = expected.and_then(|expected| expected.status);
+            assert!(!state.healthy() || status == Some(Status::Healthy));
+            if model.enabled && model.is_valid(self.now) {
+                assert!(status.is_some(), "{name} has a valid result: {state:?}");
+                let is_raw = status == state.raw;
+                assert!(
+                    is_raw || !model.is_first_result,
+                    "{name} has no other result"
+                );
             }
         }
-        self.check_verdicts(true);
+        self.check_verdicts();
     }
 
     /// Compares the answers of probes and groups with the results of the checks.
-    fn check_verdicts(&self, is_up_to_date: bool) {
-        for probe in [Probe::Health, Probe::Ready, Probe::Live] {
+    fn check_verdicts(&self) {
+        for probe in [Probe::Health, Probe::Ready] {
             let verdict = self.verdicts.probe(probe);
-            let tallies = self.tallies(|state| state.impact_for(probe), probe == Probe::Live);
-            let expected = verdict.aggregation.status(&tallies);
-            if probe != Probe::Live && self.checks.values().any(is_awaited) {
-                assert!(!verdict.at(self.now).passing, "{probe} does not wait");
-            } else if probe != Probe::Live || self.verdicts.lifecycle == Lifecycle::Running {
-                self.check_verdict(probe.as_str(), verdict, expected, is_up_to_date);
+            if self.checks.values().any(is_awaited) {
+                assert!(!verdict.passing, "{probe} does not wait");
+                continue;
             }
+            let counted = self.counted(|state| state.spec.probes.contains(probe));
+            let checks = counted.map(|(state, check)| Expected {
+                is_critical: check.is_critical && state.kept_ready.is_none(),
+                ..check
+            });
+            let expected = aggregate(Aggregation::WorstOf, &checks.collect::<Vec<_>>());
+            self.check_verdict(probe.as_str(), verdict, expected);
+        }
+        if self.verdicts.lifecycle == Lifecycle::Running {
+            let counted = self.counted(|state| state.spec.probes.contains(Probe::Live));
+            let worst = counted.filter_map(|(_, check)| check.status).max();
+            let verdict = self.verdicts.probe(Probe::Live);
+            self.check_verdict("live", verdict, worst.unwrap_or(Status::Healthy));
         }
         for group in &self.groups {
-            let verdict = self
-                .verdicts
-                .groups
-                .get(&*group.name)
-                .expect("it was added");
-            let is_member = |state: &CheckState| group.members.contains(&state.spec);
-            let impact = |state: &CheckState| is_member(state).then_some(state.spec.impact);
-            let mut states = self.checks.keys().map(|name| self.state(name));
-            let expected = if states.any(|state| is_member(&state) && state.can_count()) {
-                group.aggregation.status(&self.tallies(impact, false))
+            let is_member = |state: &CheckState| match &group.members {
+                Members::Tag(tag) => state.spec.tags.contains(tag),
+                Members::Listed(names) => names.contains(state.name()),
+            };
+            let has_members = self.checks.iter().any(|(name, model)| {
+                let can_count = model.enabled && model.spec.impact != Impact::Informational;
+                can_count && is_member(&self.state(name))
+            });
+            let checks: Vec<_> = self.counted(is_member).map(|(_, check)| check).collect();
+            let expected = if has_members {
+                aggregate(group.aggregation, &checks)
             } else {
                 Status::Unhealthy
             };
-            self.check_verdict(&group.name, verdict, expected, is_up_to_date);
+            self.check_verdict(&group.name, &self.verdicts.groups[&group.name], expected);
         }
     }
 
-    fn check_verdict(
-        &self,
-        name: &str,
-        verdict: &ScopeVerdict,
-        expected: Status,
-        is_up_to_date: bool,
-    ) {
-        let read = verdict.at(self.now);
-        let lifecycle = self.verdicts.lifecycle;
-        let passes = lifecycle == Lifecycle::Running && expected != Status::Unhealthy;
-        assert!(
-            passes || !read.passing,
-            "{name} passes, but the node is {lifecycle} and {expected}"
-        );
-        if lifecycle == Lifecycle::Running {
-            let is_healthy = read.status == NodeStatus::Healthy;
-            assert!(
-                !is_healthy || expected == Status::Healthy,
-                "{name} is healthy, but the checks are {expected}"
-            );
-            if is_up_to_date {
-                let answer = (read.status, read.passing);
-                assert_eq!(answer, (expected.into(), passes), "{name}");
-            }
-        }
+    fn check_verdict(&self, name: &str, verdict: &Verdict, expected: Status) {
+        let expected = match self.verdicts.lifecycle {
+            Lifecycle::Starting => (NodeStatus::Starting, false),
+            Lifecycle::Running => (expected.into(), expected != Status::Unhealthy),
+            Lifecycle::Stopping | Lifecycle::Stopped => (NodeStatus::Stopping, false),
+        };
+        assert_eq!((verdict.status, verdict.passing), expected, "{name}");
     }
 
-    fn tallies(
+    /// The selected checks that count.
+    fn counted(
         &self,
-        impact: impl Fn(&CheckState) -> Option<Impact>,
-        without_unknown: bool,
-    ) -> Tallies {
-        let mut tallies = Tallies::EMPTY;
-        for (name, model) in &self.checks {
+        is_selected: impl Fn(&CheckState) -> bool,
+    ) -> impl Iterator<Item = (Arc<CheckState>, Expected)> {
+        self.checks.iter().filter_map(move |(name, model)| {
             let state = self.state(name);
-            let status = self.expected(model, &state);
-            let status = status.filter(|status| status.is_some() || !without_unknown);
-            if let Some((impact, status)) = impact(&state).zip(status) {
-                tallies.add(impact, status, state.score);
-            }
-        }
-        tallies
+            let expected = self.expected(model, &state)?;
+            let counts = is_selected(&state) && model.spec.impact != Impact::Informational;
+            counts.then_some((state, expected))
+        })
     }
 
     fn state(&self, name: &str) -> Arc<CheckState> {
         self.engine.check(name).expect("it is registered")
     }
 
-    /// The status with which a check must count: unknown without a valid result. The outer `None`: it does not count.
-    #[allow(clippy::option_option, reason = "unknown is `None` in tallies too")]
-    fn expected(&self, model: &CheckModel, state: &CheckState) -> Option<Option<Status>> {
+    /// How a check must count: as unknown without a valid result. `None` if it does not count.
+    fn expected(&self, model: &CheckModel, state: &CheckState) -> Option<Expected> {
         let spec = &model.spec;
         let grace = spec.initial_delay + spec.jitter + spec.timeout;
         let is_pending = model.valid_until.is_none()
@@ -119,12 +127,23 @@ impl Schedule {
         if !model.enabled || is_pending && !state.counted {
             return None;
         }
+        let shown = match state.status {
+            CheckStatus::Healthy => Some(Status::Healthy),
+            CheckStatus::Degraded => Some(Status::Degraded),
+            CheckStatus::Unhealthy => Some(Status::Unhealthy),
+            CheckStatus::Unknown | CheckStatus::Starting => None,
+            _ => state.raw,
+        };
         // A missed heartbeat is a failure, unless the engine was suspended meanwhile.
         let has_heartbeat = state.reporter && spec.max_age.is_some();
-        let counts = |status: &Status| {
+        let status = shown.filter(|status| {
             model.is_valid(self.now) || has_heartbeat && *status == Status::Unhealthy
-        };
-        Some(state.effective.filter(counts))
+        });
+        Some(Expected {
+            is_critical: spec.impact == Impact::Critical,
+            status,
+            score: status.map_or(0.0, |_| state.score),
+        })
     }
 }
 
@@ -132,4 +151,44 @@ impl Schedule {
 fn is_awaited(model: &CheckModel) -> bool {
     let is_missing = model.spec.impact == Impact::Critical && model.valid_until.is_none();
     model.enabled && !model.has_passed && (is_missing || model.spec.probes.contains(Probe::Startup))
+}
+
+/// The status that the documentation of [`Aggregation`] promises.
+fn aggregate(aggregation: Aggregation, checks: &[Expected]) -> Status {
+    let status = |check: &Expected| check.status.unwrap_or(Status::Unhealthy);
+    let mut best_first: Vec<_> = checks.iter().map(status).collect();
+    best_first.sort_unstable();
+    let nth_best = |n: usize| best_first.get(n - 1).copied().unwrap_or(Status::Unhealthy);
+    match aggregation {
+        _ if checks.is_empty() => Status::Healthy,
+        Aggregation::WorstOf => {
+            let is_fatal =
+                |check: &Expected| check.is_critical && status(check) == Status::Unhealthy;
+            let limit = if checks.iter().any(is_fatal) {
+                Status::Unhealthy
+            } else {
+                Status::Degraded
+            };
+            nth_best(checks.len()).min(limit)
+        }
+        Aggregation::All => nth_best(checks.len()),
+        Aggregation::Any => nth_best(1),
+        Aggregation::Quorum(needed) => nth_best(needed as usize),
+        Aggregation::Score { healthy, degraded } => {
+            // A critical check weighs double.
+            let doubled = checks.iter().filter(|check| check.is_critical);
+            let scores: Vec<_> = checks
+                .iter()
+                .chain(doubled)
+                .map(|check| check.score)
+                .collect();
+            let reaches =
+                |limit: f64| scores.iter().map(|score| score - limit).sum::<f64>() > -1e-9;
+            match (reaches(healthy), reaches(degraded)) {
+                (true, _) => Status::Healthy,
+                (false, true) => Status::Degraded,
+                (false, false) => Status::Unhealthy,
+            }
+        }
+    }
 }

@@ -33,7 +33,7 @@ pub(super) struct Schedule {
     pub(super) now: Moment,
     pub(super) engine: Engine,
     /// What probes read.
-    pub(super) verdicts: Verdicts,
+    pub(super) verdicts: Arc<Verdicts>,
     pub(super) started_at: Option<Moment>,
     pub(super) checks: BTreeMap<&'static str, CheckModel>,
     pub(super) groups: Vec<Group>,
@@ -88,7 +88,7 @@ impl Schedule {
             random,
             unit,
             now: Moment(0),
-            verdicts: engine.verdicts(),
+            verdicts: Arc::clone(engine.verdicts()),
             engine,
             started_at: None,
             checks: BTreeMap::new(),
@@ -128,11 +128,11 @@ impl Schedule {
         self.engine.catch_up(now);
         self.time_out_runs();
         let result = step(&mut self.engine, now);
-        if let Some(verdicts) = self.engine.changed_verdicts() {
-            let (from, to) = (self.verdicts.lifecycle, verdicts.lifecycle);
-            assert!(from <= to, "the lifecycle went back from {from} to {to}");
-            self.verdicts = verdicts;
-        }
+        let (from, to) = (self.verdicts.lifecycle, self.engine.verdicts().lifecycle);
+        assert!(from <= to, "the lifecycle went back from {from} to {to}");
+        self.verdicts = Arc::clone(self.engine.verdicts());
+        assert!(self.now < self.verdicts.valid_until, "expired verdicts");
+        assert!(self.now < self.engine.next_due(), "the sweeper would spin");
         for effect in self.engine.take_effects() {
             match effect {
                 Effect::Wake(wake) => {
@@ -251,7 +251,10 @@ impl Schedule {
                 self.add_check(name, spec, key, wake);
             }
         } else {
+            // A reporter has no thresholds, and its heartbeat also limits the wait for its first report.
             spec.thresholds = Thresholds::default();
+            (spec.initial_delay, spec.jitter) = (Duration::ZERO, Duration::ZERO);
+            spec.timeout = spec.max_age.unwrap_or(spec.timeout);
             let registered = self.step(|engine, now| engine.register_reporter(spec.clone(), now));
             if let Ok(key) = registered {
                 let model = CheckModel::new(key, true, spec, self.now);
@@ -371,7 +374,7 @@ impl Schedule {
         };
         let group = group.aggregation(aggregation(&mut self.random));
         if self
-            .step(|engine, now| engine.group(group.clone(), now))
+            .step(|engine, now| engine.add_group(group.clone(), now))
             .is_ok()
         {
             self.groups.push(group);
@@ -491,6 +494,7 @@ fn aggregation(random: &mut Rng) -> Aggregation {
     let aggregations = [
         Aggregation::WorstOf,
         Aggregation::WorstOf,
+        Aggregation::All,
         Aggregation::Any,
         Aggregation::Quorum(2),
         Aggregation::score(),
