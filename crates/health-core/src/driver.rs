@@ -12,8 +12,9 @@ use tokio::sync::{Notify, broadcast, watch};
 
 use crate::clock::{self, Clock};
 use crate::engine::Engine;
-use crate::engine::effect::{Effect, LogLine};
+use crate::engine::effect::Effect;
 use crate::log::PendingLogs;
+use crate::model::change::Change;
 use crate::model::event::Event;
 use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
@@ -29,7 +30,7 @@ const EVENT_BACKLOG: usize = 256;
 struct State {
     engine: Engine,
     /// Log lines of readers, which must not wait for the log. The sweeper or the next writer writes them.
-    unwritten: Vec<LogLine>,
+    unwritten: Vec<Arc<Change>>,
     /// When the sweeper runs next.
     sweeps_at: Moment,
 }
@@ -164,7 +165,7 @@ impl Shared {
         PendingLogs(lines)
     }
 
-    fn carry_out(&self, effect: Effect) -> Option<LogLine> {
+    fn carry_out(&self, effect: Effect) -> Option<Arc<Change>> {
         match effect {
             Effect::Wake(task) => task.notify_one(),
             Effect::Finished { check, waiting } => {

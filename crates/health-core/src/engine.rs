@@ -3,19 +3,19 @@
 //! It is pure: an event and the time come in, the state changes, and [`Effect`]s come out for the
 //! driver. It uses no runtime and no clock. The simulator tests it in this form.
 
+mod changes;
 pub(crate) mod effect;
 mod entry;
+mod flap_filter;
 mod groups;
 mod judge;
 mod lifecycle;
 mod messages;
 pub(crate) mod node;
-mod probe_log;
 mod read;
 mod registry;
 mod runs;
 mod schedule;
-mod transition_log;
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -26,13 +26,13 @@ use crate::model::report::{Identity, Report};
 use crate::model::status::{Lifecycle, Probe};
 use crate::verdict::Verdicts;
 
+use changes::Changes;
 use effect::Effect;
 use entry::Entry;
 pub(crate) use entry::Key;
 use groups::GroupEntry;
 use judge::{Excluded, Scope, judge};
 use node::Node;
-use probe_log::ProbeLog;
 pub(crate) use runs::NextStep;
 
 /// Each step changes `checks`, `groups` or `node`, and then calls [`recompute`](Self::recompute), which derives the rest.
@@ -48,8 +48,9 @@ pub(crate) struct Engine {
     next_due: Moment,
     /// The last report, until something changes.
     report: Option<Arc<Report>>,
-    /// The logs of readiness and of liveness.
-    probe_logs: [ProbeLog; 2],
+    /// When the status of the node changed last.
+    status_since: Option<SystemTime>,
+    changes: Changes,
     effects: Vec<Effect>,
 
     identity: Identity,
@@ -72,7 +73,8 @@ impl Engine {
             node,
             next_due: Moment::NEVER,
             report: None,
-            probe_logs: [Probe::Ready, Probe::Live].map(ProbeLog::new),
+            status_since: None,
+            changes: Changes::default(),
             effects: Vec::new(),
             identity,
             start_time,
@@ -97,7 +99,7 @@ impl Engine {
     }
 
     /// Derives everything from the results and the time, in the order in which it depends on each other: the checks,
-    /// the critical groups, the lifecycle, and the verdicts.
+    /// the critical groups, the lifecycle, the verdicts, and what is told about them.
     fn recompute(&mut self, now: Now) {
         for index in 0..self.checks.len() {
             self.update_check(index, now);
@@ -109,19 +111,12 @@ impl Engine {
             self.enter_lifecycle(Lifecycle::Running, now);
         }
         self.update_verdicts(now);
+        self.tell_changes(now);
         self.report = None;
 
-        let checks = self.checks.iter();
-        let checks = checks.map(|check| {
-            check
-                .schedule
-                .overdue_at()
-                .min(check.log.due().unwrap_or(Moment::NEVER))
-        });
-        let logs = self.probe_logs.iter().filter_map(ProbeLog::due);
-        self.next_due = checks
-            .chain(logs)
-            .fold(self.verdicts.valid_until, Moment::min);
+        let runs = self.checks.iter().map(|check| check.schedule.overdue_at());
+        let next_due = self.verdicts.valid_until.min(self.next_summary());
+        self.next_due = runs.fold(next_due, Moment::min);
     }
 
     /// Expires the result of a check if it is too old, and announces a change of its status.
@@ -130,13 +125,10 @@ impl Engine {
             return;
         };
         entry.expire(now.mono);
-        let from = entry.update_state(now);
-        let line = entry.log_line(self.node.lifecycle, now.mono);
-        if let Some(from) = from {
+        if let Some(from) = entry.update_state(now) {
             let check = Arc::clone(&entry.state);
             self.emit(EventKind::Transition { check, from }, now);
         }
-        self.effects.extend(line.map(Effect::Log));
     }
 
     /// Judges all probes and groups, and announces the probes whose answer has changed.
@@ -145,11 +137,10 @@ impl Engine {
         let old = std::mem::replace(&mut self.verdicts, Arc::clone(&new));
         for &probe in Probe::ALL {
             let (old, new) = (old.probe(probe), new.probe(probe));
-            let log = self.probe_logs.iter_mut().find(|log| log.probe() == probe);
-            let line =
-                log.and_then(|log| log.observe(new.status, new.passing, &new.message, now.mono));
-            self.effects.extend(line.map(Effect::Log));
             if (old.status, old.passing) != (new.status, new.passing) {
+                if probe == Probe::Health {
+                    self.status_since = Some(now.wall);
+                }
                 let event = EventKind::Probe {
                     probe,
                     from: old.status,

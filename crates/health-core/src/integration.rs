@@ -15,11 +15,10 @@ use std::time::Duration;
 
 use tracing::{Dispatch, dispatcher};
 
-use crate::engine::effect::LogLine;
 use crate::health::Health;
 use crate::model::readiness::KeptReady;
 use crate::model::state::CheckState;
-use crate::model::status::{Lifecycle, Probe, Status};
+use crate::model::status::{Lifecycle, NodeStatus, Probe, Status};
 use crate::reporter::ReporterSpec;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
@@ -35,6 +34,7 @@ pub use crate::integration::task::TaskOutput;
 pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};
 pub use crate::isolation::{catch_panic, is_isolated};
 pub use crate::log::PendingLogs;
+pub use crate::model::change::{Change, Subject, Timeline};
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
@@ -48,7 +48,15 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
     let PendingLogs(mut lines) = health.shared().update_deferring_logs(|engine, now| {
         engine.begin_shutdown(now.mono.after(deadline), now);
     });
-    lines.retain(|line| !matches!(line, LogLine::Lifecycle { .. }));
+    lines.retain(|line| {
+        !matches!(
+            line.subject,
+            Subject::Probe {
+                to: NodeStatus::Stopping,
+                ..
+            }
+        )
+    });
     PendingLogs(lines)
 }
 
@@ -90,6 +98,11 @@ pub fn forbid_restart(mut reporter: ReporterSpec) -> ReporterSpec {
 /// The status of a check's latest result before the thresholds, for the native JSON; `None` before the first result.
 pub fn raw_status(check: &CheckState) -> Option<Status> {
     check.raw
+}
+
+/// The latest changes of the checks and probes, as the log has told them.
+pub fn timeline(health: &Health) -> Timeline {
+    health.shared().read(|engine, _| engine.timeline())
 }
 
 /// The node's redaction, for code that keeps no handle on the node.

@@ -1,103 +1,72 @@
-//! Writes the log lines that the engine decides on.
+//! Writes changes to the log.
 
-use crate::engine::effect::LogLine;
-use crate::model::status::{CheckStatus, Lifecycle, NodeStatus};
+use std::sync::Arc;
+
+use tracing::{debug, error, info, warn};
+
+use crate::model::change::{Change, Subject};
+use crate::model::status::{Cause, CheckStatus, NodeStatus, Probe};
 
 /// Log lines that are not written yet, for a caller that must not wait for a log that blocks.
 #[derive(Debug)]
 #[must_use = "call `write` on a thread that may block"]
-pub struct PendingLogs(pub(crate) Vec<LogLine>);
+pub struct PendingLogs(pub(crate) Vec<Arc<Change>>);
 
 impl PendingLogs {
-    /// Writes them. Waits for the subscriber, and passes on its panics.
+    /// Writes the lines. Waits for the subscriber, and passes on its panics.
     pub fn write(self) {
-        self.0.iter().for_each(write);
+        for change in self.0 {
+            match &change.subject {
+                Subject::Check {
+                    name, to, cause, ..
+                } => write_check(&change, name, *to, *cause),
+                Subject::Probe { probe, from, to } => write_probe(&change, *probe, *from, *to),
+            }
+        }
     }
 }
 
-fn write(line: &LogLine) {
-    match line {
-        LogLine::Check {
-            state,
-            from,
-            error,
-            suppressed,
-        } => {
-            let (check, to, cause) = (state.name(), state.status.as_str(), state.cause.as_str());
-            let (from, reason) = (from.as_str(), state.reason());
-            let reason = reason.as_ref();
-            let error = error.as_deref();
-            match state.status {
-                CheckStatus::Healthy => {
-                    tracing::info!(check, from, to, cause, suppressed, "check recovered");
-                }
-                CheckStatus::Degraded | CheckStatus::Stopping | CheckStatus::Starting => {
-                    tracing::warn!(
-                        check,
-                        from,
-                        to,
-                        cause,
-                        reason,
-                        error,
-                        suppressed,
-                        "check changed"
-                    );
-                }
-                _ => {
-                    tracing::error!(
-                        check,
-                        from,
-                        to,
-                        cause,
-                        reason,
-                        error,
-                        suppressed,
-                        "check failing"
-                    );
-                }
-            }
+/// The number of changes that a line summarizes; `None` for a single change.
+fn flaps(change: &Change) -> Option<u32> {
+    (change.count > 1).then_some(change.count)
+}
+
+fn write_check(change: &Change, check: &str, to: CheckStatus, cause: Cause) {
+    let (error, flaps) = (change.error.as_deref(), flaps(change));
+    let reason = change
+        .reason
+        .as_deref()
+        .filter(|reason| *reason != to.as_str());
+    match to {
+        _ if cause == Cause::Disabled => info!(check, flaps, "check was disabled"),
+        CheckStatus::Healthy => info!(check, flaps, "check recovered"),
+        CheckStatus::Degraded | CheckStatus::Stopping => {
+            warn!(check, reason, error, flaps, "check is {to}");
         }
-        LogLine::Probe {
-            probe,
-            from,
-            to,
-            message,
-            suppressed,
-        } => {
-            let (probe, from) = (probe.as_str(), from.as_str());
-            match to {
-                NodeStatus::Unhealthy | NodeStatus::Degraded => {
-                    tracing::warn!(
-                        probe,
-                        from,
-                        to = to.as_str(),
-                        reason = message.as_ref(),
-                        suppressed,
-                        "probe changed"
-                    );
-                }
-                // The line of the lifecycle covers all probes.
-                NodeStatus::Stopping => {
-                    tracing::debug!(probe, from, to = to.as_str(), "probe changed");
-                }
-                _ => {
-                    tracing::info!(
-                        probe,
-                        from,
-                        to = to.as_str(),
-                        reason = message.as_ref(),
-                        suppressed,
-                        "probe changed"
-                    );
-                }
-            }
+        CheckStatus::Unhealthy => error!(check, reason, error, flaps, "check is unhealthy"),
+        CheckStatus::Unknown | CheckStatus::Starting => {
+            error!(check, reason, flaps, "check has no current result");
         }
-        LogLine::Lifecycle {
-            to: Lifecycle::Stopped,
-            ..
-        } => tracing::debug!("node stopped"),
-        LogLine::Lifecycle { from, to } => {
-            tracing::info!(from = from.as_str(), to = to.as_str(), "node lifecycle");
+        CheckStatus::Stopped | CheckStatus::Panicked => {
+            error!(check, reason, flaps, "check has {to}");
         }
+    }
+}
+
+fn write_probe(change: &Change, probe: Probe, from: NodeStatus, to: NodeStatus) {
+    use NodeStatus::{Degraded, Healthy, Maintenance, Starting, Stopping};
+    let (reason, flaps) = (change.reason.as_deref(), flaps(change));
+    match (probe, from, to) {
+        (Probe::Ready, _, Stopping) => info!("shutting down"),
+        (Probe::Ready, _, Healthy) => info!(flaps, "became ready"),
+        (Probe::Ready, Healthy, Maintenance | Starting) => info!(reason, flaps, "no longer ready"),
+        (Probe::Ready, Healthy, _) => warn!(reason, flaps, "no longer ready"),
+        (Probe::Ready, ..) => warn!(reason, flaps, "not ready"),
+        (Probe::Live, _, Healthy) => info!(flaps, "liveness recovered"),
+        (Probe::Live, ..) => error!(reason, flaps, "liveness is failing"),
+        (_, _, Degraded) => warn!(reason, flaps, "the node is degraded"),
+        (_, Degraded, Healthy) => info!(flaps, "the node is healthy again"),
+        // The line about readiness says the same.
+        _ => debug!(reason, flaps, "the node is {to}"),
     }
 }

@@ -1,6 +1,7 @@
 //! Plain data: the options of a check, its results, and what readers see of them.
 
 pub(crate) mod aggregation;
+pub(crate) mod change;
 pub(crate) mod event;
 pub(crate) mod group;
 pub(crate) mod history;

@@ -1,21 +1,18 @@
 //! The page for people at `/health/ui`: one document, which fetches its data from the same node.
 
 mod data;
-mod timeline;
 
 use std::sync::LazyLock;
 
 use bytes::Bytes;
 use health_core::Health;
-use health_core::integration::extension_sections;
+use health_core::integration::{extension_sections, timeline};
 use http::header::{CONTENT_SECURITY_POLICY, REFERRER_POLICY};
 use http::{Response, StatusCode};
 
 use crate::body::Body;
 use crate::clock;
 use crate::response;
-
-pub(crate) use timeline::Timeline;
 
 const MARKUP: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
@@ -43,7 +40,7 @@ pub(crate) fn document() -> Response<Body> {
 }
 
 /// `/health/ui/state`: all data of the page, or what has changed `?after=` a time.
-pub(crate) fn state(health: &Health, timeline: &Timeline, query: &str) -> Response<Body> {
+pub(crate) fn state(health: &Health, query: &str) -> Response<Body> {
     let after = query.strip_prefix("after=").map(str::parse);
     let Ok(after) = after.transpose() else {
         return response::error(
@@ -51,12 +48,10 @@ pub(crate) fn state(health: &Health, timeline: &Timeline, query: &str) -> Respon
             "`after` is a time in milliseconds since 1970",
         );
     };
-    let (transitions, since) = timeline.read();
     let view = data::View {
         report: &health.report(),
         now: clock::wall(),
-        since,
-        transitions: &transitions,
+        timeline: &timeline(health),
         sections: &extension_sections(health),
     };
     response::json(data::render(&view, after, |name| health.history(name)))

@@ -16,7 +16,7 @@ mod transport;
 mod unix_socket;
 
 use std::convert::Infallible;
-use std::future::{Future, pending};
+use std::future::Future;
 use std::io;
 use std::sync::mpsc;
 use std::thread;
@@ -79,24 +79,20 @@ where
     /// Serves on the caller's runtime.
     pub(crate) fn serve(self) -> io::Result<ServerHandle> {
         let runtime = current_runtime()?;
-        let (server, handle) = self.start(pending())?;
+        let (server, handle) = self.start()?;
         drop(runtime.spawn(server));
         Ok(handle)
     }
 
-    /// Serves on a dedicated thread and runtime, which a stalled application cannot stop. The thread also runs `task`
-    /// until the server closes.
-    pub(crate) fn serve_on_own_thread(
-        self,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) -> io::Result<ServerHandle> {
+    /// Serves on a dedicated thread and runtime, which a stalled application cannot stop.
+    pub(crate) fn serve_on_own_thread(self) -> io::Result<ServerHandle> {
         let (sender, started) = mpsc::sync_channel(1);
         let run = move || {
             let mut runtime = runtime::Builder::new_current_thread();
             let runtime = runtime.enable_io().enable_time().build();
             let started = runtime.and_then(|runtime| {
                 let context = runtime.enter();
-                let (server, handle) = self.start(task)?;
+                let (server, handle) = self.start()?;
                 drop(context);
                 Ok((runtime, server, handle))
             });
@@ -115,11 +111,7 @@ where
     }
 
     /// Hands the listener to the current runtime. The server runs while the future is polled.
-    /// `task` runs with it, and is dropped before [`ServerHandle::close`] returns.
-    fn start<T: Future<Output = ()> + Send>(
-        self,
-        task: T,
-    ) -> io::Result<(impl Future<Output = ()> + Send + use<S, T>, ServerHandle)> {
+    fn start(self) -> io::Result<(impl Future<Output = ()> + Send + use<S>, ServerHandle)> {
         let local = self.listener.local_addr().clone();
         let acceptor = self.listener.activate()?;
         let shared = Shared::new(self.limits);
@@ -127,14 +119,7 @@ where
         let (ending, ended) = oneshot::channel();
         let accept_loop = AcceptLoop::new(self.service, self.transport, shared.clone());
         let server = async move {
-            let task = async {
-                task.await;
-                pending::<()>().await;
-            };
-            tokio::select! {
-                () = accept_loop.run(acceptor, closed) => {}
-                () = task => {}
-            }
+            accept_loop.run(acceptor, closed).await;
             // The handle may be gone.
             let _ = ending.send(());
         };

@@ -21,7 +21,7 @@ use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
 use crate::metrics::prometheus::MetricsEndpoint;
 #[cfg(feature = "ui")]
-use crate::page::{self, Timeline};
+use crate::page;
 use crate::request::{ActuatorPath, Representation, Route, check_host, route};
 use crate::response;
 use access::{Access, AccessPolicy};
@@ -64,8 +64,6 @@ struct Inner {
     prefix: String,
     #[cfg(any(feature = "actix", feature = "axum"))]
     warned_hidden: std::sync::Once,
-    #[cfg(feature = "ui")]
-    timeline: Option<Timeline>,
     #[cfg(feature = "prometheus")]
     metrics: Option<MetricsEndpoint>,
     counters: Arc<MetricsState>,
@@ -105,22 +103,6 @@ impl HealthService {
         let route = route.map_or("other", Route::label);
         self.inner.counters.count_request(route, response.status());
         response
-    }
-
-    /// Records the timeline of the page from now on, if there is a page.
-    #[cfg(any(feature = "server", feature = "ui"))]
-    #[cfg_attr(not(feature = "ui"), expect(clippy::unused_self, reason = "no page"))]
-    pub(crate) fn record_timeline(&self) -> impl Future<Output = ()> + Send + use<> {
-        #[cfg(feature = "ui")]
-        let timeline = self.inner.timeline.clone();
-        #[cfg(feature = "ui")]
-        let recording = timeline.map(|it| it.record(&self.inner.health));
-        async move {
-            #[cfg(feature = "ui")]
-            if let Some(recording) = recording {
-                recording.await;
-            }
-        }
     }
 }
 
@@ -230,11 +212,11 @@ impl Inner {
                 self.has_own_server,
             )),
             #[cfg(feature = "ui")]
-            Route::Page => self.timeline.as_ref().map(|_| page::document()),
+            Route::Page => self.access.has_details().then(page::document),
             #[cfg(feature = "ui")]
-            Route::PageState => self.timeline.as_ref().map(|timeline| {
+            Route::PageState => self.access.has_details().then(|| {
                 let query = request.uri().query().unwrap_or_default();
-                page::state(&self.health, timeline, query)
+                page::state(&self.health, query)
             }),
             #[cfg(feature = "prometheus")]
             Route::Metrics => self.metrics.as_ref().map(MetricsEndpoint::response),

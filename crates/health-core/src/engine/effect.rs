@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
 
+use crate::model::change::Change;
 use crate::model::event::Event;
 use crate::model::state::CheckState;
-use crate::model::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
 
 /// The driver carries out effects in order, and under the engine's lock.
 #[derive(Debug)]
@@ -21,27 +21,5 @@ pub(crate) enum Effect {
     /// For subscribers.
     Emit(Event),
     /// For the log, after the lock is released.
-    Log(LogLine),
-}
-
-/// What is logged of a transition.
-#[derive(Clone, Debug)]
-pub(crate) enum LogLine {
-    Check {
-        state: Arc<CheckState>,
-        from: CheckStatus,
-        error: Option<String>,
-        suppressed: u32,
-    },
-    Probe {
-        probe: Probe,
-        from: NodeStatus,
-        to: NodeStatus,
-        message: Arc<str>,
-        suppressed: u32,
-    },
-    Lifecycle {
-        from: Lifecycle,
-        to: Lifecycle,
-    },
+    Log(Arc<Change>),
 }

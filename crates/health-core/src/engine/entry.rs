@@ -12,12 +12,11 @@ use crate::model::hysteresis::Hysteresis;
 use crate::model::moment::{Moment, Now};
 use crate::model::spec::Spec;
 use crate::model::state::CheckState;
-use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Probes, Status};
+use crate::model::status::{Cause, CheckStatus, Impact, Probe, Probes, Status};
 use crate::sanitize::Sanitized;
 
-use super::effect::LogLine;
+use super::flap_filter::FlapFilter;
 use super::schedule::Schedule;
-use super::transition_log::{Change, TransitionLog};
 
 /// Identifies one registration. A later one of the same name has another key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -44,7 +43,7 @@ pub(super) struct Entry {
     /// The snapshot that readers see.
     pub(super) state: Arc<CheckState>,
     pub(super) history: History,
-    pub(super) log: TransitionLog<CheckStatus>,
+    pub(super) filter: FlapFilter<CheckStatus>,
     pub(super) schedule: Schedule,
 }
 
@@ -97,7 +96,7 @@ impl Entry {
             has_passed: false,
             state: Arc::new(CheckState::new(&spec, reporter, status, since)),
             history: History::new(spec.history),
-            log: TransitionLog::new(status),
+            filter: FlapFilter::new(status),
             schedule: Schedule::new(slot),
             spec,
         }
@@ -117,6 +116,15 @@ impl Entry {
 
     pub(super) fn is_valid(&self) -> bool {
         self.validity == Validity::Valid
+    }
+
+    /// Whether it waits for a first result that is not late yet.
+    pub(super) fn is_pending(&self) -> bool {
+        self.enabled && matches!(self.validity, Validity::GracePeriod | Validity::Pending)
+    }
+
+    pub(super) fn error(&self) -> Option<&str> {
+        self.latest.as_ref()?.error.as_deref()
     }
 
     pub(super) fn ending(&self) -> Option<CheckStatus> {
@@ -310,29 +318,5 @@ impl Entry {
             }
         }
         (status != from).then_some(from)
-    }
-
-    /// The line that is to be logged now, if any.
-    pub(super) fn log_line(&mut self, lifecycle: Lifecycle, now: Moment) -> Option<LogLine> {
-        let state = &self.state;
-        // Not logged: a check that has yet to give a result, and a reporter that ends with the node.
-        let is_pending = state.cause == Cause::Pending && !state.counted;
-        let ends_with_node = lifecycle >= Lifecycle::Stopping && state.cause == Cause::Dropped;
-        if !self.enabled || is_pending || ends_with_node || lifecycle == Lifecycle::Stopped {
-            self.log.drop_due();
-            return None;
-        }
-        // A check that is healthy at first is not logged.
-        if self.log.is_new() && state.healthy() {
-            self.log.assume(state.status);
-            return None;
-        }
-        let Change { from, suppressed } = self.log.observe(state.status, now)?;
-        Some(LogLine::Check {
-            state: Arc::clone(state),
-            from,
-            error: self.latest.as_ref().and_then(|latest| latest.error.clone()),
-            suppressed,
-        })
     }
 }

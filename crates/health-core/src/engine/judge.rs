@@ -167,7 +167,10 @@ fn aggregate(aggregation: Aggregation, inputs: &[Input<'_>]) -> (Status, Arc<str
 }
 
 /// The checks that belong to `scope`, each with its impact there. Disabled and informational checks belong to none.
-fn members<'a>(checks: &'a [Entry], scope: Scope<'a>) -> impl Iterator<Item = (&'a Entry, Impact)> {
+pub(super) fn members<'a>(
+    checks: &'a [Entry],
+    scope: Scope<'a>,
+) -> impl Iterator<Item = (&'a Entry, Impact)> {
     let enabled = checks.iter().filter(|check| check.enabled);
     enabled.filter_map(move |check| {
         let impact = match scope {
@@ -186,7 +189,7 @@ pub(super) fn inputs<'a>(
     excluded: &Excluded,
 ) -> Vec<Input<'a>> {
     let input = |(check, impact): (&'a Entry, Impact)| {
-        let (status, score) = match check.counts() {
+        let (status, rating) = match check.counts() {
             Counts::NotAtAll => return None,
             _ if excluded.contains(check.name()) => (Some(Status::Healthy), 1.0),
             Counts::AsUnknown => (None, 0.0),
@@ -196,7 +199,7 @@ pub(super) fn inputs<'a>(
             name: check.name(),
             impact,
             status,
-            score,
+            score: rating,
             is_stale: status.is_none() && check.has_result(),
         })
     };

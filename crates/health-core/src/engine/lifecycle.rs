@@ -9,7 +9,7 @@ use crate::model::moment::{Moment, Now};
 use crate::model::status::Lifecycle;
 
 use super::Engine;
-use super::effect::{Effect, LogLine};
+use super::effect::Effect;
 use super::node::MaintenanceSource;
 
 impl Engine {
@@ -57,6 +57,7 @@ impl Engine {
 
     /// Enters `Stopping`. Liveness fails from `deadline` on.
     pub(crate) fn begin_shutdown(&mut self, deadline: Moment, now: Now) {
+        self.flush_changes(now);
         self.node.shutdown_deadline = self.node.shutdown_deadline.min(deadline);
         if self.node.lifecycle < Lifecycle::Stopping {
             self.enter_lifecycle(Lifecycle::Stopping, now);
@@ -81,7 +82,5 @@ impl Engine {
     pub(super) fn enter_lifecycle(&mut self, to: Lifecycle, now: Now) {
         let from = std::mem::replace(&mut self.node.lifecycle, to);
         self.emit(EventKind::Lifecycle { from, to }, now);
-        let line = LogLine::Lifecycle { from, to };
-        self.effects.push(Effect::Log(line));
     }
 }

@@ -1,9 +1,10 @@
-//! Reads verdicts, reports, checks and histories.
+//! Reads verdicts, reports, checks, histories and the timeline.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::model::aggregation::mean_score;
+use crate::model::change::Timeline;
 use crate::model::history::History;
 use crate::model::moment::Now;
 use crate::model::readiness::ReadinessOverride;
@@ -123,6 +124,13 @@ impl Engine {
     pub(crate) fn check(&self, name: &str) -> Option<Arc<CheckState>> {
         let entry = self.entry(name)?;
         Some(Arc::clone(&entry.state))
+    }
+
+    pub(crate) fn timeline(&self) -> Timeline {
+        Timeline {
+            changes: self.changes.timeline.iter().cloned().collect(),
+            since: self.status_since,
+        }
     }
 
     pub(crate) fn history(&self, name: &str) -> Option<History> {

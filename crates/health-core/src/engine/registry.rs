@@ -82,9 +82,8 @@ impl Engine {
             entry.schedule.slot = old.schedule.slot;
             // A new reporter stands for a new attempt at the work.
             entry.has_passed = old.has_passed && !reporter;
-            // Keep the log state, so that a recovery from the old check's failure is logged.
-            entry.log = old.log;
-            entry.log.hold(now.mono);
+            // A recovery from the old check's failure is told.
+            entry.filter = old.filter;
             if entry.spec.budget.is_some() {
                 Arc::make_mut(&mut entry.state).kept_ready = old.state.kept_ready;
             }

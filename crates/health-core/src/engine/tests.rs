@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use super::effect::{Effect, LogLine};
+use super::effect::Effect;
 use super::entry::Counts;
 use super::node::MaintenanceSource;
 use super::{Engine, Key, NextStep};
 use crate::error::Error;
 use crate::model::aggregation::Aggregation;
+use crate::model::change::Subject;
 use crate::model::group::Group;
 use crate::model::moment::{Moment, Now};
 use crate::model::readiness::{KeptReady, ReadinessOverride};
@@ -83,7 +84,10 @@ impl Engine {
     fn logged(&mut self) -> Vec<&'static str> {
         let effects = self.take_effects().into_iter();
         let logged = effects.filter_map(|effect| match effect {
-            Effect::Log(LogLine::Check { state, .. }) => Some(state.status.as_str()),
+            Effect::Log(change) => match change.subject {
+                Subject::Check { to, .. } => Some(to.as_str()),
+                Subject::Probe { .. } => None,
+            },
             _ => None,
         });
         logged.collect()
@@ -153,17 +157,27 @@ fn the_end_of_a_reporter_is_logged_unless_the_node_stops() {
 }
 
 #[test]
-fn an_enabled_check_is_logged_as_unknown_only_after_its_grace_period() {
+fn a_replaced_check_is_logged_as_unknown_only_after_its_grace_period() {
     let mut engine = started();
     let key = engine.add_check(Spec::new("db"));
     engine.begin(key, at(0));
     engine.finish(key, result(Healthy), at(0));
-    for enabled in [false, true] {
-        engine.set_enabled("db", enabled, at(1)).unwrap();
-    }
+    engine.replace(Spec::new("db"), at(1)).unwrap();
     assert_eq!(engine.logged(), [""; 0]);
     engine.catch_up(at(6));
     assert_eq!(engine.logged(), ["unknown"]);
+}
+
+#[test]
+fn the_timeline_keeps_the_newest_changes() {
+    let mut engine = unstarted();
+    let key = engine.add_reporter(Spec::new("queue"), Healthy);
+    for (round, status) in (1..=250).zip([Degraded, Healthy].into_iter().cycle()) {
+        engine.report(key, result(status), None, at(round * 60));
+    }
+    let changes = engine.timeline().changes;
+    let numbers: Vec<_> = changes.iter().map(|change| change.seq).collect();
+    assert_eq!(numbers, (51..=250).rev().collect::<Vec<_>>());
 }
 
 #[test]

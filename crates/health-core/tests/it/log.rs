@@ -1,134 +1,178 @@
-//! The log has each lasting state of a check, of readiness and of liveness.
+//! The log tells each change at once, unless it flaps or only a pending first result caused it.
 
+use health_core::integration::begin_shutdown_deferring_logs;
 use health_core::{
-    CheckExt, EventKind, Health, NodeStatus, Outcome, Probe, ReporterSpec, check_fn,
+    CheckExt, EventKind, Health, NodeStatus, Outcome, Probe, Reporter, ReporterSpec, check_fn,
 };
 use tokio::time::{advance, sleep};
 
 use crate::support::{ManualCheck, paused_runtime, secs, settle};
 use health_testkit::log::Log;
 
-/// The value of a field of a line.
-fn field<'a>(line: &'a str, name: &str) -> &'a str {
-    let (_, rest) = line.split_once(&format!("{name}=\"")).unwrap();
-    rest.split_once('"').unwrap().0
+/// Returns the lines from the level INFO on that were written since its last call, without level and target.
+fn follow(log: &Log) -> impl FnMut() -> Vec<String> + use<'_> {
+    let mut read = 0;
+    move || {
+        let lines = log.lines_with("health_core::log: ");
+        let new = lines[read..].iter().filter(|line| !line.contains("DEBUG"));
+        read = lines.len();
+        new.map(|line| {
+            line.split_once("health_core::log: ")
+                .unwrap()
+                .1
+                .replace('"', "")
+        })
+        .collect()
+    }
 }
 
-/// `from>to` of the lines with `part`; the two differ in every line of the log.
-fn changes(log: &Log, part: &str) -> Vec<String> {
-    for line in log.lines_with("from=") {
-        assert_ne!(field(&line, "from"), field(&line, "to"), "{line}");
-    }
-    let lines = log.lines_with(part);
-    let change = |line: &String| format!("{}>{}", field(line, "from"), field(line, "to"));
-    lines.iter().map(change).collect()
+/// A ready node with the critical reporter `db`.
+fn node() -> (Health, Reporter) {
+    let health = Health::new();
+    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    db.set_healthy();
+    health.start().unwrap();
+    (health, db)
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_state_that_lasts_is_logged_with_its_reason() {
+async fn changes_are_logged_at_once_in_their_order_and_with_their_reasons() {
     let log = Log::default();
-    let _capture = log.capture();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
     let health = Health::new();
     let manual = ManualCheck::new(Outcome::healthy);
     let loops = manual.check("loop").interval(secs(3_600)).critical().live();
     health.register(loops).unwrap();
     health.start().unwrap();
     settle().await;
-    assert_eq!(changes(&log, "check="), [""; 0]);
-    assert_eq!(changes(&log, "probe="), [""; 0]);
-    // It flaps, and then stays unhealthy.
-    for (healthy, lasts) in [(false, 2), (true, 2), (false, 1), (true, 1), (false, 37)] {
-        manual.set(move || {
-            if healthy {
-                Outcome::healthy()
-            } else {
-                Outcome::unhealthy("stuck").with_error("at step 7")
-            }
-        });
-        health.run_now("loop").await.unwrap();
-        sleep(secs(lasts)).await;
-    }
-    for part in ["check=\"loop\"", "probe=\"ready\"", "probe=\"live\""] {
-        assert_eq!(changes(&log, part), ["healthy>unhealthy"], "{}", log.text());
-    }
+    assert_eq!(lines(), ["became ready"]);
+
+    manual.set(|| Outcome::unhealthy("stuck").with_error("at step 7"));
+    health.run_now("loop").await.unwrap();
+    let expected = [
+        "check is unhealthy check=loop reason=stuck error=at step 7",
+        "no longer ready reason=1 of 1 check not healthy: loop",
+        "liveness is failing reason=1 of 1 check not healthy: loop",
+    ];
+    assert_eq!(lines(), expected);
+
+    manual.set(|| Outcome::degraded("slow"));
+    health.run_now("loop").await.unwrap();
+    let expected = [
+        "check is degraded check=loop reason=slow",
+        "the node is degraded reason=1 of 1 check not healthy: loop",
+        "became ready",
+        "liveness recovered",
+    ];
+    assert_eq!(lines(), expected);
+
     manual.set(Outcome::healthy);
     health.run_now("loop").await.unwrap();
-    sleep(secs(2)).await;
-    manual.set(|| Outcome::failed("at step 9"));
-    health.run_now("loop").await.unwrap();
-    sleep(secs(2)).await;
-    manual.set(|| Outcome::degraded("slow").with_error("at step 10"));
-    health.run_now("loop").await.unwrap();
-    sleep(secs(30)).await;
-    let expected = ["healthy>unhealthy", "unhealthy>healthy", "healthy>degraded"];
-    assert_eq!(changes(&log, "check=\"loop\""), expected, "{}", log.text());
-    assert_eq!(changes(&log, "probe=\"ready\""), expected, "{}", log.text());
-    assert_eq!(
-        changes(&log, "probe=\"live\""),
-        expected[..2],
-        "{}",
-        log.text()
-    );
-    let last = log.lines_with("to=\"degraded\"");
-    assert!(
-        last[0].contains("slow") && last[0].contains("at step 10"),
-        "{last:?}"
-    );
-    assert!(last[0].contains("suppressed=1"), "{last:?}");
-    assert!(
-        last[1].contains("1 of 1 check not healthy: loop"),
-        "{last:?}"
-    );
+    let expected = ["check recovered check=loop", "the node is healthy again"];
+    assert_eq!(lines(), expected);
+    health.stop().await;
+    assert_eq!(lines(), ["shutting down"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn stale_results_and_recoveries_are_logged() {
+async fn flapping_is_summarized_with_the_last_state_even_if_the_node_stops() {
+    for stops in [false, true] {
+        let log = Log::default();
+        let (_capture, mut lines) = (log.capture(), follow(&log));
+        let (health, db) = node();
+        sleep(secs(60)).await;
+        for _ in 0..500 {
+            db.set_unhealthy("refused");
+            db.set_healthy();
+        }
+        db.set_unhealthy("gone");
+        assert_eq!(lines().len(), 1 + 6 + 6, "{}", log.text());
+        let mut expected = vec![
+            "check is unhealthy check=db reason=gone flaps=995",
+            "no longer ready reason=1 of 1 check not healthy: db flaps=995",
+        ];
+        if stops {
+            health.stop().await;
+            expected.push("shutting down");
+        }
+        sleep(secs(11)).await;
+        assert_eq!(lines(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pending_first_result_is_logged_only_if_it_is_late_or_ends_readiness() {
     let log = Log::default();
-    let _capture = log.capture();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
+    let health = Health::new();
+    let slow = check_fn("slow", |_| sleep(secs(20))).timeout(secs(30));
+    health.register(slow.interval(secs(3_600))).unwrap();
+    health.start().unwrap();
+    assert_eq!(health.report().status, NodeStatus::Degraded);
+    sleep(secs(60)).await;
+    assert_eq!(lines(), ["became ready"]);
+
+    let _mute = health.reporter(ReporterSpec::new("mute")).unwrap();
+    sleep(secs(6)).await;
+    let degraded = "the node is degraded reason=1 of 2 checks not healthy: mute";
+    assert_eq!(lines(), [degraded]);
+
+    let _late = health.reporter(ReporterSpec::new("late").critical());
+    let unready = "no longer ready reason=starting: waiting for late";
+    assert_eq!(lines(), [unready]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missed_heartbeat_is_logged_without_a_reader() {
+    let log = Log::default();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
     let health = Health::new();
     let db = ReporterSpec::new("db").heartbeat(secs(60)).critical();
     let db = health.reporter(db).unwrap();
     health.start().unwrap();
     db.set_healthy();
     sleep(secs(600)).await;
-    db.set_healthy();
-    sleep(secs(20)).await;
-    let expected = ["healthy>unhealthy", "unhealthy>healthy"];
-    assert_eq!(changes(&log, "check=\"db\""), expected, "{}", log.text());
-    assert_eq!(changes(&log, "probe=\"ready\""), expected, "{}", log.text());
+    let expected = [
+        "became ready",
+        "check is unhealthy check=db reason=no heartbeat within 60s",
+        "no longer ready reason=1 of 1 check not healthy: db",
+    ];
+    assert_eq!(lines(), expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_recovery_of_a_replaced_check_is_logged() {
+async fn the_recovery_of_a_replaced_or_enabled_check_is_logged() {
     let log = Log::default();
-    let _capture = log.capture();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
     let health = Health::new();
-    health
-        .register(check_fn("db", |_| async { false }))
-        .unwrap();
+    let db = |passes| check_fn("db", move |_| async move { passes }).informational();
+    health.register(db(false)).unwrap();
     health.start().unwrap();
-    sleep(secs(20)).await;
-    health.replace(check_fn("db", |_| async { true })).unwrap();
-    sleep(secs(20)).await;
-    let expected = ["unknown>unhealthy", "unhealthy>healthy"];
-    assert_eq!(changes(&log, "check=\"db\""), expected, "{}", log.text());
+    settle().await;
+    assert_eq!(lines().len(), 2, "{}", log.text());
+    health.replace(db(true)).unwrap();
+    settle().await;
+    assert_eq!(lines(), ["check recovered check=db"]);
+    health.disable("db").unwrap();
+    assert_eq!(lines(), ["check was disabled check=db"]);
+    health.enable("db").unwrap();
+    settle().await;
+    assert_eq!(lines(), ["check recovered check=db"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_past_its_deadline_fails_liveness_and_is_logged() {
     let log = Log::default();
-    let _capture = log.capture();
-    let health = Health::new();
-    health.start().unwrap();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
+    let (health, _db) = node();
     let mut events = health.subscribe();
-    health.begin_shutdown_within(secs(30));
+    begin_shutdown_deferring_logs(&health, secs(30)).write();
     sleep(secs(29)).await;
-    assert_eq!(changes(&log, "probe=\"live\""), [""; 0]);
+    assert_eq!(lines(), ["became ready"]);
     sleep(secs(2)).await;
+    let overrun = "liveness is failing reason=stopping: the shutdown has overrun its deadline";
+    assert_eq!(lines(), [overrun]);
     assert!(!health.verdict(Probe::Live).passing);
-    let lines = log.lines_with("probe=\"live\"");
-    assert_eq!(changes(&log, "probe=\"live\""), ["healthy>unhealthy"]);
-    assert!(lines[0].contains("overrun its deadline"), "{lines:?}");
     let reason = async {
         loop {
             if let EventKind::Probe {
@@ -149,7 +193,7 @@ async fn a_shutdown_past_its_deadline_fails_liveness_and_is_logged() {
 #[test]
 fn a_reader_does_not_write_the_log() {
     let log = Log::default();
-    let _capture = log.capture();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
     let runtime = paused_runtime();
     let health = Health::new();
     let db = check_fn("db", |_| async { true }).interval(secs(10));
@@ -161,72 +205,12 @@ fn a_reader_does_not_write_the_log() {
     drop(runtime);
     paused_runtime().block_on(async {
         advance(secs(600)).await;
-        let before = log.text();
+        assert!(!health.verdict(Probe::Ready).passing);
         assert_eq!(health.report().status, NodeStatus::Unhealthy);
-        assert_eq!(log.text(), before);
+        assert_eq!(lines(), ["became ready"]);
         health.begin_shutdown();
-        assert_eq!(changes(&log, "check=\"db\""), ["healthy>unknown"]);
+        let lines = lines();
+        assert!(lines[0].starts_with("check has no current result check=db"));
+        assert!(lines[1].starts_with("no longer ready"), "{lines:?}");
     });
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_check_that_is_disabled_or_replaced_drops_the_line_that_is_due() {
-    for replaced in [false, true] {
-        let log = Log::default();
-        let _capture = log.capture();
-        let health = Health::new();
-        let manual = ManualCheck::new(Outcome::healthy);
-        health
-            .register(manual.check("db").interval(secs(1)))
-            .unwrap();
-        health.start().unwrap();
-        sleep(secs(20)).await;
-        manual.set(|| false.into());
-        sleep(secs(3)).await;
-        manual.set(|| true.into());
-        sleep(secs(3)).await;
-        // The line on its recovery is due in 4 s.
-        if replaced {
-            let slow = check_fn("db", |_| sleep(secs(60))).timeout(secs(90));
-            health.replace(slow).unwrap();
-        } else {
-            health.disable("db").unwrap();
-        }
-        sleep(secs(30)).await;
-        let expected = ["healthy>unhealthy"];
-        assert_eq!(changes(&log, "check="), expected, "{}", log.text());
-        health.enable("db").unwrap();
-        sleep(secs(60)).await;
-        let expected = ["healthy>unhealthy", "unhealthy>healthy"];
-        assert_eq!(changes(&log, "check="), expected, "{}", log.text());
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_delayed_line_has_the_present_reason() {
-    let log = Log::default();
-    let _capture = log.capture();
-    let health = Health::new();
-    let [first, second] = ["first", "second"].map(|name| {
-        let part = health.reporter(ReporterSpec::new(name).critical()).unwrap();
-        part.set_unhealthy("not yet");
-        part
-    });
-    health.start().unwrap();
-    sleep(secs(20)).await;
-    first.set_healthy();
-    second.set_healthy();
-    sleep(secs(1)).await;
-    first.set_unhealthy("gone");
-    sleep(secs(1)).await;
-    second.set_unhealthy("gone");
-    first.set_healthy();
-    sleep(secs(20)).await;
-    let lines = log.lines_with("probe=\"ready\"");
-    let last = lines.last().unwrap();
-    assert!(last.contains("to=\"unhealthy\""), "{lines:?}");
-    assert!(
-        last.contains("1 of 2 checks not healthy: second"),
-        "{lines:?}"
-    );
 }

@@ -158,7 +158,7 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
     }
     // The node is starting while it waits for the new check and reporter.
     assert_eq!(answers, [false, true]);
-    let lines = log.lines_with("probe=\"ready\"");
+    let lines = log.lines_with(" ready");
     assert_eq!(lines.len(), 3, "unhealthy, starting, healthy: {lines:?}");
 }
 

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use health_core::{
-    CheckState, CheckStatus, Impact, NodeStatus, Report, Status,
+    CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
     extension::{Row, Section},
+    integration::{Change, Subject, Timeline},
     model::{Cause, History},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::timeline::Transition;
 use crate::formats::json;
 use crate::formats::native::OverrideJson;
 use crate::formats::time::unix_millis;
@@ -28,8 +28,7 @@ const OVERLAP: u64 = 2_000;
 pub(super) struct View<'a> {
     pub(super) report: &'a Report,
     pub(super) now: SystemTime,
-    pub(super) since: Option<SystemTime>,
-    pub(super) transitions: &'a [Arc<Transition>],
+    pub(super) timeline: &'a Timeline,
     pub(super) sections: &'a BTreeMap<String, Section>,
 }
 
@@ -48,7 +47,7 @@ struct StateJson<'a> {
     /// Changes when a check is added or removed. Then the page requests all checks.
     registry: String,
     checks: Vec<PageCheckJson<'a>>,
-    transitions: &'a [Arc<Transition>],
+    transitions: Vec<Transition<'a>>,
     sections: Vec<SectionJson<'a>>,
 }
 
@@ -110,12 +109,17 @@ pub(super) fn render(
         status: report.status,
         message: &report.message,
         readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
-        since: view.since.map(unix_millis),
+        since: view.timeline.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: report.score,
         registry: registry(&report.checks),
         checks,
-        transitions: view.transitions,
+        transitions: view
+            .timeline
+            .changes
+            .iter()
+            .map(|change| transition(change))
+            .collect(),
         sections: view
             .sections
             .iter()
@@ -127,6 +131,42 @@ pub(super) fn render(
             })
             .collect(),
     })
+}
+
+/// An entry of the timeline.
+#[derive(Serialize)]
+struct Transition<'a> {
+    /// Identifies the entry on the page.
+    seq: u64,
+    at: u64,
+    subject: &'a str,
+    from: &'static str,
+    to: &'static str,
+    message: String,
+}
+
+fn transition(change: &Change) -> Transition<'_> {
+    let (subject, from, to) = match &change.subject {
+        Subject::Check { name, from, to, .. } => (name.as_str(), from.as_str(), to.as_str()),
+        Subject::Probe { probe, from, to } => {
+            let subject = match probe {
+                Probe::Ready => "readiness",
+                Probe::Live => "liveness",
+                _ => "the node",
+            };
+            (subject, from.as_str(), to.as_str())
+        }
+    };
+    let flaps = (change.count > 1).then(|| format!("flapped {} times", change.count));
+    let parts: Vec<_> = flaps.into_iter().chain(change.reason.clone()).collect();
+    Transition {
+        seq: change.seq,
+        at: unix_millis(change.at),
+        subject,
+        from,
+        to,
+        message: parts.join("; "),
+    }
 }
 
 /// Whether the check may have changed since `after`. One without a current result changes without a new

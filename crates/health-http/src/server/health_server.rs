@@ -46,7 +46,6 @@ pub struct HealthServer {
     server: Server<HealthService>,
     health: Health,
     has_own_thread: bool,
-    service: HealthService,
 }
 
 impl HealthServer {
@@ -74,8 +73,7 @@ impl HealthServer {
     pub fn serve(self) -> io::Result<ServerHandle> {
         let handle = if self.has_own_thread {
             watch_runtime(&self.health, current_runtime()?)?;
-            self.server
-                .serve_on_own_thread(self.service.record_timeline())?
+            self.server.serve_on_own_thread()?
         } else {
             self.server.serve()?
         };
@@ -150,17 +148,10 @@ impl HealthServerBuilder {
     pub fn bind(mut self, address: impl Display) -> Result<HealthServer, BindError> {
         let listener = Listener::bind(&address.to_string())?;
         self.service.has_own_server = true;
-        let service = if self.has_own_thread {
-            // The server's thread records the timeline, so that a stall shows while it lasts.
-            self.service.build_without_recording()
-        } else {
-            self.service.build()
-        };
         Ok(HealthServer {
-            server: Server::new(listener, service.clone(), self.limits),
+            server: Server::new(listener, self.service.build(), self.limits),
             health: self.health,
             has_own_thread: self.has_own_thread,
-            service,
         })
     }
 }

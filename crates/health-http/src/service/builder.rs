@@ -13,8 +13,6 @@ use crate::formats::Format;
 use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
 use crate::metrics::prometheus::MetricsEndpoint;
-#[cfg(feature = "ui")]
-use crate::page::Timeline;
 
 /// The options of a health service; made by [`HealthService::builder`].
 #[derive(Clone, Debug)]
@@ -155,20 +153,8 @@ impl HealthServiceBuilder {
 
     /// Builds the service. Logs a warning if the options hide a registry from all clients.
     pub fn build(self) -> HealthService {
-        let service = self.build_without_recording();
-        #[cfg(feature = "ui")]
-        if service.inner.timeline.is_some() {
-            service.inner.health.spawn(service.record_timeline());
-        }
-        service
-    }
-
-    /// The caller runs [`HealthService::record_timeline`].
-    pub(crate) fn build_without_recording(self) -> HealthService {
-        #[cfg(any(feature = "prometheus", feature = "ui"))]
-        let has_details = self.access.has_details();
         #[cfg(feature = "prometheus")]
-        let metrics = if self.has_metrics && has_details {
+        let metrics = if self.has_metrics && self.access.has_details() {
             MetricsEndpoint::new(&self.health, self.registries)
                 .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
                 .ok()
@@ -181,8 +167,6 @@ impl HealthServiceBuilder {
             None
         };
         let inner = Inner {
-            #[cfg(feature = "ui")]
-            timeline: has_details.then(Timeline::default),
             #[cfg(feature = "prometheus")]
             metrics,
             counters: MetricsState::of(&self.health),

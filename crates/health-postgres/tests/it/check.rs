@@ -192,11 +192,9 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     })
     .await;
     assert_failed_with(&health.check("postgres").unwrap(), words);
-    for part in ["check=\"postgres\"", "probe=\"ready\""] {
-        let text = log.text();
-        let line = text.lines().find(|line| line.contains(part)).unwrap();
-        assert!(line.contains("from=\"healthy\" to=\"unhealthy\""), "{line}");
-        assert!(line.contains("postgres"), "{line}");
+    for part in ["check is unhealthy", "no longer ready"] {
+        let lines = log.lines_with(part);
+        assert!(lines[0].contains("postgres"), "{lines:?}");
     }
 
     server.restart();

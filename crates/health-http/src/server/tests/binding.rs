@@ -9,7 +9,7 @@ use super::harness::{TestService, bind, block_on};
 
 fn serve(listener: Listener) -> crate::server::ServerHandle {
     Server::new(listener, TestService::new(), Limits::default())
-        .serve_on_own_thread(async {})
+        .serve_on_own_thread()
         .unwrap()
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn start(limits: Limits) -> TestServer {
     let service = TestService::new();
     let server = Server::new(bind(), service.clone(), limits);
     let address = server.local_addr().tcp().unwrap();
-    let handle = server.serve_on_own_thread(async {}).unwrap();
+    let handle = server.serve_on_own_thread().unwrap();
     TestServer {
         handle,
         service,

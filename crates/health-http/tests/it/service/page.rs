@@ -58,7 +58,7 @@ async fn node_timeline(service: &HealthService) -> Vec<String> {
 async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
     for (passes, expected) in [
         (true, "starting healthy "),
-        (false, "starting degraded cache: gone"),
+        (false, "starting degraded 1 of 1 check not healthy: cache"),
     ] {
         let (health, service) = node();
         let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
@@ -75,6 +75,23 @@ async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
         late.set_healthy();
         assert_eq!(node_timeline(&service).await, [expected]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
+    let (health, service) = node();
+    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+    cache.set_healthy();
+    health.start().unwrap();
+    for _ in 0..100 {
+        cache.set_unhealthy("gone");
+        cache.set_healthy();
+    }
+    cache.set_unhealthy("gone");
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let timeline = node_timeline(&service).await;
+    let summary = "degraded degraded flapped 196 times; 1 of 1 check not healthy: cache";
+    assert_eq!(timeline[6..], [summary]);
 }
 
 #[tokio::test(start_paused = true)]

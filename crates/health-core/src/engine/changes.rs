@@ -1,0 +1,131 @@
+//! Decides which changes the log and the timeline tell. Events are not filtered.
+//!
+//! A change is told at once, unless only a pending first result caused it. What flaps is summarized, and its last
+//! state is always told.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::model::change::{Change, Subject};
+use crate::model::moment::{Moment, Now};
+use crate::model::status::{Cause, Lifecycle, NodeStatus, Probe, Status};
+
+use super::Engine;
+use super::effect::Effect;
+use super::entry::{Counts, Entry};
+use super::flap_filter::FlapFilter;
+use super::judge::{Scope, members};
+
+/// How many changes the timeline keeps.
+const MAX_TIMELINE: usize = 200;
+
+/// What has been told about the probes, and the latest changes.
+#[derive(Debug)]
+pub(super) struct Changes {
+    probes: [(Probe, FlapFilter<NodeStatus>); 3],
+    /// The newest first.
+    pub(super) timeline: VecDeque<Arc<Change>>,
+}
+
+impl Default for Changes {
+    fn default() -> Self {
+        Self {
+            probes: [
+                (Probe::Health, FlapFilter::new(NodeStatus::Starting)),
+                (Probe::Ready, FlapFilter::new(NodeStatus::Starting)),
+                (Probe::Live, FlapFilter::new(NodeStatus::Healthy)),
+            ],
+            timeline: VecDeque::new(),
+        }
+    }
+}
+
+impl Engine {
+    /// Tells what has changed, the checks before the probes that they affect.
+    pub(super) fn tell_changes(&mut self, now: Now) {
+        let lifecycle = self.node.lifecycle;
+        let checks = self.checks.iter_mut();
+        let mut changes: Vec<_> = checks
+            .filter_map(|check| check_change(check, lifecycle, now))
+            .collect();
+        for (probe, filter) in &mut self.changes.probes {
+            let verdict = self.verdicts.probe(*probe);
+            let to = match (*probe, verdict.status) {
+                (Probe::Health, NodeStatus::Degraded) if only_waits(&self.checks) => {
+                    filter.skip();
+                    continue;
+                }
+                (Probe::Health, status) => status,
+                // Readiness and liveness only decide whether to send traffic, and whether to restart.
+                _ if verdict.passing => NodeStatus::Healthy,
+                (Probe::Live, _) => NodeStatus::Unhealthy,
+                (_, status) => status,
+            };
+            if let Some((from, count)) = filter.observe(to, now.mono) {
+                let probe = *probe;
+                let reason = (to != NodeStatus::Healthy).then(|| verdict.message.to_string());
+                let subject = Subject::Probe { probe, from, to };
+                changes.push(Change::new(subject, reason, count, now.wall));
+            }
+        }
+        for mut change in changes {
+            let timeline = &mut self.changes.timeline;
+            change.seq = timeline.front().map_or(1, |newest| newest.seq + 1);
+            let change = Arc::new(change);
+            timeline.truncate(MAX_TIMELINE - 1);
+            timeline.push_front(Arc::clone(&change));
+            self.effects.push(Effect::Log(change));
+        }
+    }
+
+    /// When the next summary is due.
+    pub(super) fn next_summary(&self) -> Moment {
+        let checks = self.checks.iter().map(|check| check.filter.due());
+        let probes = self.changes.probes.iter().map(|(_, filter)| filter.due());
+        checks.chain(probes).fold(Moment::NEVER, Moment::min)
+    }
+
+    /// Tells the summaries now, because the process may exit before they are due.
+    pub(super) fn flush_changes(&mut self, now: Now) {
+        let checks = self.checks.iter_mut().map(|check| &mut check.filter);
+        checks.for_each(FlapFilter::reset);
+        let probes = self.changes.probes.iter_mut().map(|(_, filter)| filter);
+        probes.for_each(FlapFilter::reset);
+        self.tell_changes(now);
+    }
+}
+
+/// The change of a check that is to be told now, if any.
+fn check_change(check: &mut Entry, lifecycle: Lifecycle, now: Now) -> Option<Change> {
+    let state = &check.state;
+    let ends_with_node = match lifecycle {
+        Lifecycle::Starting | Lifecycle::Running => false,
+        Lifecycle::Stopping => state.cause == Cause::Dropped,
+        Lifecycle::Stopped => true,
+    };
+    if check.is_pending() || ends_with_node {
+        check.filter.skip();
+        return None;
+    }
+    if check.filter.is_new() && state.healthy() {
+        // The first healthy result only ends the wait for it.
+        check.filter = FlapFilter::new(state.status);
+    }
+    let (from, count) = check.filter.observe(state.status, now.mono)?;
+    let subject = Subject::Check {
+        name: state.name().to_owned(),
+        from,
+        to: state.status,
+        cause: state.cause,
+    };
+    Some(Change {
+        error: check.error().map(str::to_owned),
+        ..Change::new(subject, state.problem().map(Into::into), count, now.wall)
+    })
+}
+
+/// Whether all checks that count for the node's status are healthy, or wait for a first result that is not late yet.
+fn only_waits(checks: &[Entry]) -> bool {
+    members(checks, Scope::Probe(Probe::Health))
+        .all(|(check, _)| check.is_pending() || check.counts() == Counts::As(Status::Healthy))
+}
