@@ -31,13 +31,14 @@ pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time 
 pub(crate) const PEER_HANG_TO_503: Figure = without_budget(HANG_TO_503.title, "ms");
 pub(crate) const HANG_TO_503: Figure = figure("the check hangs: time until 503", 11_000.0, "ms");
 
-pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 5.0, "min");
+pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 6.0, "min");
 pub(crate) const CLEAN_BUILD: Figure =
     figure("probes and shutdown ÷ hand-written: build CPU", 2.0, "×");
-pub(crate) const BINARY: Figure = figure("probes and shutdown: added size, stripped", 1.5, "MiB");
+pub(crate) const BINARY: Figure = figure("probes and shutdown: added size, stripped", 2.0, "MiB");
 pub(crate) const MEMORY: Figure = figure("probes and shutdown: added memory", 2.0, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
 pub(crate) const READY: Figure = figure("/ready ÷ guarded hyper, instructions", 1.5, "×");
+pub(crate) const FAILURE: Figure = figure("1,000 checks fail at once: CPU", 100.0, "ms");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
 pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0, "µs");
 

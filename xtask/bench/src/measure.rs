@@ -5,6 +5,7 @@ mod clean_clone;
 mod config;
 mod deadline;
 mod defaults;
+mod failure;
 mod faults;
 mod flood;
 mod idle;
@@ -31,6 +32,7 @@ pub(crate) const ALL: &[Measurement] = &[
     ("costs", "binary", binary::run),
     ("costs", "idle", idle::run),
     ("costs", "ready", ready::run),
+    ("costs", "failure", failure::run),
     ("costs", "metrics", metrics::run),
     ("costs", "lag", lag::run),
     ("reliability", "flood", flood::run),

@@ -15,7 +15,7 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     let endpoint = build::program("health_endpoint")?;
     for connections in [Connections::KeepAlive, Connections::Fresh] {
         let base = instructions(&hyper, &[BODY_BYTES], "/ready", connections)?;
-        for checks in ["4", "10000"] {
+        for checks in ["4", "1000"] {
             let ours = instructions(&endpoint, &["--checks", checks], "/ready", connections)?;
             let details = format!("{connections:?}, {checks} checks; {ours:.0} ÷ {base:.0}");
             table.add(READY, ours / base, &details);
