@@ -35,7 +35,8 @@ use judge::{Excluded, Scope, judge};
 use node::Node;
 pub(crate) use runs::NextStep;
 
-/// Each step changes `checks`, `groups` or `node`, and then calls [`recompute`](Self::recompute), which derives the rest.
+/// Each step changes `checks`, `groups` or `node`. It then calls [`update_check`](Self::update_check) for the checks
+/// that it has changed, and [`recompute`](Self::recompute), which derives the rest.
 #[derive(Debug)]
 pub(crate) struct Engine {
     /// The checks and reporters, sorted by name.
@@ -88,6 +89,7 @@ impl Engine {
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
         if self.next_due <= now.mono {
+            self.update_checks(now);
             self.recompute(now);
             self.abandon_overdue_runs(now);
         }
@@ -98,12 +100,8 @@ impl Engine {
         self.next_due
     }
 
-    /// Derives everything from the results and the time, in the order in which it depends on each other: the checks,
-    /// the critical groups, the lifecycle, the verdicts, and what is told about them.
+    /// Judges the critical groups, the lifecycle and the probes. Each depends on the one before.
     fn recompute(&mut self, now: Now) {
-        for index in 0..self.checks.len() {
-            self.update_check(index, now);
-        }
         self.record_critical_groups(now);
         let is_starting = self.node.started && self.node.lifecycle == Lifecycle::Starting;
         if is_starting && !self.checks.iter().any(Entry::is_awaited) {
@@ -111,7 +109,7 @@ impl Engine {
             self.enter_lifecycle(Lifecycle::Running, now);
         }
         self.update_verdicts(now);
-        self.tell_changes(now);
+        self.tell_probes(now);
         self.report = None;
 
         let runs = self.checks.iter().map(|check| check.schedule.overdue_at());
@@ -119,7 +117,13 @@ impl Engine {
         self.next_due = runs.fold(next_due, Moment::min);
     }
 
-    /// Expires the result of a check if it is too old, and announces a change of its status.
+    fn update_checks(&mut self, now: Now) {
+        for index in 0..self.checks.len() {
+            self.update_check(index, now);
+        }
+    }
+
+    /// Expires the result of a check if it is too old, updates its snapshot, and announces a change of its status.
     fn update_check(&mut self, index: usize, now: Now) {
         let Some(entry) = self.checks.get_mut(index) else {
             return;
@@ -129,6 +133,7 @@ impl Engine {
             let check = Arc::clone(&entry.state);
             self.emit(EventKind::Transition { check, from }, now);
         }
+        self.tell_check(index, now);
     }
 
     /// Judges all probes and groups, and announces the probes whose answer has changed.

@@ -41,13 +41,16 @@ impl Default for Changes {
 }
 
 impl Engine {
-    /// Tells what has changed, the checks before the probes that they affect.
-    pub(super) fn tell_changes(&mut self, now: Now) {
-        let lifecycle = self.node.lifecycle;
-        let checks = self.checks.iter_mut();
-        let mut changes: Vec<_> = checks
-            .filter_map(|check| check_change(check, lifecycle, now))
-            .collect();
+    pub(super) fn tell_check(&mut self, index: usize, now: Now) {
+        let check = self.checks.get_mut(index);
+        if let Some(change) = check.and_then(|check| check_change(check, self.node.lifecycle, now))
+        {
+            self.tell(change);
+        }
+    }
+
+    pub(super) fn tell_probes(&mut self, now: Now) {
+        let mut changes = Vec::new();
         for (probe, filter) in &mut self.changes.probes {
             let verdict = self.verdicts.probe(*probe);
             let to = match (*probe, verdict.status) {
@@ -68,14 +71,18 @@ impl Engine {
                 changes.push(Change::new(subject, reason, count, now.wall));
             }
         }
-        for mut change in changes {
-            let timeline = &mut self.changes.timeline;
-            change.seq = timeline.front().map_or(1, |newest| newest.seq + 1);
-            let change = Arc::new(change);
-            timeline.truncate(MAX_TIMELINE - 1);
-            timeline.push_front(Arc::clone(&change));
-            self.effects.push(Effect::Log(change));
+        for change in changes {
+            self.tell(change);
         }
+    }
+
+    fn tell(&mut self, mut change: Change) {
+        let timeline = &mut self.changes.timeline;
+        change.seq = timeline.front().map_or(1, |newest| newest.seq + 1);
+        let change = Arc::new(change);
+        timeline.truncate(MAX_TIMELINE - 1);
+        timeline.push_front(Arc::clone(&change));
+        self.effects.push(Effect::Log(change));
     }
 
     /// When the next summary is due.
@@ -91,7 +98,8 @@ impl Engine {
         checks.for_each(FlapFilter::reset);
         let probes = self.changes.probes.iter_mut().map(|(_, filter)| filter);
         probes.for_each(FlapFilter::reset);
-        self.tell_changes(now);
+        self.update_checks(now);
+        self.tell_probes(now);
     }
 }
 

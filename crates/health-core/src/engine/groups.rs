@@ -88,8 +88,9 @@ impl Engine {
 
     /// The index of a critical group's reporter, and the group's result if it differs from the latest one.
     fn new_result(&self, entry: &GroupEntry) -> Option<(usize, Status, Arc<str>)> {
-        let index = self.index_of(entry.check?)?;
-        let check = self.checks.get(index)?;
+        let mut checks = self.checks.iter().enumerate();
+        let key = entry.check?;
+        let (index, check) = checks.find(|(_, check)| check.key == key)?;
         let (status, message) = judge_critical_group(&self.checks, &entry.group, check.has_passed)?;
         let is_new = check.state.raw != Some(status) || *check.state.message != *message;
         is_new.then_some((index, status, message))

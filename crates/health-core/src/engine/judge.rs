@@ -203,5 +203,7 @@ pub(super) fn inputs<'a>(
             is_stale: status.is_none() && check.has_result(),
         })
     };
-    members(checks, scope).filter_map(input).collect()
+    let mut inputs = Vec::with_capacity(checks.len());
+    inputs.extend(members(checks, scope).filter_map(input));
+    inputs
 }

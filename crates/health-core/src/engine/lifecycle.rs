@@ -25,6 +25,7 @@ impl Engine {
         for index in 0..self.checks.len() {
             self.expect_result(index, false, now);
         }
+        self.update_checks(now);
         self.recompute(now);
         Ok(())
     }

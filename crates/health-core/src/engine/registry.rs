@@ -33,12 +33,10 @@ impl Engine {
         self.checks.get(self.search(name).ok()?)
     }
 
-    pub(super) fn index_of(&self, key: Key) -> Option<usize> {
-        self.checks.iter().position(|entry| entry.key == key)
-    }
-
-    pub(super) fn entry_mut(&mut self, key: Key) -> Option<&mut Entry> {
-        self.checks.iter_mut().find(|entry| entry.key == key)
+    /// The index and the entry of a registration; `None` after it was removed or replaced.
+    pub(super) fn by_key(&mut self, key: Key) -> Option<(usize, &mut Entry)> {
+        let mut checks = self.checks.iter_mut().enumerate();
+        checks.find(|(_, entry)| entry.key == key)
     }
 
     pub(crate) fn register(&mut self, spec: Spec, now: Now) -> Result<Added, Error> {
@@ -94,6 +92,7 @@ impl Engine {
         let added = (entry.key, Arc::clone(&entry.schedule.wake));
         self.checks.insert(index, entry);
         self.expect_result(index, replaces_failure, now);
+        self.update_check(index, now);
         self.recompute(now);
         self.emit_registered(index, now);
         added
@@ -149,6 +148,7 @@ impl Engine {
             self.effects
                 .push(Effect::Wake(Arc::clone(&entry.schedule.wake)));
             self.expect_result(index, false, now);
+            self.update_check(index, now);
             self.recompute(now);
             self.emit_registered(index, now);
         }

@@ -63,17 +63,15 @@ impl Engine {
 
     /// Records the result of a run, and returns when the next one starts. A late result is dropped.
     pub(crate) fn finish(&mut self, key: Key, result: Sanitized, now: Now) -> NextStep {
-        let Some(run) = self
-            .entry_mut(key)
-            .and_then(|entry| entry.schedule.run.take())
-        else {
+        let entry = self.by_key(key);
+        let Some(run) = entry.and_then(|(_, entry)| entry.schedule.run.take()) else {
             return NextStep::Exit;
         };
         if !run.is_abandoned {
             self.record(key, result, Some(now.mono.since(run.began)), None, now);
         }
         let seed = self.seed ^ key.0;
-        let Some(entry) = self.entry_mut(key) else {
+        let Some((_, entry)) = self.by_key(key) else {
             return NextStep::Exit;
         };
         // A check that was disabled during the run has no result. Enabling it plans its first run.
@@ -114,9 +112,9 @@ impl Engine {
         ending: Option<CheckStatus>,
         now: Now,
     ) {
-        let mut checks = self.checks.iter_mut().enumerate();
-        if let Some((index, entry)) = checks.find(|(_, entry)| entry.key == key) {
+        if let Some((index, entry)) = self.by_key(key) {
             entry.record(result, latency, ending, now);
+            self.update_check(index, now);
             self.recompute(now);
             self.announce_result(index, now);
         }
@@ -151,7 +149,7 @@ impl Engine {
 
     /// Records a heartbeat of a reporter. Without an earlier report it counts as a healthy one.
     pub(crate) fn beat(&mut self, key: Key, now: Now) {
-        let Some(entry) = self.entry_mut(key).filter(|entry| entry.enabled) else {
+        let Some((index, entry)) = self.by_key(key).filter(|(_, entry)| entry.enabled) else {
             return;
         };
         if !entry.has_result() {
@@ -162,14 +160,16 @@ impl Engine {
         entry.renew(now.mono);
         // A timely heartbeat changes nothing that a report shows.
         let report = self.report.take().filter(|_| is_timely);
+        self.update_check(index, now);
         self.recompute(now);
         self.report = report;
     }
 
     /// Keeps the last report of a reporter valid forever.
     pub(crate) fn freeze(&mut self, key: Key, now: Now) {
-        if let Some(entry) = self.entry_mut(key) {
+        if let Some((index, entry)) = self.by_key(key) {
             entry.freeze();
+            self.update_check(index, now);
             self.recompute(now);
         }
     }
