@@ -4,6 +4,7 @@
 
 use std::error::Error;
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::{
@@ -15,7 +16,7 @@ use axum::{
 use clap::Parser;
 use health_core::{BoxError, CheckExt, Health, Registration, check_fn_with_state};
 use health_http::{HealthService, axum::RouterExt};
-use health_shutdown::{Phase, Shutdown, ShutdownReport, Step, Worker};
+use health_shutdown::{Phase, Shutdown, Step, Worker};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
@@ -39,7 +40,7 @@ struct Flags {
 }
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .init();
@@ -78,9 +79,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let listener = TcpListener::bind(flags.listen).await?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = axum::serve(listener, app);
-    Ok(shutdown
+    let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
-        .await)
+        .await;
+    Ok(report.exit_process())
 }
 
 async fn accept_order(State(orders): State<Sender<String>>, order: String) -> StatusCode {

@@ -5,16 +5,17 @@
 #![expect(clippy::disallowed_methods, reason = "the clock simulates a failure")]
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use axum::{Router, routing::get};
 use health_core::{CheckExt, Health, Outcome, check_fn};
 use health_http::{HealthService, axum::RouterExt};
-use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
+use health_shutdown::{CriticalPolicy, Shutdown};
 use tokio::net::TcpListener;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let health = Health::new();
     let started = Instant::now();
@@ -39,7 +40,8 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}/health/ui", listener.local_addr()?);
     let server = axum::serve(listener, app);
-    Ok(shutdown
+    let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
-        .await)
+        .await;
+    Ok(report.exit_process())
 }

@@ -1,13 +1,15 @@
 //! Serves health on a dedicated port, without a web framework.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
+use std::process::ExitCode;
+
 use health_checks::system::MemoryCheck;
 use health_core::{CheckExt, Health};
 use health_http::HealthServer;
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_shutdown::Shutdown;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
 
@@ -16,5 +18,5 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let shutdown = Shutdown::new(&health)?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}", server.local_addr());
-    Ok(shutdown.run().await)
+    Ok(shutdown.run().await.exit_process())
 }

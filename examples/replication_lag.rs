@@ -6,15 +6,16 @@
 #![expect(clippy::print_stdout, reason = "prints its address and the lag")]
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use health_core::{BoxError, Health};
 use health_http::HealthServer;
 use health_lag::{Follower, LagMonitor, Sample};
-use health_shutdown::{Shutdown, ShutdownReport, Worker};
+use health_shutdown::{Shutdown, Worker};
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
@@ -30,7 +31,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     })?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}/health/ui", server.local_addr());
-    Ok(shutdown.run().await)
+    Ok(shutdown.run().await.exit_process())
 }
 
 /// The leader writes 100 entries per second. The follower applies 40 at first, and 300 later.

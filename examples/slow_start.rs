@@ -6,17 +6,18 @@
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 use std::{env, io};
 
 use axum::{Router, routing::get};
 use health_core::Health;
 use health_http::{HealthService, axum::RouterExt};
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     let time = humantime::parse_duration(env::args().nth(1).as_deref().unwrap_or("20s"))?;
     let fails = env::args().nth(2).is_some_and(|it| it == "fail");
 
@@ -33,7 +34,8 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = |stop| axum::serve(listener, app).with_graceful_shutdown(stop);
-    Ok(shutdown.serve(server).await)
+    let report = shutdown.serve(server).await;
+    Ok(report.exit_process())
 }
 
 async fn migrate(time: Duration, fails: bool) -> io::Result<()> {

@@ -6,6 +6,7 @@
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::convert::Infallible;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -16,7 +17,7 @@ use axum::{Router, routing::get};
 use futures_util::{Stream, StreamExt, stream};
 use health_core::Health;
 use health_http::axum::RouterExt;
-use health_shutdown::{Phase, Shutdown, ShutdownReport, Step};
+use health_shutdown::{Phase, Shutdown, Step};
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
@@ -28,7 +29,7 @@ struct App {
 }
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
     let health = Health::new();
@@ -52,9 +53,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     let listener = TcpListener::bind(address).await?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = axum::serve(listener, app);
-    Ok(shutdown
+    let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
-        .await)
+        .await;
+    Ok(report.exit_process())
 }
 
 async fn news() -> impl IntoResponse {

@@ -3,17 +3,18 @@
 //! This worker hangs in its fifth job.
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use health_core::Health;
-use health_shutdown::{Shutdown, ShutdownReport, Worker};
+use health_shutdown::{Shutdown, Worker};
 use tokio::sync::mpsc::{self, Receiver};
 
 /// How long one job may take. In production, allow more than the longest wait of a client, such as 60 s.
 const JOB_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let health = Health::new();
     // No load balancer needs time to notice the shutdown.
@@ -26,7 +27,7 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
     for job in 1..=5 {
         jobs.send(job).await?;
     }
-    Ok(shutdown.run().await)
+    Ok(shutdown.run().await.exit_process())
 }
 
 async fn ingest(mut worker: Worker, mut queue: Receiver<u32>) {

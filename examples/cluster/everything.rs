@@ -6,6 +6,7 @@
 //! ```
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::{Router, routing::get};
@@ -14,11 +15,11 @@ use health_core::{CheckExt, Health};
 use health_http::{HealthService, Token, axum::RouterExt};
 use health_lag::LagMonitor;
 use health_postgres::{PostgresCheck, PostgresStore, lag::PostgresPrimary};
-use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport, Worker};
+use health_shutdown::{CriticalPolicy, Shutdown, Worker};
 use tokio::net::TcpListener;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let secs = Duration::from_secs;
     let variable = |name| std::env::var(name).map_err(|_| format!("set {name}"));
@@ -61,9 +62,10 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         listener.local_addr()?
     );
     let server = axum::serve(listener, app);
-    Ok(shutdown
+    let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
-        .await)
+        .await;
+    Ok(report.exit_process())
 }
 
 async fn clean_up(mut worker: Worker) {

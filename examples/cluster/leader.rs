@@ -5,15 +5,16 @@
 #![expect(clippy::print_stdout, reason = "printing is the job")]
 
 use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use health_cluster::{Cluster, Job};
 use health_core::Health;
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_shutdown::Shutdown;
 use health_sqlite::SqliteStore;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
+async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let period = std::env::args().nth(1).unwrap_or("1s".into());
     let period = humantime::parse_duration(&period)
@@ -30,5 +31,5 @@ async fn main() -> Result<ShutdownReport, Box<dyn Error>> {
         println!("epoch {}: sending reminders", round.epoch());
     });
     cluster.spawn_job(job.timeout(Duration::from_mins(1)))?;
-    Ok(shutdown.run().await)
+    Ok(shutdown.run().await.exit_process())
 }

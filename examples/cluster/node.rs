@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Termination};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::Router;
@@ -183,7 +183,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     Ok(shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
         .await
-        .report())
+        .exit_process())
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {

@@ -11,7 +11,7 @@ mod replica;
 mod worker;
 
 use std::error::Error;
-use std::process::{ExitCode, Termination};
+use std::process::ExitCode;
 
 use clap::Parser;
 use health_core::Health;
@@ -19,7 +19,7 @@ use health_examples::{USAGE, fail, print};
 use health_http::server::{Address, BindError, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
-use health_shutdown::{Phase, ShutdownReport, Step};
+use health_shutdown::{Phase, Step};
 #[cfg(feature = "grpc")]
 use tonic::transport::{Server, server::TcpIncoming};
 
@@ -30,7 +30,7 @@ async fn main() -> ExitCode {
     let flags = Flags::parse();
     logging::install(flags.log);
     match run(&flags).await {
-        Ok(report) => report.report(),
+        Ok(code) => code,
         Err(error) if is_usage(&*error) => fail(USAGE, &error),
         Err(error) => fail(1, &error),
     }
@@ -47,7 +47,7 @@ fn is_usage(error: &(dyn Error + 'static)) -> bool {
         )
 }
 
-async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
+async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
     let mut health = Health::builder().version(&flags.version_tag);
     if let Some(id) = &flags.node_id {
         health = health.node_id(id);
@@ -88,10 +88,12 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         Step::new("health-endpoint", |_| server.close()),
     )?;
     let report = shutdown.run().await;
+    // Comes first, so that the watchdog covers the write below, which may block.
+    let code = report.exit_process();
     if flags.log == Log::Json && report.exit_code() != 0 {
         tracing::error!(%report, "the shutdown was not clean");
     }
-    Ok(report)
+    Ok(code)
 }
 
 /// Monitors the databases of `--check` and the simulated replica, if there are any.

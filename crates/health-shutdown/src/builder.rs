@@ -19,7 +19,6 @@ use crate::error::Error;
 use crate::extension::{self, ShutdownExtension};
 use crate::log::BackgroundLog;
 use crate::output::Output;
-use crate::ownership::Ownership;
 use crate::plan::reserve;
 use crate::shutdown::Shutdown;
 use crate::state::{CriticalCounters, Inner};
@@ -125,11 +124,11 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Begins a shutdown when a task or thread of the service panics. Panics in checks, observers, guards and
+    /// Begins a shutdown when any task or thread of the process panics. Panics in checks, observers, guards and
     /// steps do not count. The exit code is 71; the panic of a worker gives 70, with or without this option.
     ///
-    /// This installs a panic hook, which also calls the previous one. A shutdown that is neither installed nor run on
-    /// the main thread, as in a test, counts only the panics of its own runtime and of unnamed threads.
+    /// This installs a panic hook, which also calls the previous one. The hook is global, so in a test binary the
+    /// panic of another test begins this shutdown too.
     pub fn on_panic(mut self) -> Self {
         self.on_panic = true;
         self
@@ -214,10 +213,10 @@ impl ShutdownBuilder {
             return Err(Error::ZeroDeadline(*phase));
         }
         let path = self.termination_log;
-        let output = Arc::new(Output {
+        let output = Output {
             prints: self.print_report,
             termination_log: path.exists().then(|| Arc::new(Mutex::new(path))),
-        });
+        };
         // A stall of a watched runtime fails probes, which a dry run must not do.
         if self.policy.as_ref().is_some_and(|it| !it.is_dry_run)
             && let Ok(runtime) = Handle::try_current()
@@ -225,13 +224,6 @@ impl ShutdownBuilder {
             // One task that blocks its thread can stop all timers of an idle runtime, and with them the policy.
             watch_runtime(&self.health, runtime).map_err(Error::Watchdog)?;
         }
-        let (ownership, workers) = (Arc::<Ownership>::default(), Arc::default());
-        ownership.record_caller();
-        let watchdog = Watchdog::start(
-            Arc::clone(&ownership),
-            Arc::clone(&workers),
-            Arc::clone(&output),
-        );
         #[cfg(all(feature = "systemd", unix))]
         let systemd = self.systemd.then(SystemdNotifier::from_env).transpose();
         let inner = Arc::new(Inner {
@@ -248,15 +240,14 @@ impl ShutdownBuilder {
             intake_closed: CancellationToken::new(),
             run_called: Once::new(),
             ended: OnceCell::new(),
-            workers,
+            runtime: Mutex::new(Handle::try_current().ok()),
+            workers: Arc::default(),
             critical: CriticalCounters::default(),
             log: BackgroundLog::default(),
             output,
-            watchdog: watchdog.map_err(Error::Watchdog)?,
+            watchdog: Watchdog::start().map_err(Error::Watchdog)?,
             #[cfg(all(feature = "systemd", unix))]
             systemd: systemd.map_err(Error::Systemd)?.flatten(),
-            _handle: ownership.handles.token(),
-            ownership,
         });
         let handle = || Arc::downgrade(&inner);
         inner

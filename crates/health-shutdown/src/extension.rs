@@ -15,7 +15,7 @@ pub(crate) struct ShutdownExtension(pub(crate) Weak<Inner>);
 
 impl ShutdownExtension {
     fn report(&self) -> Option<ShutdownReport> {
-        Some(self.0.upgrade()?.begun.get()?.report())
+        self.0.upgrade()?.report()
     }
 }
 

@@ -4,18 +4,21 @@
 //! a few seconds. This crate fails readiness first, and stops the server only after they have had time to notice.
 //!
 //! ```no_run
+//! use std::process::ExitCode;
+//!
 //! use axum::{Router, routing::get};
 //! use health_core::Health;
-//! use health_shutdown::{Shutdown, ShutdownReport};
+//! use health_shutdown::Shutdown;
 //! use tokio::net::TcpListener;
 //!
 //! #[tokio::main]
-//! async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+//! async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
 //!     let health = Health::new();
 //!     let shutdown = Shutdown::new(&health)?;
 //!     let app = Router::new().route("/", get(|| async { "hello" }));
 //!     let listener = TcpListener::bind("127.0.0.1:8080").await?;
-//!     Ok(shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await)
+//!     let report = shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await;
+//!     Ok(report.exit_process())
 //! }
 //! ```
 //!
@@ -29,22 +32,23 @@
 //!
 //! # Triggers
 //!
-//! A shutdown begins on a [signal](Signals), on [request](Shutdown::request), or when a [worker](Shutdown::spawn_worker)
-//! or [startup task](Shutdown::spawn_startup) fails. You can also have it begin after a [panic](ShutdownBuilder::on_panic),
-//! or when a [critical check keeps failing](CriticalPolicy).
+//! A shutdown begins on a [signal](Signals), on [request](Shutdown::request), or when a
+//! [worker](Shutdown::spawn_worker), [server](Shutdown::spawn_server) or [startup task](Shutdown::spawn_startup) fails.
+//! You can also have it begin after a [panic](ShutdownBuilder::on_panic), or when a
+//! [critical check keeps failing](CriticalPolicy).
 //!
-//! A test can run the service exactly as `main` does, and call [`Shutdown::request`] instead of sending a signal. See
-//! [`Shutdown`] for how the watchdog spares the test binary.
+//! A test runs the service as `main` does. It calls [`Shutdown::request`] instead of sending a signal, and
+//! [`exit_code`](ShutdownReport::exit_code) instead of [`exit_process`](ShutdownReport::exit_process).
 //!
 //! # Exit codes
 //!
-//! Return the report from `main`, and the exit code tells the orchestrator what happened:
+//! End `main` with [`exit_process`](ShutdownReport::exit_process). The exit code tells the orchestrator what happened:
 //!
 //! | code | meaning |
 //! |---|---|
 //! | 0 | Every step succeeded. |
 //! | 70 | The shutdown began because a startup task, a worker or a critical check failed. |
-//! | 71 | A step failed, panicked or was aborted, or the shutdown began because of a panic. |
+//! | 71 | A step or server failed, panicked or was aborted, or the shutdown began because of a panic. |
 //! | 124 | The deadline passed before the process had exited. |
 //! | 130, 131 | A SIGINT (Ctrl-C) or SIGQUIT interrupted the shutdown. |
 //!
@@ -78,7 +82,6 @@ mod error;
 mod extension;
 mod log;
 mod output;
-mod ownership;
 mod plan;
 mod progress;
 mod report;

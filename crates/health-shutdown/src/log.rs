@@ -1,17 +1,16 @@
 //! Writes log lines on a thread of its own. A subscriber may block, for example on a full pipe that is
 //! not read; this must not delay the shutdown.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Arc, OnceLock};
 use std::thread::Builder;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use health_core::integration::catch_panic;
 use tracing::dispatcher::{self, Dispatch};
 
-/// The name of the thread.
-pub(crate) const THREAD: &str = "shutdown-log";
 /// How many lines can wait. Further lines are dropped and counted.
 const CAPACITY: usize = 256;
 
@@ -59,11 +58,10 @@ fn start(dropped: Arc<AtomicU64>) -> Option<SyncSender<Line>> {
                 }
                 line();
             };
-            // A subscriber that panics loses one line, not all later ones.
-            let write = AssertUnwindSafe(|| dispatcher::with_default(&subscriber, write));
-            let _ = catch_unwind(write);
+            // A subscriber that panics loses one line, not all later ones, and does not trigger `on_panic`.
+            catch_panic(|| async { dispatcher::with_default(&subscriber, write) }).now_or_never();
         }
     };
-    let thread = Builder::new().name(THREAD.to_owned()).spawn(write);
+    let thread = Builder::new().name("shutdown-log".to_owned()).spawn(write);
     thread.is_ok().then_some(sender)
 }

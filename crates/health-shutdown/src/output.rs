@@ -20,7 +20,7 @@ const MAX_TERMINATION_LOG: usize = 4096;
 type Writer = Box<dyn FnOnce() -> io::Result<()> + Send>;
 
 /// The destinations of the report.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Output {
     pub(crate) prints: bool,
     /// `None` if the file does not exist. Locked during a write, so that an older state never replaces a newer one.

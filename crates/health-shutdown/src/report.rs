@@ -1,26 +1,28 @@
 //! The report of a shutdown, and its exit code.
 
 use std::fmt;
-use std::process::{ExitCode, Termination};
+use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use health_core::Health;
 use health_core::model::Phase;
 use serde::{Serialize, Serializer};
 use tokio::task::AbortHandle;
-use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use crate::ownership::is_main_thread;
+use crate::watchdog::Watchdog;
 
 /// The exit code after a failed start, worker or critical check began the shutdown.
 pub const EXIT_CRITICAL: u8 = 70;
-/// The exit code after a step failed, panicked or was aborted, or after a panic began the shutdown.
+/// The exit code after a step or server failed, panicked or was aborted, or after a panic began the shutdown.
 pub const EXIT_STEP: u8 = 71;
 /// The exit code after the deadline of the whole shutdown has passed.
 pub const EXIT_DEADLINE: u8 = 124;
 
 /// Why a shutdown began. The first reason counts; later ones are only logged.
-#[derive(Clone, Debug, PartialEq, Eq)]
+///
+/// It is serialized as `{"kind":"signal","detail":"SIGTERM"}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind", content = "detail", rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Reason {
     /// A signal arrived, such as `SIGTERM`.
@@ -32,9 +34,11 @@ pub enum Reason {
     Critical(String),
     /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
     Worker(String),
+    /// A [server](crate::Shutdown::spawn_server) failed, panicked or returned before it was asked to stop.
+    Server(String),
     /// A [startup task](crate::Shutdown::spawn_startup) failed or panicked, or the node did not start.
     Startup(String),
-    /// A task or thread of the service panicked.
+    /// A task or thread of the process panicked.
     Panic(String),
 }
 
@@ -44,35 +48,13 @@ impl Reason {
         !matches!(self, Self::Signal(_) | Self::Requested(_))
     }
 
-    const fn kind(&self) -> &'static str {
-        match self {
-            Self::Signal(_) => "signal",
-            Self::Requested(_) => "requested",
-            Self::Critical(_) => "critical",
-            Self::Worker(_) => "worker",
-            Self::Startup(_) => "startup",
-            Self::Panic(_) => "panic",
-        }
-    }
-
-    /// The signal, the request, the failed check or worker, or the message of the panic.
-    fn detail(&self) -> &str {
-        match self {
-            Self::Signal(name) => name,
-            Self::Requested(text)
-            | Self::Critical(text)
-            | Self::Worker(text)
-            | Self::Startup(text)
-            | Self::Panic(text) => text,
-        }
-    }
-
     pub(crate) fn redact(mut self, health: &Health) -> Self {
         match &mut self {
             Self::Signal(_) => {}
             Self::Requested(text)
             | Self::Critical(text)
             | Self::Worker(text)
+            | Self::Server(text)
             | Self::Startup(text)
             | Self::Panic(text) => *text = health.redact(text),
         }
@@ -83,21 +65,18 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Signal(_) | Self::Worker(_) | Self::Startup(_) => f.write_str(self.detail()),
-            _ => write!(f, "{}: {}", self.kind(), self.detail()),
+            Self::Signal(name) => f.write_str(name),
+            Self::Worker(text) | Self::Server(text) | Self::Startup(text) => f.write_str(text),
+            Self::Requested(text) => write!(f, "requested: {text}"),
+            Self::Critical(text) => write!(f, "critical: {text}"),
+            Self::Panic(text) => write!(f, "panic: {text}"),
         }
     }
 }
 
-/// As `{"kind":"signal","detail":"SIGTERM"}`.
-impl Serialize for Reason {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map([("kind", self.kind()), ("detail", self.detail())])
-    }
-}
-
 /// How a step ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum StepResult {
     /// The step ended before its deadline.
@@ -133,17 +112,11 @@ impl StepResult {
     }
 }
 
-impl Serialize for StepResult {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
-    }
-}
-
-/// The result of a shutdown, or its progress so far. Return it from `main` to set the
-/// [exit code](Self::exit_code).
+/// The result of a shutdown, or its progress so far. End `main` with [`exit_process`](Self::exit_process); in a test,
+/// assert on [`exit_code`](Self::exit_code).
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
-#[must_use = "return the report from `main`, or the process exits with 0 even after a failure"]
+#[must_use = "end `main` with `exit_process()`, or the process exits with 0 even after a failure"]
 pub struct ShutdownReport {
     /// Why the shutdown began.
     pub reason: Reason,
@@ -171,9 +144,9 @@ pub struct ShutdownReport {
     /// Whether the program has called `Shutdown::run`.
     #[serde(skip)]
     pub(crate) run_called: bool,
-    /// Keeps the watchdog armed while `main` returns the report.
+    /// Set in the reports that the program gets.
     #[serde(skip)]
-    pub(crate) token: Option<TaskTrackerToken>,
+    pub(crate) watchdog: Option<Watchdog>,
 }
 
 /// The result or progress of one step.
@@ -237,7 +210,7 @@ impl ShutdownReport {
             steps: Vec::new(),
             finished: false,
             run_called: false,
-            token: None,
+            watchdog: None,
         }
     }
 
@@ -325,13 +298,42 @@ impl ShutdownReport {
             .count()
     }
 
-    /// The exit code for the service, the first that applies:
+    /// Commits the process to exit, and returns the [exit code](Self::exit_code) for `main` to return.
+    ///
+    /// Call this in `main` itself, after the last shutdown of the process. Tests, libraries and programs that start
+    /// their service again use [`exit_code`](Self::exit_code), because this call cannot be undone.
+    ///
+    /// The call returns at once, so the destructors of `main` run, such as a guard that flushes the log. It arms the
+    /// [watchdog](crate::Shutdown#the-watchdog) again, because a destructor may hang, and dropping a runtime waits for
+    /// its `spawn_blocking` tasks. The process has the rest of the deadline plus 500 ms to exit, or 1 s if a worker has
+    /// hung. Then the watchdog ends it, with exit code 124 in place of 0. SIGTERM is ignored meanwhile.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use std::process::ExitCode;
+    ///
+    /// #[tokio::main]
+    /// async fn main() -> Result<ExitCode, health_shutdown::Error> {
+    ///     let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
+    ///     Ok(shutdown.run().await.exit_process())
+    /// }
+    /// ```
+    #[must_use = "return the exit code from `main`"]
+    pub fn exit_process(&self) -> ExitCode {
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.arm_for_exit();
+        }
+        self.exit_code().into()
+    }
+
+    /// Returns the exit code of the shutdown, and has no effect on the process. The first row that applies counts:
     ///
     /// | code | meaning |
     /// |---|---|
     /// | 70 | a failed start or worker began the shutdown |
     /// | 124 | the deadline of the whole shutdown passed |
-    /// | 71 | a step failed, panicked or was aborted, or a panic began the shutdown |
+    /// | 71 | a step or server failed, panicked or was aborted, or a panic began the shutdown |
     /// | 70 | a critical failure began the shutdown |
     /// | 0 | otherwise |
     pub fn exit_code(&self) -> u8 {
@@ -347,16 +349,6 @@ impl ShutdownReport {
         } else {
             0
         }
-    }
-}
-
-impl Termination for ShutdownReport {
-    fn report(mut self) -> ExitCode {
-        if is_main_thread() {
-            // An async `main` that returns the exit code has yet to drop its runtime, which may hang.
-            std::mem::forget(self.token.take());
-        }
-        self.exit_code().into()
     }
 }
 

@@ -1,12 +1,12 @@
 //! Runs a shutdown: one phase after the other, each step in a separate task.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use health_core::integration::{catch_panic, error_chain, extension_drains};
 use health_core::model::Phase;
+use tokio::runtime::Handle;
 use tokio::time::{sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -25,37 +25,24 @@ use crate::step::{Step, StepContext};
 const LOG_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long the node may take to stop, which includes leaving a cluster.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the process may take to exit after a hang. A runtime that is dropped waits for blocked threads.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See [`Shutdown::run`](crate::Shutdown::run).
-pub(crate) async fn run(shutdown: &Inner) -> ShutdownReport {
+pub(crate) async fn run(shutdown: &Arc<Inner>) -> ShutdownReport {
+    *shutdown.runtime() = Handle::try_current().ok();
     start(shutdown);
     let progress = shutdown.begun.wait().await;
-    let ownership = &shutdown.ownership;
-    let token = Some(ownership.reports.token());
     let run = || async {
         run_phases(shutdown, progress).await;
         stop_node(shutdown, progress).await;
-        let has_failed = progress.report().exit_code() != 0;
-        ownership.has_failed.store(has_failed, Ordering::Relaxed);
-        ownership.has_ended.store(true, Ordering::Relaxed);
         shutdown.output.write_report(progress);
-        if shutdown.workers.has_hung.load(Ordering::Relaxed) {
-            shutdown.watchdog.arm(EXIT_TIMEOUT, progress);
-        }
     };
     shutdown.ended.get_or_init(run).await;
-    ShutdownReport {
-        token,
-        ..progress.report()
-    }
+    shutdown.report_of(progress)
 }
 
 /// Starts the node, and warns about settings that have no effect. By now the program has registered its checks.
-pub(crate) fn start(shutdown: &Inner) {
+pub(crate) fn start(shutdown: &Arc<Inner>) {
     shutdown.run_called.call_once(|| {
-        shutdown.ownership.record_caller();
         if let Err(error) = shutdown.health.start() {
             shutdown.begin(Reason::Startup(format!("the node did not start: {error}")));
         }

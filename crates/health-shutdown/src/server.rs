@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use health_core::integration::{TaskOutput, catch_panic};
+use health_core::integration::{TaskOutput, catch_panic, error_chain};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
@@ -56,22 +56,25 @@ pub(crate) fn spawn<S, E>(
     if dropped.is_cancelled() {
         shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
     }
-    let reason = Reason::Requested(format!("the server `{name}` ended"));
-    let handle = Arc::downgrade(shutdown);
+    let (handle, subject) = (Arc::downgrade(shutdown), format!("server `{name}`"));
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
-        let result = catch_panic(|| async { server.await.into_result() }).await;
-        match handle.upgrade() {
-            Some(shutdown) if !shutdown.intake_closed.is_cancelled() => {
-                shutdown.begin(reason);
-                result.map(|result| result.and(Err(ENDED_TOO_EARLY.into())))
-            }
-            _ => result,
-        }
+        let serve = || async { server.await.into_result().map_err(|it| error_chain(&*it)) };
+        let result = catch_panic(serve).await;
+        let is_serving = |it: &Arc<Inner>| !it.intake_closed.is_cancelled();
+        let Some(shutdown) = handle.upgrade().filter(is_serving) else {
+            return result;
+        };
+        shutdown.begin(Reason::Server(match &result {
+            Ok(Ok(())) => format!("{subject} ended before the shutdown"),
+            Ok(Err(error)) => format!("{subject} failed: {error}"),
+            Err(panic) => format!("{subject} panicked: {panic}"),
+        }));
+        result.map(|result| result.and(Err(ENDED_TOO_EARLY.into())))
     }));
     let running = task.abort_handle();
     let mut step = Step::new(name, |_| async {
         let panicked = |message| resume_unwind(Box::new(message));
-        task.await?.unwrap_or_else(panicked)
+        Ok(task.await?.unwrap_or_else(panicked)?)
     });
     step.task = Some(running);
     step.abort_hint = Some("requests or streams were still open");

@@ -18,29 +18,31 @@ use crate::triggers::supervisor;
 
 /// The shutdown of a service. Cheap to clone; all clones are the same shutdown.
 ///
-/// End `main` with [`serve`](Self::serve) or [`run`](Self::run). When the last handle is dropped, the servers and
-/// workers are aborted. A stop signal reaches every shutdown of the process; without any, it ends the process at once.
+/// Call [`serve`](Self::serve) or [`run`](Self::run), and end `main` with [`ShutdownReport::exit_process`]. When the
+/// last handle is dropped, the servers and workers are aborted. A stop signal reaches every shutdown of the process;
+/// if none is left to run, the signal ends the process at once.
 ///
 /// # The watchdog
 ///
-/// Once a shutdown has begun, a thread enforces its deadline. It ends the process with a report on stderr, and never
-/// with exit code 0.
+/// A thread enforces the [deadline](crate::ShutdownBuilder::deadline), even if the runtime is blocked. It ends the
+/// process 500 ms after the deadline, with a report on stderr, and never with exit code 0. It is armed in two periods:
 ///
-/// - On the main thread the deadline also covers what follows [`run`](Self::run), such as destructors and the drop
-///   of the runtime. Dropping all handles and reports disarms the watchdog, unless the shutdown has failed.
-/// - On any other thread, as in a test, the watchdog waits 2 s longer. It is disarmed when `run` returns, or when the
-///   handles or the runtime are dropped. It still ends a process in which the report or a blocked worker outlives
-///   the runtime.
+/// - While the shutdown is under way: from its beginning until `run` returns, or until its handles or its runtime are
+///   dropped.
+/// - After [`ShutdownReport::exit_process`], which covers the destructors of `main` and the drop of its runtime.
+///
+/// So a test, or a program that starts its service again, keeps running after the shutdown.
 ///
 /// # Examples
 ///
 /// ```
 /// # use health_shutdown::Shutdown;
-/// # async fn example(health: health_core::Health) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn example(health: health_core::Health) -> Result<std::process::ExitCode, Box<dyn std::error::Error>> {
 /// let shutdown = Shutdown::new(&health)?;
 /// // Returns after SIGTERM and the last step.
 /// let report = shutdown.run().await;
-/// # Ok(()) }
+/// Ok(report.exit_process())
+/// # }
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "call `serve` or `run`; without a handle a stop signal ends the process at once"]
@@ -63,12 +65,12 @@ impl Shutdown {
     }
 
     /// Starts the node if it has not started, waits until a shutdown begins, runs the steps, and stops the node.
-    /// Return the report from `main`: it sets the exit code, which is 70 if the node cannot start.
+    /// End `main` with [`exit_process`](ShutdownReport::exit_process). The exit code is 70 if the node cannot start.
     ///
     /// It returns by the deadline, even if steps hang. Several callers share one run.
     ///
     /// Cancel safe until a shutdown begins. After that, cancelling aborts the running steps, and another call
-    /// continues with the remaining ones.
+    /// continues with the remaining ones. The [watchdog](Self#the-watchdog) stays armed meanwhile.
     pub async fn run(&self) -> ShutdownReport {
         run::run(&self.inner).await
     }
@@ -225,7 +227,7 @@ impl Shutdown {
 
     /// The report so far; `None` before a shutdown begins.
     pub fn report(&self) -> Option<ShutdownReport> {
-        self.inner.begun.get().map(|progress| progress.report())
+        self.inner.report()
     }
 }
 

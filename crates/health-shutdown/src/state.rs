@@ -6,24 +6,25 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use health_core::integration::{begin_shutdown_deferring_logs, redaction};
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe};
+use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::clock;
 use crate::log::BackgroundLog;
 use crate::output::Output;
-use crate::ownership::Ownership;
 use crate::plan::Plan;
 use crate::progress::ShutdownProgress;
-use crate::report::{Reason, StepReport};
+use crate::report::{Reason, ShutdownReport, StepReport};
 use crate::step::Step;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
 use crate::triggers::policy::CriticalPolicy;
-use crate::watchdog::Watchdog;
+use crate::watchdog::{Watchdog, Watched};
 
 #[derive(Debug)]
 pub(crate) struct Inner {
@@ -46,16 +47,15 @@ pub(crate) struct Inner {
     pub(crate) run_called: Once,
     /// Set when the steps have run and the report is written.
     pub(crate) ended: OnceCell<()>,
+    /// The runtime of the last call of `Shutdown::run`, or before that of `install`.
+    pub(crate) runtime: Mutex<Option<Handle>>,
     pub(crate) workers: Arc<Workers>,
     pub(crate) critical: CriticalCounters,
     pub(crate) log: BackgroundLog,
-    pub(crate) output: Arc<Output>,
+    pub(crate) output: Output,
     pub(crate) watchdog: Watchdog,
     #[cfg(all(feature = "systemd", unix))]
     pub(crate) systemd: Option<SystemdNotifier>,
-    pub(crate) ownership: Arc<Ownership>,
-    /// Dropped last, because the destructor of a step may hang.
-    pub(crate) _handle: TaskTrackerToken,
 }
 
 /// What is known about all workers together.
@@ -63,7 +63,7 @@ pub(crate) struct Inner {
 pub(crate) struct Workers {
     /// The first failure.
     pub(crate) failure: OnceLock<Reason>,
-    pub(crate) has_hung: AtomicBool,
+    pub(crate) has_hung: Arc<AtomicBool>,
     /// How many workers occupy a thread now.
     pub(crate) polled: AtomicUsize,
 }
@@ -85,6 +85,30 @@ impl Inner {
         self.startup.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn runtime(&self) -> MutexGuard<'_, Option<Handle>> {
+        self.runtime.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the steps are running or can still run: `Shutdown::run` has not returned, and its runtime exists.
+    pub(crate) fn is_active(&self) -> bool {
+        // A handle in a reference cycle outlives its runtime. A runtime that was dropped cancels a new task at once.
+        let is_dropped = |it: &Handle| matches!(it.spawn(async {}).now_or_never(), Some(Err(_)));
+        !self.ended.initialized() && !self.runtime().as_ref().is_some_and(is_dropped)
+    }
+
+    /// The report so far; `None` before a shutdown begins.
+    pub(crate) fn report(&self) -> Option<ShutdownReport> {
+        self.begun.get().map(|progress| self.report_of(progress))
+    }
+
+    /// A report for the program, which can arm the watchdog with it.
+    pub(crate) fn report_of(&self, progress: &ShutdownProgress) -> ShutdownReport {
+        ShutdownReport {
+            watchdog: Some(self.watchdog.clone()),
+            ..progress.report()
+        }
+    }
+
     /// Adds a step to the plan and to the report.
     pub(crate) fn insert_step(&self, phase: Phase, step: Step) {
         let report = StepReport {
@@ -101,7 +125,7 @@ impl Inner {
     }
 
     /// Begins the shutdown. Only the first reason counts.
-    pub(crate) fn begin(&self, reason: Reason) {
+    pub(crate) fn begin(self: &Arc<Self>, reason: Reason) {
         let reason = reason.redact(&self.health);
         if self.triggered.swap(true, Ordering::AcqRel) {
             self.log
@@ -118,10 +142,7 @@ impl Inner {
             ShutdownProgress::new(reason.clone(), drain_delay, steps, redaction(&self.health));
         let progress = Arc::new(progress);
         // Armed first, because the deadline must hold even if the rest blocks.
-        self.ownership
-            .has_failed
-            .store(reason.is_failure(), Ordering::Relaxed);
-        self.watchdog.arm(deadline, &progress);
+        self.arm_watchdog(Arc::clone(&progress));
         // Read now, because a stopping node counts as alive.
         let liveness = liveness_failures(&self.health);
         let run_called = self.run_called.is_completed();
@@ -144,6 +165,20 @@ impl Inner {
         #[cfg(all(feature = "systemd", unix))]
         self.notify_systemd(false);
         self.output.write_termination_log(&progress);
+    }
+
+    fn arm_watchdog(self: &Arc<Self>, progress: Arc<ShutdownProgress>) {
+        let (handle, output) = (Arc::downgrade(self), self.output.clone());
+        self.watchdog.arm(Watched {
+            deadline: clock::real_instant() + self.deadline,
+            worker_has_hung: Arc::clone(&self.workers.has_hung),
+            is_active: Box::new(move || handle.upgrade().is_some_and(|it| it.is_active())),
+            explain: Box::new(move || {
+                progress.update(|report, _| report.abandon());
+                output.write_forced_report(&progress);
+                progress.report().exit_code()
+            }),
+        });
     }
 
     /// How long the service keeps serving after readiness has failed.
@@ -183,8 +218,8 @@ impl Inner {
     #[cfg(all(feature = "systemd", unix))]
     fn notify_systemd(&self, is_alive: bool) {
         let Some(systemd) = &self.systemd else { return };
-        let report = || self.begun.get().map(|progress| progress.report());
-        if let Err(error) = systemd.notify(&self.health, report, self.deadline, is_alive) {
+        if let Err(error) = systemd.notify(&self.health, || self.report(), self.deadline, is_alive)
+        {
             self.log
                 .write(move || tracing::debug!(%error, "cannot notify systemd"));
         }

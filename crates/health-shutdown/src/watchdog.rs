@@ -1,45 +1,55 @@
-//! Ends the process at the deadline of the shutdown, even if every runtime is blocked.
+//! A thread that ends the process if a shutdown takes too long, even if every runtime is blocked.
+//!
+//! The watchdog is armed in two periods:
+//!
+//! 1. While the shutdown is under way: from its beginning until `run` returns, or until its handles or its runtime
+//!    are dropped.
+//! 2. From the call of `ShutdownReport::exit_process` until the process has exited.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::output::Output;
-use crate::ownership::Ownership;
-use crate::progress::ShutdownProgress;
-use crate::state::Workers;
 
-const TICK: Duration = Duration::from_millis(20);
-/// A plan that ends at the deadline has this much time to return its report.
-const MARGIN: Duration = Duration::from_millis(30);
-/// The margin off the main thread. A test of a missed deadline must get its report on a busy machine too.
-const TEST_MARGIN: Duration = Duration::from_secs(2);
-/// After the report, the program has at least this much time to exit.
-const MIN_EXIT_TIME: Duration = Duration::from_millis(500);
+/// How long the watchdog waits beyond the deadline. A shutdown that uses all its time can still return its report.
+const MARGIN: Duration = Duration::from_millis(500);
+/// How long the process may take to exit after a worker has hung. Its runtime may wait for that worker forever.
+const EXIT_TIME_AFTER_HANG: Duration = Duration::from_secs(1);
 
-type Deadline = (Instant, Arc<ShutdownProgress>);
+static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
-/// A thread that waits for the deadline. It is started in advance, because a failing process may be
-/// unable to start threads.
-#[derive(Debug)]
-pub(crate) struct Watchdog(Sender<Deadline>);
+/// A handle to the thread. The thread starts in advance, because a failing process may be unable to start threads.
+#[derive(Clone, Debug)]
+pub(crate) struct Watchdog(Sender<Event>);
+
+/// A shutdown that has begun.
+pub(crate) struct Watched {
+    pub(crate) deadline: Instant,
+    pub(crate) worker_has_hung: Arc<AtomicBool>,
+    /// Whether the shutdown is still under way.
+    pub(crate) is_active: Box<dyn Fn() -> bool + Send>,
+    /// Writes why the watchdog ends the process, and returns the exit code.
+    pub(crate) explain: Box<dyn FnOnce() -> u8 + Send>,
+}
+
+enum Event {
+    Began(Watched),
+    RuntimeBlocked,
+    Exiting,
+}
 
 impl Watchdog {
-    pub(crate) fn start(
-        ownership: Arc<Ownership>,
-        workers: Arc<Workers>,
-        output: Arc<Output>,
-    ) -> io::Result<Self> {
-        let (sender, deadlines) = mpsc::channel();
+    pub(crate) fn start() -> io::Result<Self> {
+        let (sender, events) = mpsc::channel();
         let watch = move || {
-            if let Some(progress) = wait(&deadlines, &ownership, &workers) {
-                progress.update(|report, _| report.abandon());
-                output.write_forced_report(&progress);
-                exit(progress.report().exit_code());
+            if let Ok(Event::Began(shutdown)) = events.recv()
+                && wait_until_overdue(&shutdown, &events)
+            {
+                exit((shutdown.explain)());
             }
         };
         Builder::new()
@@ -48,47 +58,79 @@ impl Watchdog {
         Ok(Self(sender))
     }
 
-    /// Ends the process after `time` at the latest, if the shutdown then [owns](crate::ownership) it.
-    pub(crate) fn arm(&self, time: Duration, progress: &Arc<ShutdownProgress>) {
-        let deadline = clock::real_instant() + time;
-        let _ = self.0.send((deadline, Arc::clone(progress)));
+    /// Arms the watchdog for as long as `shutdown` is under way. This call precedes the two below.
+    pub(crate) fn arm(&self, shutdown: Watched) {
+        let _ = self.0.send(Event::Began(shutdown));
+    }
+
+    /// Moves the deadline to the present, because the runtime is blocked and cannot run the steps.
+    pub(crate) fn expire_deadline(&self) {
+        let _ = self.0.send(Event::RuntimeBlocked);
+    }
+
+    /// Arms the watchdog permanently, because the program has said that the process exits.
+    pub(crate) fn arm_for_exit(&self) {
+        IS_EXITING.store(true, Ordering::Relaxed);
+        let _ = self.0.send(Event::Exiting);
     }
 }
 
-/// Waits until the process must end. Returns `None` when the program has released the shutdown.
-fn wait(
-    deadlines: &Receiver<Deadline>,
-    ownership: &Ownership,
-    workers: &Workers,
-) -> Option<Arc<ShutdownProgress>> {
-    let (overall, progress) = deadlines.recv().ok()?;
-    let (mut deadline, mut exiting_since) = (overall, clock::real_instant());
+/// Returns `true` when the process must end, or `false` when the watchdog can no longer be armed.
+fn wait_until_overdue(shutdown: &Watched, events: &Receiver<Event>) -> bool {
+    let deadline = shutdown.deadline;
+    let time_left = || deadline.saturating_duration_since(clock::real_instant());
+    let mut timeout = time_left() + MARGIN;
     loop {
-        deadline = deadlines.try_iter().fold(deadline, |at, it| at.min(it.0));
-        let (usage, now) = (ownership.usage(), clock::real_instant());
-        // A worker that still occupies a thread blocks the drop of its runtime.
-        let worker_blocks = workers.polled.load(Ordering::Relaxed) > 0;
-        if usage.is_released() && !worker_blocks {
-            return None;
-        }
-        let owns = usage.owns_process() || (worker_blocks && usage.runtime_closed && now > overall);
-        if !(owns && usage.has_ended) {
-            exiting_since = now;
-        }
-        let margin = if usage.on_main_thread {
-            MARGIN
-        } else {
-            TEST_MARGIN
+        timeout = match events.recv_timeout(timeout) {
+            Err(RecvTimeoutError::Timeout) if (shutdown.is_active)() => return true,
+            // The shutdown is over, but the program may still call `exit_process`.
+            Err(RecvTimeoutError::Timeout) => Duration::MAX,
+            Ok(Event::RuntimeBlocked) => MARGIN,
+            Ok(Event::Exiting) => {
+                let worker_has_hung = shutdown.worker_has_hung.load(Ordering::Relaxed);
+                thread::sleep(exit_time(time_left(), worker_has_hung));
+                return true;
+            }
+            // A shutdown begins only once.
+            Ok(Event::Began(_)) | Err(RecvTimeoutError::Disconnected) => return false,
         };
-        let had_time = !usage.has_ended || now >= exiting_since + MIN_EXIT_TIME;
-        if owns && had_time && now >= deadline + margin {
-            return Some(progress);
-        }
-        thread::sleep(TICK);
     }
+}
+
+/// How long the process may take to exit after the call of `exit_process`.
+fn exit_time(until_deadline: Duration, worker_has_hung: bool) -> Duration {
+    if worker_has_hung {
+        EXIT_TIME_AFTER_HANG
+    } else {
+        until_deadline + MARGIN
+    }
+}
+
+/// Whether the program has called `exit_process` on the report of any shutdown.
+pub(crate) fn is_exiting() -> bool {
+    IS_EXITING.load(Ordering::Relaxed)
 }
 
 /// Ends the process without destructors and exit handlers, which may hang.
 pub(crate) fn exit(code: u8) -> ! {
     signal_hook::low_level::exit(code.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_to_exit() {
+        for (until_deadline, worker_has_hung, expected) in [
+            // Milliseconds.
+            (20_000, false, 20_500),
+            (0, false, 500),
+            (20_000, true, 1_000),
+            (0, true, 1_000),
+        ] {
+            let time = exit_time(Duration::from_millis(until_deadline), worker_has_hung);
+            assert_eq!(time.as_millis(), expected);
+        }
+    }
 }

@@ -2,13 +2,14 @@
 #![expect(clippy::print_stdout, reason = "the test reads the address")]
 
 use std::net::TcpListener;
+use std::process::ExitCode;
 
 use actix_web::{App, HttpServer, rt::System, web};
 use health_core::Health;
 use health_http::{HealthService, actix::HealthMiddleware};
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_shutdown::Shutdown;
 
-fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     System::new().block_on(async {
         let health = Health::new();
         let shutdown = Shutdown::new(&health)?;
@@ -20,6 +21,7 @@ fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
         });
         let listener = TcpListener::bind("127.0.0.1:0")?;
         println!("listening on http://{}", listener.local_addr()?);
-        Ok(shutdown.serve_actix(server.listen(listener)?).await)
+        let report = shutdown.serve_actix(server.listen(listener)?).await;
+        Ok(report.exit_process())
     })
 }

@@ -47,9 +47,10 @@ pub(crate) const FLOOD_FAILURES: Figure =
 pub(crate) const FLOOD_LATENCY: Figure =
     figure("flood of connections: good probes, p99", 50.0, "ms");
 pub(crate) const SIGTERM: Figure = figure("SIGTERM to readiness 503, p99", 10.0, "ms");
+/// The watchdog's margin of 500 ms, and 100 ms to write the report and exit.
 pub(crate) const DEADLINE: Figure = figure(
     "blocked runtime: overshoot of the shutdown deadline, worst",
-    100.0,
+    600.0,
     "ms",
 );
 

@@ -1,11 +1,12 @@
-//! Begins a shutdown when a task or thread of the service panics.
+//! Begins a shutdown when a task or thread of the process panics.
 
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 
-use crate::log;
+use health_core::integration::is_isolated;
+
 use crate::report::Reason;
 use crate::state::Inner;
 
@@ -17,14 +18,10 @@ pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
     let shutdown = Arc::downgrade(shutdown);
     let previous = take_hook();
     set_hook(Box::new(move |panic| {
-        let is_contained = health_core::integration::is_isolated()
-            || std::thread::current().name() == Some(log::THREAD);
-        // A panic during a shutdown changes nothing. A panic in the thread of the log must not cause
-        // another one.
-        if !is_contained
+        // An isolated panic is caught and reported. A panic during a shutdown changes nothing.
+        if !is_isolated()
             && let Some(shutdown) = shutdown.upgrade()
             && !shutdown.triggered.load(Ordering::Acquire)
-            && shutdown.ownership.includes_caller()
         {
             begin_on_thread(&shutdown, Reason::Panic(describe(panic)));
         }

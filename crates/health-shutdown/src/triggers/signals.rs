@@ -18,7 +18,6 @@ use unix::install_handlers;
 #[cfg(windows)]
 use windows::install_handlers;
 
-use crate::ownership::Ownership;
 use crate::report::Reason;
 use crate::state::Inner;
 use crate::triggers::panics::begin_on_thread;
@@ -142,24 +141,19 @@ impl SignalState {
         }
     }
 
-    /// Whether a signal that arrives `now` belongs to the first stop request.
-    fn is_repetition(&self, now: Instant) -> bool {
-        self.first.is_some_and(|first| now <= first + DEBOUNCE)
-    }
-
     pub(crate) fn receive(&mut self, signal: Signal, now: Instant) -> SignalAction {
         match (signal, &self.signals.reload) {
             (Signal::Quit, _) if self.signals.quit_at_once => return SignalAction::Force,
             (Signal::Hangup, Some(reload)) => return SignalAction::Reload(Arc::clone(reload)),
             _ => {}
         }
-        if self.first.is_none() {
+        let Some(first) = self.first else {
             self.first = Some(now);
             return SignalAction::Begin;
-        }
+        };
         // A program that sends SIGTERM or SIGHUP can send SIGKILL to force the end.
         let from_a_person = matches!(signal, Signal::Interrupt | Signal::Quit);
-        if from_a_person && !self.is_repetition(now) {
+        if from_a_person && now > first + DEBOUNCE {
             SignalAction::Force
         } else {
             SignalAction::Ignore
@@ -171,7 +165,6 @@ impl SignalState {
 struct Listener {
     state: SignalState,
     shutdown: Weak<Inner>,
-    ownership: Arc<Ownership>,
 }
 
 fn listeners() -> MutexGuard<'static, Vec<Listener>> {
@@ -183,12 +176,11 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
     // Locked first, so that a pending signal finds this listener.
     let mut listeners = listeners();
     install_handlers(&signals)?;
-    let is_released = |it: &mut Listener| it.ownership.usage().is_released();
+    let is_released = |it: &mut Listener| it.shutdown.strong_count() == 0;
     let released: Vec<_> = listeners.extract_if(.., is_released).collect();
     listeners.push(Listener {
         state: SignalState::new(signals),
         shutdown: Arc::downgrade(shutdown),
-        ownership: Arc::clone(&shutdown.ownership),
     });
     // The destructor of a reload closure runs without the lock.
     drop(listeners);
@@ -204,12 +196,9 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
 fn dispatch(signal: Signal) {
     let now = clock::real_instant();
     let mut is_handled = false;
-    for listener in listeners().iter_mut() {
-        // A quick shutdown may be over before the last signal of its stop request arrives.
-        if listener.ownership.usage().owns_process() || listener.state.is_repetition(now) {
-            is_handled = true;
-            listener.receive(signal, now);
-        }
+    for listener in listeners().iter_mut().filter(|it| it.is_listening()) {
+        is_handled = true;
+        listener.receive(signal, now);
     }
     if !is_handled {
         force_exit(signal, "no `Shutdown` is left to stop the service");
@@ -217,6 +206,12 @@ fn dispatch(signal: Signal) {
 }
 
 impl Listener {
+    /// Whether the shutdown can act on a stop signal, or the process is stopping already.
+    fn is_listening(&self) -> bool {
+        let is_stopping = self.state.first.is_some() || watchdog::is_exiting();
+        is_stopping || self.shutdown.upgrade().is_some_and(|it| it.is_active())
+    }
+
     fn receive(&mut self, signal: Signal, now: Instant) {
         match self.state.receive(signal, now) {
             SignalAction::Begin => {
@@ -243,9 +238,7 @@ impl Listener {
         let shutdown = Weak::clone(&self.shutdown);
         let explain = move || {
             thread::sleep(NOTICE_AFTER);
-            let report = shutdown
-                .upgrade()
-                .and_then(|it| Some(it.begun.get()?.report()));
+            let report = shutdown.upgrade().and_then(|it| it.report());
             // Without a handle the steps have run, and `main` drops its runtime.
             let what = report.map_or("the program to exit".to_owned(), |it| it.waits_for());
             output::print(&format!(

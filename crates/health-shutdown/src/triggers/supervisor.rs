@@ -195,7 +195,7 @@ impl Supervisor {
                 if let Some(progress) = shutdown.begun.get()
                     && matches!(progress.reason, Reason::Worker(_))
                 {
-                    shutdown.watchdog.arm(Duration::ZERO, progress);
+                    shutdown.watchdog.expire_deadline();
                 }
                 return;
             }

@@ -1,7 +1,7 @@
 //! Guarantees that need a real process. Each test runs itself again as a child.
 
 use std::future::{pending, poll_fn};
-use std::process::{self, Command, Termination};
+use std::process::{self, Command, ExitCode};
 use std::time::Duration;
 use std::{env, thread};
 
@@ -10,6 +10,7 @@ use health_shutdown::{
     CriticalPolicy, Phase, Shutdown, ShutdownBuilder, ShutdownReport, Step, Worker,
 };
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
 
 use crate::secs;
 
@@ -18,6 +19,8 @@ const CHILD: &str = "SHUTDOWN_TEST_CHILD";
 const SURVIVED: i32 = 42;
 /// Longer than any test.
 const LONG: Duration = Duration::from_secs(3_600);
+/// Beyond the deadline of [`short`] and the watchdog's margin.
+const LATER: Duration = secs(3);
 
 /// Runs `main` in a child process. Checks its exit code, and that the termination log contains `text`. After a
 /// failure stderr must contain it too.
@@ -29,14 +32,16 @@ fn assert_exit(
 ) {
     if let Some(path) = env::var_os(CHILD) {
         let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
-        let report = runtime.block_on(async {
+        let code = runtime.block_on(async {
             let health = Health::new();
             health.start().unwrap();
             let shutdown = Shutdown::builder(&health).termination_log(path);
-            main(shutdown.deadline(LONG).drain_delay(secs(1) / 10)).await
+            let report = main(shutdown.deadline(LONG).drain_delay(secs(1) / 10)).await;
+            assert_eq!(report.exit_process(), report.exit_code().into());
+            report.exit_code()
         });
         drop(runtime);
-        process::exit(report.exit_code().into());
+        process::exit(code.into());
     }
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("termination-log");
@@ -60,11 +65,10 @@ fn assert_exit(
     assert!(!stdout.contains(text), "{stdout}");
 }
 
-/// Runs `body` in a child process, on a thread of this name. Checks its exit code, and that stderr contains `text`.
-fn assert_thread_exit(name: &str, code: i32, text: &str, body: impl FnOnce() + Send + 'static) {
+/// Runs `body` in a child process. Checks its exit code, and that stderr contains `text`.
+fn assert_child_exit(code: i32, text: &str, body: impl FnOnce()) {
     if env::var_os(CHILD).is_some() {
-        let thread = thread::Builder::new().name(name.to_owned());
-        thread.spawn(body).unwrap().join().unwrap();
+        body();
         process::exit(SURVIVED);
     }
     let output = Command::new(env::current_exe().unwrap())
@@ -88,40 +92,50 @@ fn short(health: &Health) -> Shutdown {
         .unwrap()
 }
 
+/// Runs a service whose start fails.
+async fn fail_to_start(shutdown: &Shutdown) -> ShutdownReport {
+    let migrate = async { Err("no database".into()) };
+    shutdown.spawn_startup("migrations", migrate).unwrap();
+    shutdown.run().await
+}
+
+/// Runs a shutdown that succeeds.
+async fn stop(shutdown: &Shutdown) -> ShutdownReport {
+    shutdown.request("a test");
+    shutdown.run().await
+}
+
 #[test]
 fn the_watchdog_spares_a_test_binary() {
-    // Beyond the deadline and every margin.
-    const LATER: Duration = secs(5);
     let test = |case: &'static str| {
         let mut runtime = Builder::new_current_thread();
         let runtime = runtime.enable_all().start_paused(case == "paused");
-        runtime.build().unwrap().block_on(async {
+        let runtime = runtime.build().unwrap();
+        let _kept = runtime.block_on(async {
             let shutdown = short(&Health::new());
-            let handle = shutdown.clone();
-            let step = Step::new("cycle", move |_| async move {
+            let step = Step::new("queue", move |_| async move {
                 if case == "overrun" {
                     pending::<()>().await;
                 }
-                drop(handle);
             });
             shutdown.add_step(Phase::Flush, step).unwrap();
-            if case == "hung" {
-                let hangs = |_| pending::<()>();
-                shutdown
-                    .spawn_worker("ingest", secs(1) / 10, hangs)
-                    .unwrap();
-            } else {
-                shutdown.request("a test");
-            }
-            if case != "never runs" {
-                let _report = shutdown.run().await;
-                thread::sleep(LATER);
-            }
+            let report = match case {
+                "failed start" => fail_to_start(&shutdown).await,
+                "hung" => {
+                    let hangs = |_| pending::<()>();
+                    let spawned = shutdown.spawn_worker("ingest", secs(1) / 10, hangs);
+                    spawned.unwrap();
+                    shutdown.run().await
+                }
+                _ => stop(&shutdown).await,
+            };
+            (shutdown, report)
         });
+        thread::sleep(LATER);
     };
-    assert_thread_exit("tests", SURVIVED, "", move || {
+    assert_child_exit(SURVIVED, "", || {
         thread::scope(|scope| {
-            for case in ["clean", "paused", "hung", "overrun", "never runs"] {
+            for case in ["clean", "paused", "failed start", "hung", "overrun"] {
                 scope.spawn(move || test(case));
             }
         });
@@ -129,36 +143,86 @@ fn the_watchdog_spares_a_test_binary() {
 }
 
 #[test]
-fn a_main_that_drops_everything_after_a_clean_shutdown_keeps_running() {
-    assert_thread_exit("main", SURVIVED, "", || {
-        let shutdown = short(&Health::new());
-        shutdown.request("a test");
-        drop((runtime().block_on(shutdown.run()), shutdown));
-        thread::sleep(secs(3));
+fn a_program_that_starts_again_after_a_failed_start_keeps_running() {
+    assert_child_exit(SURVIVED, "no database", || {
+        runtime().block_on(async {
+            for _ in 0..2 {
+                let shutdown = short(&Health::new());
+                assert_eq!(fail_to_start(&shutdown).await.exit_code(), 70);
+            }
+            let shutdown = short(&Health::new());
+            timeout(LATER, shutdown.run()).await.unwrap_err();
+        });
     });
 }
 
 #[test]
-fn a_hang_after_a_clean_report_exits_with_124() {
-    assert_thread_exit("main", 124, "a destructor or a blocked thread", || {
-        let shutdown = short(&Health::new());
-        shutdown.request("a test");
-        let _code = runtime().block_on(shutdown.run()).report();
-        drop(shutdown);
+fn dropping_the_handles_or_the_runtime_disarms_the_watchdog() {
+    assert_child_exit(SURVIVED, "", || {
+        let cancel_run = async || {
+            let shutdown = short(&Health::new());
+            shutdown.request("a test");
+            timeout(Duration::ZERO, shutdown.run()).await.unwrap_err();
+            shutdown
+        };
+        let _handle_without_runtime = runtime().block_on(cancel_run());
+        let runtime_without_handle = runtime();
+        drop(runtime_without_handle.block_on(cancel_run()));
+        thread::sleep(LATER);
+    });
+}
+
+#[test]
+fn a_run_that_is_cancelled_on_another_runtime_exits_with_124() {
+    assert_child_exit(124, "has cancelled `Shutdown::run`", || {
+        let shutdown = runtime().block_on(async { short(&Health::new()) });
+        runtime().block_on(async {
+            timeout(Duration::ZERO, stop(&shutdown)).await.unwrap_err();
+            pending::<()>().await;
+        });
+    });
+}
+
+#[test]
+fn a_blocking_task_that_hangs_after_the_last_step_exits_with_124() {
+    let main = async |shutdown: ShutdownBuilder| {
+        tokio::task::spawn_blocking(|| thread::sleep(LONG));
+        stop(&shutdown.deadline(secs(2)).install().unwrap()).await
+    };
+    let text = "still running: a destructor or a blocked thread";
+    assert_exit(Builder::new_multi_thread(), 124, text, main);
+}
+
+#[test]
+fn exit_process_arms_the_watchdog_even_after_the_deadline_and_keeps_the_code_of_a_failure() {
+    assert_child_exit(70, "the watchdog ends the process", || {
+        let report = runtime().block_on(async { fail_to_start(&short(&Health::new())).await });
+        thread::sleep(LATER);
+        let _code = report.exit_process();
+        drop(report);
         thread::sleep(LONG);
     });
 }
 
 #[test]
-fn a_blocked_thread_keeps_no_failed_service_alive_that_drops_its_report() {
-    assert_thread_exit("main", 70, "a destructor or a blocked thread", || {
-        runtime().block_on(async {
-            tokio::task::spawn_blocking(|| thread::sleep(LONG));
-            let shutdown = short(&Health::new());
-            shutdown.spawn_worker("ingest", LONG, |_| async {}).unwrap();
-            drop(shutdown.run().await);
-        });
-    });
+fn a_guard_of_main_runs_even_if_a_worker_blocks_the_drop_of_the_runtime() {
+    struct LogGuard;
+
+    impl Drop for LogGuard {
+        fn drop(&mut self) {
+            eprintln!("the log is flushed");
+        }
+    }
+
+    #[tokio::main(worker_threads = 2)]
+    async fn main() -> ExitCode {
+        let _guard = LogGuard;
+        let shutdown = Shutdown::builder(&Health::new()).deadline(LONG);
+        let report = blocking_worker(shutdown.drain_delay(Duration::ZERO)).await;
+        report.exit_process()
+    }
+
+    assert_child_exit(70, "the log is flushed", || _ = main());
 }
 
 fn raise_sigterm() {
@@ -167,7 +231,7 @@ fn raise_sigterm() {
 
 #[test]
 fn a_signal_reaches_each_live_shutdown_and_no_dropped_one() {
-    assert_thread_exit("main", SURVIVED, "", || {
+    assert_child_exit(SURVIVED, "", || {
         let live = [short(&Health::new()), short(&Health::new())];
         drop(short(&Health::new()));
         raise_sigterm();
@@ -178,8 +242,49 @@ fn a_signal_reaches_each_live_shutdown_and_no_dropped_one() {
 
 #[test]
 fn a_signal_without_a_shutdown_ends_the_process_and_says_why() {
-    assert_thread_exit("main", 143, "no `Shutdown` is left", || {
+    assert_child_exit(143, "no `Shutdown` is left", || {
         drop(short(&Health::new()));
+        raise_sigterm();
+        thread::sleep(LONG);
+    });
+}
+
+#[test]
+fn a_signal_between_two_starts_is_not_lost() {
+    assert_child_exit(143, "no `Shutdown` is left", || {
+        runtime().block_on(async {
+            let shutdown = short(&Health::new());
+            let _report = fail_to_start(&shutdown).await;
+            raise_sigterm();
+            pending::<()>().await;
+        });
+    });
+}
+
+#[test]
+fn a_repeated_sigterm_is_ignored_before_and_after_exit_process() {
+    assert_child_exit(124, "a destructor or a blocked thread", || {
+        let report = runtime().block_on(async {
+            let shutdown = short(&Health::new());
+            raise_sigterm();
+            shutdown.run().await
+        });
+        thread::sleep(secs(1));
+        raise_sigterm();
+        thread::sleep(secs(1));
+        let _code = report.exit_process();
+        drop(report);
+        raise_sigterm();
+        thread::sleep(LONG);
+    });
+}
+
+#[test]
+fn a_first_sigterm_after_exit_process_keeps_the_code_of_a_failure() {
+    assert_child_exit(70, "a destructor or a blocked thread", || {
+        let _code = runtime()
+            .block_on(async { fail_to_start(&short(&Health::new())).await })
+            .exit_process();
         raise_sigterm();
         thread::sleep(LONG);
     });
@@ -188,7 +293,7 @@ fn a_signal_without_a_shutdown_ends_the_process_and_says_why() {
 #[cfg(target_os = "linux")]
 #[test]
 fn shutdowns_leak_no_threads() {
-    assert_thread_exit("test", SURVIVED, "", || {
+    assert_child_exit(SURVIVED, "", || {
         let threads = || std::fs::read_dir("/proc/self/task").unwrap().count();
         let before = threads();
         for _ in 0..20 {

@@ -94,21 +94,15 @@ fn a_panic_begins_a_shutdown_unless_it_is_caught_and_the_previous_hook_runs() {
 }
 
 #[test]
-fn the_panic_of_another_test_begins_no_shutdown() {
+fn the_panic_of_any_thread_begins_a_shutdown() {
     #[tokio::main(flavor = "current_thread")]
     async fn test() {
-        #[tokio::main(flavor = "current_thread")]
-        async fn async_test() {
-            panics("an async test");
-        }
         let shutdown = in_process(&Health::new()).on_panic().install().unwrap();
-        for other in [async_test, || panics("a test")] {
-            let thread = std::thread::Builder::new().name("other".to_owned());
-            thread.spawn(other).unwrap().join().unwrap_err();
-        }
-        tokio::spawn(async { panics("its own") }).await.unwrap_err();
+        let thread = std::thread::Builder::new().name("pool".to_owned());
+        let thread = thread.spawn(|| panics("a named thread")).unwrap();
+        thread.join().unwrap_err();
         let reason = shutdown.announced().await.to_string();
-        assert!(reason.contains("its own"), "{reason}");
+        assert!(reason.contains("a named thread"), "{reason}");
     }
-    alone("panics::the_panic_of_another_test_begins_no_shutdown", test);
+    alone("panics::the_panic_of_any_thread_begins_a_shutdown", test);
 }

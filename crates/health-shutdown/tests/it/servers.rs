@@ -1,6 +1,6 @@
 //! When servers stop, and how long their requests may take.
 
-use health_shutdown::{Phase, StepResult, StopSignal};
+use health_shutdown::{Phase, Reason, StepResult, StopSignal};
 use tokio::time::{sleep, timeout};
 
 use crate::journal::{Journal, running};
@@ -47,5 +47,33 @@ async fn servers_and_streams_stop_after_the_drain_delay_or_when_the_run_is_cance
         let _ = timeout(secs(run), serve).await;
         assert_eq!(shutdown.run().await.exit_code(), 0);
         assert_eq!(journal.lines(), [expected]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_ends_early_is_the_reason_for_the_shutdown() {
+    for how in [
+        "failed: a test",
+        "panicked: a test",
+        "ended before the shutdown",
+    ] {
+        let shutdown = running().1.install().unwrap();
+        let server = |_stop| async move {
+            match how {
+                "failed: a test" => Err(std::io::Error::other("a test")),
+                "panicked: a test" => panic!("a test"),
+                _ => Ok(()),
+            }
+        };
+        shutdown.spawn_server("grpc", server).unwrap();
+        let report = shutdown.run().await;
+        let reason = format!("server `grpc` {how}");
+        assert!(
+            report
+                .to_string()
+                .starts_with(&format!("shutdown after {reason}"))
+        );
+        assert_eq!(report.exit_code(), 71, "{report}");
+        assert_eq!(report.reason, Reason::Server(reason));
     }
 }

@@ -1,11 +1,13 @@
 //! A service without shutdown steps. With the argument `panic`, one of its threads panics.
 #![expect(clippy::disallowed_methods, clippy::panic, reason = "injects a panic")]
 
+use std::process::ExitCode;
+
 use health_core::Health;
-use health_shutdown::{Shutdown, ShutdownReport};
+use health_shutdown::Shutdown;
 
 #[tokio::main]
-async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
+async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let health = Health::new();
     let shutdown = Shutdown::builder(&health)
         .drain_delay(std::time::Duration::ZERO)
@@ -15,5 +17,6 @@ async fn main() -> Result<ShutdownReport, Box<dyn std::error::Error>> {
     if std::env::args().any(|argument| argument == "panic") {
         std::thread::spawn(|| panic!("injected"));
     }
-    Ok(shutdown.serve(|stop| stop).await)
+    let report = shutdown.serve(|stop| stop).await;
+    Ok(report.exit_process())
 }

@@ -41,13 +41,14 @@ const OURS: &str = r#"
 use health_http::axum::RouterExt;
 
 #[tokio::main]
-async fn main() -> Result<health_shutdown::ShutdownReport, Box<dyn std::error::Error>> {
+async fn main() -> Result<std::process::ExitCode, Box<dyn std::error::Error>> {
     let health = health_core::Health::new();
     health.register(health_core::check_fn("database", |_| async { true }))?;
     let shutdown = health_shutdown::Shutdown::new(&health)?;
     let app = axum::Router::new().with_health(&health);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    Ok(shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await)
+    let report = shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await;
+    Ok(report.exit_process())
 }"#;
 
 pub(crate) fn run(table: &Table) -> Result<()> {

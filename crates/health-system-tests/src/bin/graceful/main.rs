@@ -5,13 +5,13 @@ mod service;
 
 use std::error::Error;
 use std::io;
-use std::process::{ExitCode, Termination};
+use std::process::ExitCode;
 
 use clap::Parser;
 use health_core::{CheckExt, Health};
 use health_examples::{USAGE, fail, print};
 use health_http::HealthServer;
-use health_shutdown::{Phase, ShutdownReport, Step};
+use health_shutdown::{Phase, Step};
 use tokio::net::TcpListener;
 
 use flags::Flags;
@@ -25,7 +25,7 @@ async fn main() -> ExitCode {
         .log_internal_errors(false)
         .init();
     match run(&flags).await {
-        Ok(report) => report.report(),
+        Ok(code) => code,
         Err(error) => match error.downcast_ref() {
             Some(health_shutdown::Error::NoTime { .. }) => fail(USAGE, &error),
             _ => fail(1, &error),
@@ -33,7 +33,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
+async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
     let health = Health::builder().node_id("graceful").build();
     // Comes first, so that a signal during a slow start begins an orderly shutdown.
     let mut shutdown = flags.shutdown.shutdown(&health).on_panic();
@@ -71,8 +71,10 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         service::block_runtime(&shutdown);
     }
     let report = shutdown.run().await;
+    // Comes first, so that the watchdog covers the write below, which may block.
+    let code = report.exit_process();
     if let Some(directory) = &flags.reports {
         std::fs::write(directory.join("report.json"), serde_json::to_vec(&report)?)?;
     }
-    Ok(report)
+    Ok(code)
 }
