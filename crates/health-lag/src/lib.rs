@@ -132,6 +132,7 @@ mod convert;
 mod error;
 mod measure;
 mod monitor;
+mod name;
 mod node;
 #[cfg(feature = "openraft")]
 pub mod openraft;

@@ -17,10 +17,11 @@ use crate::alert::Alert;
 use crate::alert::level::Condition;
 use crate::error::LagError;
 use crate::measure::sample::Lag;
-use crate::monitor::follower::{Follower, validate_name};
+use crate::monitor::follower::Follower;
 use crate::monitor::shared::{FollowerEntry, PolledSource, Shared, lock};
 use crate::monitor::statistics::Statistics;
 use crate::monitor::status::FollowerStatus;
+use crate::name::validate_name;
 
 /// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;

@@ -6,7 +6,7 @@ use std::time::Duration;
 #[cfg(feature = "deserialize")]
 use health_core::integration::duration;
 
-use crate::monitor::follower::valid_name;
+use crate::name::valid_name;
 
 /// The options of a [`LagMonitor`](crate::LagMonitor), or of one follower. `None` selects the default; for a
 /// follower, it selects the monitor's value.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::follower::valid_name;
+use crate::name::valid_name;
 use crate::options::LagOptions;
 
 /// The longest time that an option accepts: 10 years.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::act::wait::{FASTEST_POLL, UnprovableLag};
 use crate::measure::sample::Evidence;
 use crate::monitor::LagMonitor;
-use crate::monitor::follower::{Follower, Snapshot, valid_name};
+use crate::monitor::follower::{Follower, Snapshot};
+use crate::name::valid_name;
 
 impl LagMonitor {
     /// The followers whose lag is proven to be at most `limit`, sorted by name.

@@ -4,8 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::integration::Redaction;
-
 use crate::error::LagError;
 use crate::measure::position::{Leader, Started};
 use crate::measure::sample::Sample;
@@ -14,29 +12,6 @@ use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared, lock};
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{FollowerTracker, LastSample, Measurement, PollTiming};
 use crate::predict::forecast::Forecast;
-
-/// The longest name of a follower or leader, in bytes.
-const MAX_NAME: usize = 60;
-
-/// Checks the name of a follower or leader.
-pub(crate) fn validate_name(name: &str, redaction: &Redaction) -> Result<Arc<str>, LagError> {
-    if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
-        let start = redaction.text(name).chars().take(MAX_NAME).collect();
-        return Err(LagError::Name(start));
-    }
-    Ok(Arc::from(name))
-}
-
-/// Whether a name may have this character.
-fn is_allowed(character: char) -> bool {
-    character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.' | ':')
-}
-
-/// The name with allowed characters only, and not too long.
-pub(crate) fn valid_name(name: &str) -> String {
-    let chars = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
-    chars.take(MAX_NAME).collect()
-}
 
 /// The status of a follower, and the sample that it is based on.
 pub(crate) struct Snapshot {
@@ -232,39 +207,5 @@ impl Follower {
     /// follower returns if its source names it, or if it is [expected](crate::Poller::expect).
     pub fn unregister(&self) {
         self.shared.unregister(&self.entry);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_validated() {
-        for (name, allowed) in [
-            ("standby-1", true),
-            ("10.0.0.7:5432", true),
-            ("", false),
-            ("a b", false),
-            ("é", false),
-            (&"x".repeat(60), true),
-            (&"x".repeat(61), false),
-        ] {
-            let validated = validate_name(name, &Redaction::default());
-            assert_eq!(validated.is_ok(), allowed, "{name}");
-        }
-    }
-
-    #[test]
-    fn names_are_made_valid() {
-        for (name, expected) in [
-            ("10.0.0.7:6379", "10.0.0.7:6379"),
-            ("[::1]:6379", "_::1_:6379"),
-            ("my standby", "my_standby"),
-            ("é", "_"),
-            (&"x".repeat(99), &"x".repeat(60)),
-        ] {
-            assert_eq!(valid_name(name), expected);
-        }
     }
 }

@@ -13,9 +13,10 @@ use crate::measure::position::{Leader, PreviousSample, Started};
 use crate::measure::sample::Sample;
 use crate::measure::source::{Expected, FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
-use crate::monitor::follower::{Follower, valid_name};
+use crate::monitor::follower::Follower;
 use crate::monitor::shared::lock;
 use crate::monitor::tracker::PollTiming;
+use crate::name::valid_name;
 
 /// The maximum number of followers of one source.
 const MAX_FOLLOWERS: usize = 10_000;
