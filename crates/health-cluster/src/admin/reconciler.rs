@@ -9,6 +9,7 @@ use health_core::{Error, Health, ReporterSpec};
 use tokio::time::{sleep, timeout};
 
 use super::desired::{DesiredState, Maintenance};
+use super::state::Applied;
 use crate::shared::{ElectionCommand, Shared};
 use crate::store::{StoreError, keys};
 
@@ -21,17 +22,6 @@ const JOIN_INTERVALS: u32 = 5;
 const POLL_INTERVALS: u32 = 10;
 /// The setting of a member is removed when the member has been gone for this long, unless it has a later end.
 const EXPIRY: Duration = Duration::from_secs(60 * 60);
-
-/// The part of the desired state that this member has applied.
-#[derive(Default)]
-pub(super) struct Applied {
-    maintenance: Maintenance,
-    /// When the maintenance expires, by the monotonic clock.
-    expiry: Option<Duration>,
-    /// Whether the store is known to have `maintenance`, or a later setting.
-    is_stored: bool,
-    step_down: Option<u64>,
-}
 
 /// Removes the check [`JOIN_CHECK`] when it is dropped.
 struct Joining<'a>(&'a Health);
@@ -71,7 +61,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             let mut applied = shared.admin.applied();
             if applied.expiry.take_if(|expiry| *expiry <= now).is_some() {
                 let expired = applied.maintenance.expired();
-                applied.set(&shared, expired);
+                set_maintenance(&shared, &mut applied, expired);
                 applied.is_stored = false;
             }
             (applied.is_stored, applied.maintenance.is_on())
@@ -140,7 +130,7 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     let mut applied = shared.admin.applied();
     applied.is_stored = !applied.maintenance.supersedes(&stored);
     if stored.supersedes(&applied.maintenance) {
-        applied.set(shared, stored);
+        set_maintenance(shared, &mut applied, stored);
     }
     if desired.step_down > applied.step_down && desired.step_down == shared.lease.epoch() {
         applied.step_down = desired.step_down;
@@ -160,28 +150,22 @@ pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>
         .maintenance
         .next(reason, for_ms, shared.clock.unix_ms());
     applied.is_stored = false;
-    applied.set(shared, setting);
+    set_maintenance(shared, &mut applied, setting);
     applied.maintenance.version
 }
 
-impl Applied {
-    fn set(&mut self, shared: &Shared, setting: Maintenance) {
-        let unix_ms = shared.clock.unix_ms();
-        let for_ms = setting.until_unix_ms.map(|it| it.saturating_sub(unix_ms));
-        let reason = setting.reason.clone().filter(|_| for_ms != Some(0));
-        set_node(shared, reason, for_ms);
-        // The heartbeats confirm the setting only after it has taken effect.
-        shared.lock().notices.maintenance = setting.version;
-        shared.wake_heartbeats.notify_one();
-        self.expiry = for_ms.map(|ms| shared.clock.now() + Duration::from_millis(ms));
-        self.maintenance = setting;
-    }
-}
-
-/// The node itself ends the maintenance after `for_ms`, even if the store is down by then.
-fn set_node(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) {
+fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance) {
+    let unix_ms = shared.clock.unix_ms();
+    let for_ms = setting.until_unix_ms.map(|it| it.saturating_sub(unix_ms));
+    let reason = setting.reason.clone().filter(|_| for_ms != Some(0));
+    // The node itself ends the maintenance after `for_ms`, even if the store is down by then.
     if let Some(health) = shared.health.upgrade() {
         // The heartbeat shows if a maintenance file keeps the node out of service.
         let _ = MaintenanceRequest::new(reason, for_ms).apply(&health);
     }
+    // The heartbeats confirm the setting only after it has taken effect.
+    shared.lock().notices.maintenance = setting.version;
+    shared.wake_heartbeats.notify_one();
+    applied.expiry = for_ms.map(|ms| shared.clock.now() + Duration::from_millis(ms));
+    applied.maintenance = setting;
 }

@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use health_core::integration::truncate;
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
-use super::reconciler::Applied;
+use super::desired::Maintenance;
 use crate::membership::member::MemberId;
 
 /// How many actions may wait for the store.
@@ -36,6 +37,17 @@ pub(super) struct Actions {
     pub(super) dropped: u64,
     pub(super) recent: VecDeque<Action>,
     ids: u64,
+}
+
+/// The part of the desired state that this member has applied.
+#[derive(Default)]
+pub(super) struct Applied {
+    pub(super) maintenance: Maintenance,
+    /// When the maintenance expires, by the monotonic clock.
+    pub(super) expiry: Option<Duration>,
+    /// Whether the store is known to have `maintenance`, or a later setting.
+    pub(super) is_stored: bool,
+    pub(super) step_down: Option<u64>,
 }
 
 impl Admin {

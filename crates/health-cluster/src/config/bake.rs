@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use health_core::CheckStatus;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use super::document::UnknownFields;
 use crate::membership::member::{CONFIG_CHECK, Member, count};
 use crate::membership::member_list::{Liveness, Process};
 
@@ -23,7 +23,7 @@ pub(crate) struct BakePeriod {
     /// The incarnations that were silent before the change.
     absent: BTreeSet<String>,
     #[serde(flatten)]
-    unknown: UnknownFields,
+    unknown: Map<String, Value>,
 }
 
 /// The incarnations of the processes that no longer run.

@@ -21,7 +21,7 @@ const MAX_OUTCOMES: usize = 8;
 /// An older proposal has been abandoned. Long enough for clocks that differ.
 const MAX_PROPOSAL_AGE_MS: u64 = 300_000;
 
-pub(super) type UnknownFields = serde_json::Map<String, serde_json::Value>;
+type UnknownFields = serde_json::Map<String, serde_json::Value>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Document {
