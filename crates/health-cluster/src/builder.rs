@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use health_core::integration::{WeakHealth, redaction};
 use health_core::{Health, ReporterSpec};
 use thiserror::Error;
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, broadcast};
 
 #[cfg(feature = "admin")]
 use crate::admin::{audit, commands, reconciler, state::Admin};
@@ -17,11 +17,12 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
+use crate::leader::context::Context;
 use crate::leader::leadership::TermPublisher;
 use crate::membership::member::MemberId;
 #[cfg(feature = "peers")]
 use crate::membership::peers::{self, PeerTls};
-use crate::shared::{ElectionCommand, NAME, Shared, State};
+use crate::shared::{NAME, Shared, State};
 use crate::store::client::StoreClient;
 use crate::store::{Store, Timings};
 
@@ -266,35 +267,44 @@ impl ClusterBuilder {
         let me = MemberId { name, incarnation };
         let clock = Arc::new(clock);
         let terms = TermPublisher::new(Arc::clone(&clock));
-        let (sender, commands) = watch::channel(ElectionCommand::StepDown);
+        let context = Context {
+            health: WeakHealth::new(&health),
+            redaction: redaction(&health),
+            me,
+            timings,
+            store: Arc::new(StoreClient::new(Box::new(store), Arc::clone(&clock))),
+            clock,
+            lease: terms.leadership(),
+            wake_election: Notify::new(),
+            wake_heartbeats: Arc::default(),
+            jobs: Mutex::default(),
+        };
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),
             #[cfg(feature = "admin")]
             admin: Admin::new(&self.audit_keys),
             redaction: redaction(&health),
-            state: Mutex::new(State::new(me.clone(), timings)),
-            me,
+            state: Mutex::new(State::new(context.me.clone(), timings)),
+            me: context.me.clone(),
             timings,
             size: self.size,
             requires_quorum: self.requires_quorum,
             events: broadcast::Sender::new(MAX_EVENTS),
             endpoint,
-            store: StoreClient::new(Box::new(store), Arc::clone(&clock)),
-            clock,
+            store: Arc::clone(&context.store),
+            clock: Arc::clone(&context.clock),
             lease: terms.leadership(),
-            commands: sender,
-            wake_election: Notify::new(),
-            wake_heartbeats: Notify::new(),
+            wake_heartbeats: Arc::clone(&context.wake_heartbeats),
+            context: Arc::new(context),
             #[cfg(feature = "config")]
             wake_config: Notify::new(),
             #[cfg(feature = "config")]
-            documents: watch::Sender::default(),
+            documents: tokio::sync::watch::Sender::default(),
         });
         shared.lock().cluster_jobs.expected = self.expected_jobs;
         let driver = Driver {
             shared: Arc::clone(&shared),
             terms,
-            commands,
             reporter,
             events: health.subscribe(),
             heartbeats: Heartbeats::default(),

@@ -13,7 +13,7 @@ use crate::leader::job_status::OwnJob;
 use crate::leader::supervisor;
 use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
-use crate::shared::{ClusterState, ElectionCommand, NAME, Shared};
+use crate::shared::{ClusterState, NAME, Shared};
 
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
 ///
@@ -96,13 +96,13 @@ impl Cluster {
                 problem: format!("the period or the timeout of the job `{name}` is zero"),
             });
         }
-        let jobs = &mut self.shared.lock().jobs;
+        let mut jobs = self.shared.context.jobs();
         if jobs.contains_key(name) {
             return Err(Error::Taken(job.name));
         }
         jobs.insert(name.clone(), OwnJob::new(job.timeout, job.period.is_some()));
         self.shared.wake_heartbeats.notify_one();
-        Ok(supervisor::run(Arc::clone(&self.shared), job))
+        Ok(supervisor::run(Arc::clone(&self.shared.context), job))
     }
 
     /// Whether this member leads at this moment, by its own clock.
@@ -125,7 +125,7 @@ impl Cluster {
     /// Lets another member lead: asks the jobs to stop, and gives up the lease when they have returned. This member
     /// does not lead again within a lease.
     pub fn step_down(&self) {
-        self.shared.send(ElectionCommand::StepDown);
+        self.shared.lease.request_stop();
     }
 
     /// Ends the membership: asks the jobs to stop, hands over, and removes this member from the list. Waits for the
@@ -133,7 +133,7 @@ impl Cluster {
     ///
     /// [`Health::stop`] does this too, and so does a graceful shutdown. Cancel safe: the member leaves all the same.
     pub async fn leave(&self) {
-        self.shared.leave().await;
+        self.shared.context.leave().await;
     }
 
     /// All members by name, this one included. A member that crashed is `unknown` and not ready; it is
@@ -161,11 +161,11 @@ impl Cluster {
 
     /// Runs `task` in the background until the membership ends.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let shared = Arc::clone(&self.shared);
+        let lease = self.shared.lease.clone();
         self.health.spawn(async move {
             tokio::select! {
                 biased;
-                () = shared.commands.closed() => {}
+                () = lease.closed() => {}
                 () = task => {}
             }
         });

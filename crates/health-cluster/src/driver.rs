@@ -2,6 +2,7 @@
 
 mod budgets;
 mod campaign;
+mod candidate;
 mod check;
 pub(crate) mod guard;
 pub(crate) mod heartbeats;
@@ -12,21 +13,19 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, join_all};
 use health_core::model::Lifecycle;
 use health_core::{EventKind, Probe, Reporter, Subscription};
-use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::leader::leadership::TermPublisher;
+use crate::leader::leadership::{Stop, TermPublisher};
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
-use crate::shared::{ElectionCommand, NAME, Shared};
+use crate::shared::{NAME, Shared};
 use budgets::Budgets;
-use check::ClusterCheck;
+use candidate::Candidate;
 pub(crate) use heartbeats::Heartbeats;
 
 pub(crate) struct Driver {
     pub(crate) shared: Arc<Shared>,
     pub(crate) terms: TermPublisher,
-    pub(crate) commands: watch::Receiver<ElectionCommand>,
     pub(crate) reporter: Reporter,
     pub(crate) events: Subscription,
     pub(crate) heartbeats: Heartbeats,
@@ -37,11 +36,11 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// Runs until the member has left.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(self) {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
-        let check = ClusterCheck::new(shared, self.reporter);
+        let candidate = Candidate::new(shared, self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),
@@ -52,27 +51,26 @@ impl Driver {
         };
         tokio::select! {
             biased;
-            () = campaign::run(shared, &self.terms, &mut self.commands, check) => {}
+            () = campaign::run(&shared.context, &self.terms, candidate) => {}
             _ = others => {}
         }
-        #[cfg(feature = "config")]
-        if shared.is_watching_config() && shared.member().has_failed {
-            // The watch counts this last heartbeat as a crash.
-            let _ = Heartbeats::default()
-                .write(shared, &shared.next_heartbeat())
-                .await;
-            #[cfg(feature = "admin")]
-            let _ = timeout(shared.timings.interval, crate::admin::audit::flush(shared)).await;
-            return;
-        }
-        // If this fails, the other members list this one as unknown.
-        let _ = shared
-            .store
-            .delete(&shared.me.key(), shared.timings.interval)
-            .await;
+        withdraw_heartbeat(shared).await;
         #[cfg(feature = "admin")]
         let _ = timeout(shared.timings.interval, crate::admin::audit::flush(shared)).await;
     }
+}
+
+/// Removes this member from the list. If that fails, the other members list it as unknown.
+async fn withdraw_heartbeat(shared: &Shared) {
+    #[cfg(feature = "config")]
+    if shared.is_watching_config() && shared.member().has_failed {
+        // The watch counts this last heartbeat as a crash.
+        let last = shared.next_heartbeat();
+        let _ = Heartbeats::default().write(shared, &last).await;
+        return;
+    }
+    let (key, limit) = (shared.me.key(), shared.timings.interval);
+    let _ = shared.store.delete(&key, limit).await;
 }
 
 /// Detaches the member from its node when the task ends, even by a panic.
@@ -97,8 +95,8 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             .health
             .upgrade()
             .is_none_or(|it| it.lifecycle() >= Lifecycle::Stopping);
-        if is_stopping && *shared.commands.borrow() < ElectionCommand::Retire {
-            shared.send(ElectionCommand::Retire);
+        if is_stopping && !shared.lease.is_retiring() {
+            shared.lease.request(Stop::Retire);
         }
         let Some(event) = events.next().await else {
             return;
@@ -108,7 +106,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             EventKind::Probe {
                 probe: Probe::Ready,
                 ..
-            } => shared.wake_election.notify_one(),
+            } => shared.context.wake_election.notify_one(),
             _ => budgets.arm(),
         }
         shared.wake_heartbeats.notify_one();

@@ -9,8 +9,7 @@ use health_core::Status;
 use health_core::extension::RequestStats;
 use health_core::integration::{Redaction, WeakHealth, error_chain, extension_state};
 use serde::Serialize;
-use tokio::sync::{Notify, broadcast, watch};
-use tokio::time::timeout;
+use tokio::sync::{Notify, broadcast};
 
 use crate::clock::{self, Clock};
 #[cfg(feature = "config")]
@@ -18,8 +17,9 @@ use crate::config::document::Document;
 use crate::incidents::digest::DigestHistory;
 use crate::incidents::incident::{Incident, Incidents};
 use crate::incidents::partition::SplitBrain;
+use crate::leader::context::Context;
 use crate::leader::election::LeaseRecord;
-use crate::leader::job_status::{ClusterJobs, JobStates, JobStatus, OwnJob};
+use crate::leader::job_status::{ClusterJobs, JobStatus};
 use crate::leader::leadership::Leadership;
 use crate::leader::stability::Stability;
 use crate::membership::aggregates::Aggregates;
@@ -53,17 +53,7 @@ pub struct ClusterState {
     pub incidents: Vec<Incident>,
 }
 
-/// A command to the election. Each variant includes the earlier ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ElectionCommand {
-    /// Let another member lead.
-    StepDown,
-    /// Let another member lead, and do not lead again.
-    Retire,
-    /// End the membership.
-    Leave,
-}
-
+/// A member with all its features.
 pub(crate) struct Shared {
     pub(crate) health: WeakHealth,
     pub(crate) redaction: Redaction,
@@ -76,20 +66,19 @@ pub(crate) struct Shared {
     /// The advertised address and the fingerprint of the peer listener.
     pub(crate) endpoint: Option<(String, String)>,
     pub(crate) clock: Arc<Clock>,
-    pub(crate) store: StoreClient,
+    pub(crate) store: Arc<StoreClient>,
     #[cfg(feature = "admin")]
     pub(crate) admin: crate::admin::state::Admin,
     /// The terms of this member.
     pub(crate) lease: Leadership,
-    /// Closed when the membership has ended.
-    pub(crate) commands: watch::Sender<ElectionCommand>,
-    pub(crate) wake_election: Notify,
-    pub(crate) wake_heartbeats: Notify,
+    /// The part of this member that the election and the jobs see.
+    pub(crate) context: Arc<Context>,
+    pub(crate) wake_heartbeats: Arc<Notify>,
     #[cfg(feature = "config")]
     pub(crate) wake_config: Notify,
     /// The latest known state of each document. Do not access it while `state` is locked.
     #[cfg(feature = "config")]
-    pub(crate) documents: watch::Sender<BTreeMap<String, Arc<Document>>>,
+    pub(crate) documents: tokio::sync::watch::Sender<BTreeMap<String, Arc<Document>>>,
     pub(crate) state: Mutex<State>,
 }
 
@@ -105,10 +94,7 @@ pub(crate) struct State {
     pub(crate) digests: DigestHistory,
     pub(crate) aggregates: Aggregates,
     pub(crate) stability: Stability,
-    pub(crate) jobs: BTreeMap<String, OwnJob>,
     pub(crate) cluster_jobs: ClusterJobs,
-    /// A job that had to be dropped during the last handover.
-    pub(crate) dropped_job: Option<String>,
     /// The leader's lease record, and when it expires.
     pub(crate) leader: Option<(LeaseRecord, Duration)>,
     /// The summary that this member keeps up to date as the leader: its epoch and revision.
@@ -151,9 +137,7 @@ impl State {
             digests: DigestHistory::default(),
             aggregates: Aggregates::default(),
             stability: Stability::new(lease),
-            jobs: BTreeMap::new(),
             cluster_jobs: ClusterJobs::default(),
-            dropped_job: None,
             notices: Notices::default(),
             leader: None,
             summary: None,
@@ -170,12 +154,6 @@ impl State {
     #[cfg(feature = "admin")]
     pub(crate) fn all_notices(&self) -> impl Iterator<Item = &Notices> {
         self.member_list.notices().chain([&self.notices])
-    }
-
-    fn job_states(&self) -> JobStates {
-        let jobs = self.jobs.iter();
-        jobs.map(|(name, job)| (name.clone(), job.state.clone()))
-            .collect()
     }
 
     pub(crate) fn update_aggregates(&mut self, me: &Heartbeat) {
@@ -211,7 +189,7 @@ impl Shared {
         let member = health.map(|health| Member::new(&health, self.me.clone()));
         let config = self.lock().config.clone();
         let height = self.lock().digests.height();
-        let jobs = self.lock().job_states();
+        let jobs = self.context.job_states();
         Member {
             config,
             jobs,
@@ -319,17 +297,10 @@ impl Shared {
             .enqueue(&self.me, self.clock.unix_ms(), [who, what, result]);
     }
 
-    pub(crate) fn send(&self, command: ElectionCommand) {
-        // The election may be waiting for the store.
-        self.lease.request_stop();
-        self.commands
-            .send_modify(|latest| *latest = command.max(*latest));
-    }
-
     /// The jobs of the cluster at this moment, by name.
     pub(crate) fn cluster_jobs(&self) -> BTreeMap<String, JobStatus> {
+        let own_jobs = self.context.job_states();
         let state = &mut *self.lock();
-        let own_jobs = state.job_states();
         let mut members = vec![(self.me.name.as_str(), &own_jobs)];
         members.extend(
             state
@@ -349,31 +320,6 @@ impl Shared {
         let cluster = &mut state.cluster_jobs;
         cluster.observe(&members, leader_jobs, grace, self.clock.now());
         cluster.jobs.clone()
-    }
-
-    /// The longest timeout of the jobs; `None` without jobs.
-    pub(crate) fn job_timeout(&self) -> Option<Duration> {
-        self.lock().jobs.values().map(|job| job.timeout).max()
-    }
-
-    /// Hands over for good. Waits for the jobs, and drops those that still run after `limit`.
-    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
-        self.send(ElectionCommand::Retire);
-        if timeout(limit, self.lease.work_stopped()).await.is_err() {
-            self.lease.request_drop();
-            self.lease.work_stopped().await;
-        }
-        match &self.lock().dropped_job {
-            Some(job) => Err(format!("the job `{job}` was dropped before it returned")),
-            None => Ok(()),
-        }
-    }
-
-    /// Ends the membership. Waits for the jobs, and then at most for a lease.
-    pub(crate) async fn leave(&self) {
-        self.send(ElectionCommand::Leave);
-        self.lease.work_stopped().await;
-        let _ = timeout(self.timings.lease, self.commands.closed()).await;
     }
 
     #[cfg(feature = "config")]

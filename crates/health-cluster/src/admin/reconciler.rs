@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::desired::{DesiredState, Maintenance};
 use super::state::Applied;
-use crate::shared::{ElectionCommand, Shared};
+use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// The check that keeps a node unready while it restores its maintenance.
@@ -134,7 +134,7 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     }
     if desired.step_down > applied.step_down && desired.step_down == shared.lease.epoch() {
         applied.step_down = desired.step_down;
-        shared.send(ElectionCommand::StepDown);
+        shared.lease.request_stop();
     }
     let notices = &mut shared.lock().notices;
     if desired.revision.max(announced) > notices.revision {

@@ -80,7 +80,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     /// Runs until the member has left.
     pub(super) async fn run(mut self) {
         let mut documents = self.shared.documents.subscribe();
-        while !self.shared.commands.is_closed() {
+        let membership = self.shared.lease.watch();
+        while membership.has_changed().is_ok() {
             self.update().await;
             let _ = timeout(self.shared.timings.interval, documents.changed()).await;
         }

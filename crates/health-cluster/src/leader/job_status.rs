@@ -63,6 +63,8 @@ pub(crate) struct OwnJob {
     pub(crate) state: JobState,
     /// The rounds of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
+    /// Whether the job had to be dropped during the member's last handover.
+    pub(crate) was_dropped: bool,
 }
 
 impl OwnJob {
@@ -72,6 +74,7 @@ impl OwnJob {
             timeout,
             state: JobState::default(),
             round_counts: results.filter(|_| is_periodic).map(|it| (it, 0)).collect(),
+            was_dropped: false,
         }
     }
 }

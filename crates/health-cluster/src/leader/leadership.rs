@@ -1,8 +1,8 @@
-//! Tells the jobs when this member leads and when they must stop, and tells the election when they have stopped.
+//! The channel between the election and the jobs: it carries the term, and every request to stop.
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -12,46 +12,64 @@ use tokio::time::sleep;
 use crate::clock::Clock;
 use crate::leader::election::Term;
 
-/// Publishes the terms of this member. Dropping it ends the term.
+/// A request to stop the jobs and hand over. Each variant includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stop {
+    /// End the term with this epoch, if there is one, and do not lead for a lease.
+    StepDown(Option<u64>),
+    /// Never lead again.
+    Retire,
+    /// End the membership.
+    Leave,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    term: Option<Term>,
+    /// The strongest request so far.
+    stop: Option<Stop>,
+    /// Whether the election has yet to act on `stop`.
+    is_pending: bool,
+    /// Whether the node cannot wait any longer for jobs that were asked to stop.
+    must_drop: bool,
+}
+
+impl State {
+    fn epoch(&self) -> Option<u64> {
+        self.term.map(|term| term.epoch)
+    }
+
+    fn is_stopping(&self, epoch: u64) -> bool {
+        self.stop >= Some(Stop::StepDown(Some(epoch)))
+    }
+}
+
+/// Publishes the terms of this member. Dropping it ends the term and the membership.
 #[derive(Debug)]
 pub(crate) struct TermPublisher {
     epoch: watch::Sender<Option<u64>>,
     leadership: Leadership,
 }
 
-/// Whether this member leads, by its clock.
+/// Whether this member leads, by its clock, and whether it must stop.
 #[derive(Clone, Debug)]
 pub(crate) struct Leadership {
-    /// The epoch of the term; `None` when the election has noticed its end.
-    epoch: watch::Receiver<Option<u64>>,
-    lease: Arc<Lease>,
-}
-
-#[derive(Debug)]
-struct Lease {
     clock: Arc<Clock>,
-    term: Mutex<Option<Term>>,
+    state: watch::Sender<State>,
+    /// The epoch of the term, for code that waits for the next one.
+    epoch: watch::Receiver<Option<u64>>,
     /// Running work holds a read lock. The write lock waits until all work has stopped.
-    working: RwLock<()>,
-    /// The jobs of this epoch and of earlier ones are asked to stop.
-    stop_through: watch::Sender<Option<u64>>,
-    /// Whether the node cannot wait any longer for jobs that were asked to stop.
-    must_drop: watch::Sender<bool>,
+    working: Arc<RwLock<()>>,
 }
 
 impl TermPublisher {
     pub(crate) fn new(clock: Arc<Clock>) -> Self {
-        let (epoch, receiver) = watch::channel(None);
-        let lease = Lease {
-            clock,
-            term: Mutex::new(None),
-            working: RwLock::new(()),
-            stop_through: watch::Sender::new(None),
-            must_drop: watch::Sender::new(false),
-        };
+        let epoch = watch::Sender::new(None);
         let leadership = Leadership {
-            epoch: receiver,
-            lease: Arc::new(lease),
+            clock,
+            state: watch::Sender::default(),
+            epoch: epoch.subscribe(),
+            working: Arc::default(),
         };
         Self { epoch, leadership }
     }
@@ -60,21 +78,38 @@ impl TermPublisher {
         self.leadership.clone()
     }
 
-    /// Publishes the term, or that there is none.
+    /// Publishes the term, or that there is none. A renewal wakes no task.
     pub(crate) fn publish(&self, term: Option<Term>) {
         let epoch = term.map(|term| term.epoch);
-        let lease = &self.leadership.lease;
-        *lease.term.lock().unwrap_or_else(PoisonError::into_inner) = term;
-        let is_new = self.epoch.send_if_modified(|published| {
-            let is_new = *published != epoch;
-            *published = epoch;
-            is_new
+        let is_new = self.leadership.state.send_if_modified(|state| {
+            let before = state.epoch();
+            state.term = term;
+            before != epoch
         });
-        match epoch {
-            Some(epoch) if is_new => tracing::info!(epoch, "this member leads"),
-            None if is_new => tracing::info!("this member does not lead any more"),
-            _ => {}
+        if !is_new {
+            return;
         }
+        self.epoch.send_replace(epoch);
+        if let Some(epoch) = epoch {
+            tracing::info!(epoch, "this member leads");
+        } else {
+            tracing::info!("this member does not lead any more");
+        }
+    }
+
+    /// Completes while there is a request that was not [taken](Self::take_stop).
+    pub(crate) async fn stop_pending(&self) {
+        self.leadership.wait_for(|state| state.is_pending).await;
+    }
+
+    /// Returns the request that the election must act on now, if there is one.
+    pub(crate) fn take_stop(&self) -> Option<Stop> {
+        let mut pending = None;
+        self.leadership.state.send_modify(|state| {
+            pending = state.stop.filter(|_| state.is_pending);
+            state.is_pending = false;
+        });
+        pending
     }
 }
 
@@ -87,43 +122,37 @@ impl Drop for TermPublisher {
 impl Leadership {
     /// The epoch, while this member leads.
     pub(crate) fn epoch(&self) -> Option<u64> {
-        let epoch = *self.epoch.borrow();
-        epoch.filter(|epoch| !self.remaining(*epoch).is_zero())
+        let term = self.state.borrow().term?;
+        (self.clock.now() < term.until).then_some(term.epoch)
     }
 
-    /// Changes with each term.
+    /// Changes with each term, and is closed when the membership has ended.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<u64>> {
         self.epoch.clone()
     }
 
     /// The remaining time of the term `epoch`.
     fn remaining(&self, epoch: u64) -> Duration {
-        let term = *self
-            .lease
-            .term
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let until = term
-            .filter(|term| term.epoch == epoch)
-            .map(|term| term.until);
-        until
-            .unwrap_or_default()
-            .saturating_sub(self.lease.clock.now())
+        let term = self.state.borrow().term.filter(|it| it.epoch == epoch);
+        term.map_or(Duration::ZERO, |term| {
+            term.until.saturating_sub(self.clock.now())
+        })
+    }
+
+    async fn wait_for(&self, condition: impl FnMut(&State) -> bool) {
+        let _ = self.state.subscribe().wait_for(condition).await;
     }
 
     /// Returns a guard that delays a handover; `None` if the term `epoch` is over, or its handover has begun.
     pub(crate) async fn begin_work(&self, epoch: u64) -> Option<RwLockReadGuard<'_, ()>> {
-        let working = self.lease.working.read().await;
-        (!self.is_stopping(epoch) && *self.epoch.borrow() == Some(epoch)).then_some(working)
+        let working = self.working.read().await;
+        let state = self.state.borrow();
+        (state.epoch() == Some(epoch) && !state.is_stopping(epoch)).then_some(working)
     }
 
     /// Whether the term `epoch` is valid at this moment, and its handover has not begun.
     pub(crate) fn may_work(&self, epoch: u64) -> bool {
-        self.epoch() == Some(epoch) && !self.is_stopping(epoch)
-    }
-
-    fn is_stopping(&self, epoch: u64) -> bool {
-        *self.lease.stop_through.borrow() >= Some(epoch)
+        self.epoch() == Some(epoch) && !self.state.borrow().is_stopping(epoch)
     }
 
     /// Awaits `work`. Returns `None`, and drops it, when the term `epoch` is over.
@@ -135,46 +164,58 @@ impl Leadership {
         }
     }
 
-    pub(crate) fn is_working(&self) -> bool {
-        self.lease.working.try_write().is_err()
-    }
-
     /// Completes when no job runs.
     pub(crate) async fn work_stopped(&self) {
-        drop(self.lease.working.write().await);
+        drop(self.working.write().await);
     }
 
-    /// Asks the jobs of the current term to stop.
+    /// Requests a handover. The jobs learn of it at once, even while the election waits for the store.
+    pub(crate) fn request(&self, stop: Stop) {
+        self.state.send_modify(|state| {
+            state.stop = state.stop.max(Some(stop));
+            state.is_pending = true;
+        });
+    }
+
+    /// Requests the end of the current term.
     pub(crate) fn request_stop(&self) {
-        let epoch = *self.epoch.borrow();
-        self.lease
-            .stop_through
-            .send_modify(|it| *it = epoch.max(*it));
-    }
-
-    pub(crate) async fn stop_requested(&self, epoch: u64) {
-        let mut requests = self.lease.stop_through.subscribe();
-        let _ = requests.wait_for(|it| *it >= Some(epoch)).await;
+        let epoch = self.state.borrow().epoch();
+        self.request(Stop::StepDown(epoch));
     }
 
     /// From now on, drops the jobs as soon as they are asked to stop.
     pub(crate) fn request_drop(&self) {
-        self.lease.must_drop.send_replace(true);
+        self.state.send_modify(|state| state.must_drop = true);
+    }
+
+    /// Completes when the handover of the term `epoch` has begun.
+    pub(crate) async fn stop_requested(&self, epoch: u64) {
+        self.wait_for(|state| state.is_stopping(epoch)).await;
     }
 
     pub(crate) async fn drop_requested(&self) {
-        let _ = self.lease.must_drop.subscribe().wait_for(|it| *it).await;
+        self.wait_for(|state| state.must_drop).await;
+    }
+
+    /// Whether this member was asked never to lead again.
+    pub(crate) fn is_retiring(&self) -> bool {
+        self.state.borrow().stop >= Some(Stop::Retire)
+    }
+
+    /// Completes when the membership has ended.
+    pub(crate) async fn closed(&self) {
+        let _ = self.watch().wait_for(|_| false).await;
     }
 
     /// Waits until the election has noticed the end of the term `epoch`.
-    pub(crate) async fn wait_for_change(&mut self, epoch: u64) {
-        let _ = self.epoch.wait_for(|now| *now != Some(epoch)).await;
+    pub(crate) async fn wait_for_change(&self, epoch: u64) {
+        self.wait_for(|state| state.epoch() != Some(epoch)).await;
     }
 
     /// Waits until this member leads; `None` when the election has ended.
-    pub(crate) async fn next_term(&mut self) -> Option<u64> {
+    pub(crate) async fn next_term(&self) -> Option<u64> {
         loop {
-            let epoch = *self.epoch.wait_for(Option::is_some).await.ok()?;
+            let epoch = *self.watch().wait_for(Option::is_some).await.ok()?;
             if !self.remaining(epoch?).is_zero() {
                 return epoch;
             }
@@ -186,12 +227,11 @@ impl Leadership {
     /// Completes when the term `epoch` is over. Reads the clock whenever it is polled, because timers are
     /// late after a suspension.
     pub(crate) async fn ended(self, epoch: u64) {
-        let mut epochs = self.watch();
         let mut noticed = pin!(async {
             loop {
                 tokio::select! {
                     biased;
-                    _ = epochs.wait_for(|now| *now != Some(epoch)) => return,
+                    () = self.wait_for_change(epoch) => return,
                     () = sleep(self.remaining(epoch)) => {
                         if self.remaining(epoch).is_zero() {
                             return;

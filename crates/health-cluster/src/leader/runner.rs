@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::context::Context;
 use super::job::Job;
 use super::job_status::JobState;
-use crate::shared::{ElectionCommand, Shared};
 
 /// A job logs at most one failure in this time. With a shorter period, it does not log its successes.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ impl Exit {
 }
 
 pub(super) struct Runner<'a> {
-    pub(super) shared: &'a Shared,
+    pub(super) context: &'a Context,
     pub(super) publisher: JobPublisher<'a>,
     pub(super) job: Job,
     /// The latest call. It is a separate task, so that a job that blocks its thread is detected too.
@@ -52,10 +52,10 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(shared: &'a Shared, name: &'a str, job: Job) -> Self {
+    pub(super) fn new(context: &'a Context, name: &'a str, job: Job) -> Self {
         Self {
-            shared,
-            publisher: JobPublisher { shared, name },
+            context,
+            publisher: JobPublisher { context, name },
             job,
             task: JoinSet::new(),
             logged_at: None,
@@ -64,8 +64,8 @@ impl<'a> Runner<'a> {
 
     /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
     pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
-        let (shared, publisher, limit) = (self.shared, self.publisher, self.job.timeout);
-        let (leadership, is_periodic) = (&shared.lease, self.job.period.is_some());
+        let (context, publisher, limit) = (self.context, self.publisher, self.job.timeout);
+        let (leadership, is_periodic) = (&context.lease, self.job.period.is_some());
         let control = WorkerControl::default();
         let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
         let work = || {
@@ -76,6 +76,7 @@ impl<'a> Runner<'a> {
             ))
         };
         let work = catch_panic(work).await;
+        // Ends the task when this call returns. An abort would drop the job outside of `catch_panic`.
         let (_cancel, cancelled) = oneshot::channel::<()>();
         let (ended, term) = (leadership.clone().ended(epoch), leadership.clone());
         // Dropping the job may panic too, so that happens within `catch_panic`.
@@ -115,7 +116,7 @@ impl<'a> Runner<'a> {
         };
         let report_delay = async {
             leadership.stop_requested(epoch).await;
-            sleep(shared.timings.lease).await;
+            sleep(context.timings.lease).await;
             publisher.set_problem("is delaying the handover");
             pending().await
         };
@@ -127,8 +128,11 @@ impl<'a> Runner<'a> {
             never = report_delay => never,
         };
         let was_dropped = exit.is_none() || !self.task.is_empty();
-        if was_dropped && *shared.commands.borrow() >= ElectionCommand::Retire {
-            shared.lock().dropped_job = Some(self.job.name.clone());
+        if was_dropped
+            && leadership.is_retiring()
+            && let Some(job) = context.jobs().get_mut(publisher.name)
+        {
+            job.was_dropped = true;
         }
         self.record(exit.as_ref());
         exit
@@ -136,7 +140,7 @@ impl<'a> Runner<'a> {
 
     /// Counts and logs the end of a call.
     fn record(&mut self, exit: Option<&Exit>) {
-        let (job, now) = (self.job.name.as_str(), self.shared.clock.now());
+        let (job, now) = (self.job.name.as_str(), self.context.clock.now());
         let result = match exit {
             Some(Exit::Succeeded) => {
                 if self.job.period.is_none_or(|period| period >= LOG_INTERVAL) {
@@ -147,13 +151,13 @@ impl<'a> Runner<'a> {
             Some(Exit::Failed { what, error }) => {
                 if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
                     self.logged_at = Some(now);
-                    let error = error.as_ref().map(|text| self.shared.redaction.line(text));
+                    let error = error.as_ref().map(|text| self.context.redaction.line(text));
                     tracing::error!(job, error, "the job {what}");
                 }
                 "failed"
             }
             Some(Exit::Interrupted { error: Some(error) }) => {
-                let error = self.shared.redaction.line(error);
+                let error = self.context.redaction.line(error);
                 tracing::info!(job, error, "the job stopped for a handover");
                 "interrupted"
             }
@@ -171,7 +175,7 @@ impl<'a> Runner<'a> {
 
     /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
     pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
-        if timeout(self.shared.timings.lease, self.task.join_next())
+        if timeout(self.context.timings.lease, self.task.join_next())
             .await
             .is_ok()
         {
@@ -181,8 +185,8 @@ impl<'a> Runner<'a> {
             job = self.job.name,
             "the job blocks its thread, so it cannot be dropped; stepping down"
         );
-        if self.shared.lease.may_work(epoch) {
-            self.shared.send(ElectionCommand::StepDown);
+        if self.context.lease.may_work(epoch) {
+            self.context.lease.request_stop();
         }
         None
     }
@@ -192,7 +196,7 @@ impl<'a> Runner<'a> {
     pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("blocks its thread");
-            self.shared
+            self.context
                 .lease
                 .during(epoch, self.task.join_next())
                 .await?;
@@ -205,27 +209,27 @@ impl<'a> Runner<'a> {
 /// Publishes the state of one job in this member's heartbeat.
 #[derive(Clone, Copy)]
 pub(super) struct JobPublisher<'a> {
-    shared: &'a Shared,
+    context: &'a Context,
     pub(super) name: &'a str,
 }
 
 impl JobPublisher<'_> {
     /// Changes the state. A change of its problem is announced at once, and any other with the next heartbeat.
     pub(super) fn update(self, change: impl FnOnce(&mut JobState)) {
-        if let Some(job) = self.shared.lock().jobs.get_mut(self.name) {
+        if let Some(job) = self.context.jobs().get_mut(self.name) {
             let before = job.state.fault().cloned();
             change(&mut job.state);
             if job.state.fault() != before.as_ref() {
-                self.shared.wake_heartbeats.notify_one();
-                self.shared.wake_election.notify_one();
+                self.context.wake_heartbeats.notify_one();
+                self.context.wake_election.notify_one();
             }
         }
     }
 
     /// Counts a round with this `result`.
     pub(super) fn count(self, result: &str) {
-        let mut state = self.shared.lock();
-        let job = state.jobs.get_mut(self.name);
+        let mut jobs = self.context.jobs();
+        let job = jobs.get_mut(self.name);
         if let Some(count) = job.and_then(|job| job.round_counts.get_mut(result)) {
             *count += 1;
         }
@@ -241,6 +245,6 @@ impl JobPublisher<'_> {
 
     /// Adds this member's name to `what`.
     pub(super) fn here(self, what: &str) -> String {
-        format!("{what} on `{}`", self.shared.me.name)
+        format!("{what} on `{}`", self.context.me.name)
     }
 }

@@ -205,14 +205,11 @@ impl Member {
             failing: failing.map(name).take(MAX_FAILING).collect(),
             critical: critical.map(name).collect(),
             version: report.version.to_string(),
-            address: None,
             lag: state.lag.map(|lag| lag.as_secs_f64()),
-            height: None,
             phase: state.shutdown_phase,
             has_failed: state.has_failed,
             seen: Some(Duration::ZERO),
-            config: BTreeMap::new(),
-            jobs: JobStates::new(),
+            ..Self::default()
         }
     }
 

@@ -1,0 +1,191 @@
+//! This member as a candidate: tells the election how fit the member is, and tells the member who leads.
+
+use std::time::Duration;
+
+use health_core::model::{KeptReady, ReadinessOverride};
+use health_core::{Probe, Reporter};
+
+use super::campaign::Callbacks;
+use super::check::ClusterCheck;
+use crate::leader::election::{Candidacy, LeaseRecord};
+use crate::membership::member::{Fitness, Rank};
+use crate::shared::Shared;
+use crate::store::StoreError;
+
+/// How many candidates watch for a handover.
+const SUCCESSORS: usize = 3;
+
+pub(super) struct Candidate<'a> {
+    shared: &'a Shared,
+    check: ClusterCheck<'a>,
+    fitness: Fitness,
+    /// Since when another member has been fitter to lead.
+    outranked_since: Option<Duration>,
+    audited_epoch: Option<u64>,
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+        Self {
+            shared,
+            check: ClusterCheck::new(shared, reporter),
+            fitness: Fitness::Ready,
+            outranked_since: None,
+            audited_epoch: None,
+        }
+    }
+
+    /// Compares this member with the others.
+    fn compare(&mut self, now: Duration) {
+        self.fitness = fitness(self.shared);
+        let has_fitter = self.has_fitter(self.fitness, now);
+        self.outranked_since = has_fitter.then(|| self.outranked_since.unwrap_or(now));
+    }
+
+    fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
+        let rank = Rank::new(fitness, self.shared.context.jobs().len());
+        self.shared.lock().member_list.has_fitter(rank, now)
+    }
+}
+
+impl Callbacks for Candidate<'_> {
+    fn candidacy(&mut self) -> Candidacy {
+        let (shared, now) = (self.shared, self.shared.clock.now());
+        self.compare(now);
+        let state = shared.lock();
+        let summary = state
+            .summary
+            .filter(|(epoch, _)| Some(*epoch) == shared.lease.epoch());
+        let quorum_of = shared.size.filter(|_| shared.requires_quorum);
+        Candidacy {
+            deferral: match self.fitness {
+                // The fitter member may be unready, and must still come first.
+                _ if self.outranked_since.is_some() => 3,
+                Fitness::Unready => 2,
+                _ => 0,
+            },
+            lacks_quorum: quorum_of.is_some_and(|size| !state.member_list.has_quorum(size, now)),
+            epoch: state.member_list.epoch(),
+            unix_ms: shared.clock.unix_ms(),
+            summary: summary.map(|(_, revision)| revision),
+        }
+    }
+
+    /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance, and a member with
+    /// more jobs, are reasons at once.
+    fn should_hand_over(&mut self) -> bool {
+        let now = self.shared.clock.now();
+        self.compare(now);
+        self.outranked_since.is_some_and(|since| {
+            now >= since + self.shared.timings.lease
+                || self.shared.member().maintenance.is_some()
+                || self.has_fitter(Fitness::Ready, now)
+        })
+    }
+
+    /// The first candidates take turns to read often, so that one of them takes over at once when the leader hands over.
+    fn pause(&self, pause: Duration) -> Duration {
+        let shared = self.shared;
+        let state = shared.lock();
+        let leader = state
+            .leader
+            .as_ref()
+            .and_then(|(lease_record, _)| lease_record.leader.as_ref());
+        let Some(leader) = leader.filter(|it| **it != shared.me) else {
+            return pause;
+        };
+        // The lease names the latest summary, so a long lease must not delay the news of other members.
+        let pause = pause.min(shared.timings.interval * 3 / 4);
+        if self.fitness == Fitness::Unready {
+            return pause;
+        }
+        let others = || state.member_list.candidates(leader).take(SUCCESSORS);
+        let rank = others().filter(|other| **other < shared.me).count();
+        let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);
+        let turn = next_turn(
+            rank,
+            others().count() + 1,
+            slot,
+            shared.clock.steady_unix_ms(),
+        );
+        turn.map_or(pause, |turn| turn.min(pause))
+    }
+
+    fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
+        let shared = self.shared;
+        let mut state = shared.lock();
+        if let Some((lease_record, _)) = leader {
+            state.stability.observe_epoch(lease_record.epoch, now);
+            let before = state
+                .leader
+                .as_ref()
+                .map(|(before, _)| (before.epoch, before.summary));
+            if lease_record.summary.is_some()
+                && before != Some((lease_record.epoch, lease_record.summary))
+                && shared.lease.epoch().is_none()
+            {
+                shared.wake_heartbeats.notify_one();
+            }
+        }
+        state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
+    }
+
+    fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
+        let shared = self.shared;
+        if let Some(epoch) = epoch
+            && self.audited_epoch.replace(epoch) != Some(epoch)
+            && shared.lock().stability.should_audit(now)
+        {
+            let result = format!("leads in epoch {epoch}");
+            shared.audit(&shared.me.name, "leader-change", &result);
+        }
+        self.check.report();
+    }
+
+    fn on_failure(&mut self, error: &StoreError) {
+        self.check.observe_failure(error);
+    }
+}
+
+/// The fitness of this member. A failure counts only after the budget has decided on it, so that the start of a
+/// shared outage moves no leader.
+fn fitness(shared: &Shared) -> Fitness {
+    let Some(health) = shared.health.upgrade() else {
+        return Fitness::Ready;
+    };
+    match health.report().readiness_override {
+        _ if !health.verdict(Probe::Ready).passing => Fitness::Unready,
+        Some(ReadinessOverride::KeptReady(reason)) if reason != KeptReady::Undecided => {
+            Fitness::KeptReady
+        }
+        _ => Fitness::Ready,
+    }
+}
+
+/// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make the turns uneven.
+fn next_turn(rank: usize, candidates: usize, slot: Duration, unix_ms: u64) -> Option<Duration> {
+    let slot_ms = u64::try_from(slot.as_millis()).ok()?.max(1);
+    let period = slot_ms * candidates.min(SUCCESSORS) as u64;
+    let elapsed = (unix_ms + slot_ms * rank as u64) % period;
+    (rank < SUCCESSORS).then(|| Duration::from_millis(period - elapsed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_candidate_reads_in_each_slot() {
+        for (unix_ms, expected) in [
+            (1_200, &[Some(40)][..]),
+            (1_210, &[Some(70), Some(30)]),
+            (1_200, &[Some(120), Some(80), Some(40), None, None]),
+            (1_250, &[Some(70), Some(30), Some(110), None]),
+        ] {
+            for (rank, wait) in expected.iter().enumerate() {
+                let turn = next_turn(rank, expected.len(), Duration::from_millis(40), unix_ms);
+                assert_eq!(turn, wait.map(Duration::from_millis));
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! What the election and the jobs know of their member.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use health_core::integration::{Redaction, WeakHealth};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::job_status::{JobStates, OwnJob};
+use super::leadership::{Leadership, Stop};
+use crate::clock::Clock;
+use crate::membership::member::MemberId;
+use crate::store::Timings;
+use crate::store::client::StoreClient;
+
+pub(crate) struct Context {
+    pub(crate) health: WeakHealth,
+    pub(crate) redaction: Redaction,
+    pub(crate) me: MemberId,
+    pub(crate) timings: Timings,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) store: Arc<StoreClient>,
+    pub(crate) lease: Leadership,
+    pub(crate) wake_election: Notify,
+    pub(crate) wake_heartbeats: Arc<Notify>,
+    pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
+}
+
+impl Context {
+    /// The jobs of this member, by name. Take no other lock while the guard lives.
+    pub(crate) fn jobs(&self) -> MutexGuard<'_, BTreeMap<String, OwnJob>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn job_states(&self) -> JobStates {
+        let jobs = self.jobs();
+        jobs.iter()
+            .map(|(name, job)| (name.clone(), job.state.clone()))
+            .collect()
+    }
+
+    /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
+    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
+        self.lease.request(Stop::Retire);
+        if timeout(limit, self.lease.work_stopped()).await.is_err() {
+            self.lease.request_drop();
+            self.lease.work_stopped().await;
+        }
+        match self.jobs().iter().find(|(_, job)| job.was_dropped) {
+            Some((name, _)) => Err(format!("the job `{name}` was dropped before it returned")),
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the membership. Waits for the jobs, and then at most for a lease.
+    pub(crate) async fn leave(&self) {
+        self.lease.request(Stop::Leave);
+        self.lease.work_stopped().await;
+        let _ = timeout(self.timings.lease, self.lease.closed()).await;
+    }
+}
