@@ -258,7 +258,7 @@ impl ClusterBuilder {
         let timings = self.timings(store.timings())?;
         let health = self.health;
         let heartbeat = timings.lease * 3 + Duration::from_secs(5);
-        let reporter = health.reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
+        let reporter = health.register_reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
         let incarnation = format!("{incarnation:016x}");
         let name = match &*health.report().node_id {
             "" => incarnation.clone(),

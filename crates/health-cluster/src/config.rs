@@ -101,7 +101,7 @@ impl Cluster {
         V: Fn(&T) -> Result<(), String> + Send + Sync + 'static,
     {
         let spec = ReporterSpec::new(subscriber::check_name(name)).critical();
-        let reporter = self.health.reporter(forbid_restart(spec))?;
+        let reporter = self.health.register_reporter(forbid_restart(spec))?;
         let (mut subscriber, receiver) = Subscriber::new(
             Arc::clone(&self.shared),
             name,

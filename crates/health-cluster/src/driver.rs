@@ -102,7 +102,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             return;
         };
         match &event.kind {
-            EventKind::Result { check } if check.confirmation.is_none() => continue,
+            EventKind::Result { check, .. } if check.confirmation().is_none() => continue,
             EventKind::Probe {
                 probe: Probe::Ready,
                 ..

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::CheckStatus;
-use health_core::extension::{Extension, ExtensionState, Field, Guard, Metric, Row, Section};
+use health_core::extension::{Extension, Field, Guard, Metric, Row, Section};
+use health_core::integration::ExtensionState;
 use serde_json::Value;
 
 use crate::leader::job_status::JobStatus;

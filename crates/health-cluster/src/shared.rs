@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::AbortHandle;
 use health_core::Status;
-use health_core::extension::RequestStats;
+use health_core::integration::RequestStats;
 use health_core::integration::{Redaction, WeakHealth, error_chain, extension_state};
 use serde::Serialize;
 use tokio::sync::{Notify, broadcast};

@@ -122,7 +122,7 @@ impl Replica {
         let spec = ReporterSpec::new("db")
             .critical()
             .within(cluster.budget(0.3));
-        let db = cluster.health.reporter(spec).unwrap();
+        let db = cluster.health.register_reporter(spec).unwrap();
         db.set_healthy();
         Self {
             cluster,
@@ -132,7 +132,7 @@ impl Replica {
     }
 
     fn fails(&self) -> bool {
-        !self.cluster.health.check("db").unwrap().healthy()
+        !self.cluster.health.check_state("db").unwrap().healthy()
     }
 }
 

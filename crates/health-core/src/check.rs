@@ -16,16 +16,16 @@ use tokio::time::timeout_at;
 use crate::clock;
 use crate::model::outcome::Outcome;
 
-/// A health check. For a closure, see [`check_fn`](crate::check_fn).
+/// A health check, which the node runs on a schedule. Implement it for a check with several options or with state;
+/// otherwise [`check_fn`](crate::check_fn) is shorter.
 ///
-/// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and reported. Code
-/// that blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
+/// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and reported. Code that
+/// blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
 ///
 /// # Examples
 ///
 /// ```
-/// use async_trait::async_trait;
-/// use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+/// use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, async_trait};
 ///
 /// struct Queue;
 ///
@@ -51,7 +51,7 @@ impl<C: Check + ?Sized> Check for Arc<C> {
     }
 }
 
-/// The context of a run: its deadline.
+/// The context of one run of a check, which gives its deadline.
 #[derive(Clone, Debug)]
 pub struct CheckContext {
     deadline: Instant,
@@ -62,7 +62,7 @@ impl CheckContext {
         Self { deadline }
     }
 
-    /// A context for the unit test of a check, with `timeout` left.
+    /// Creates a context with `timeout` left, so that a unit test can run a check without a node.
     ///
     /// # Examples
     ///
@@ -81,7 +81,7 @@ impl CheckContext {
         Self::new(clock.instant(clock.mono().after(timeout)))
     }
 
-    /// When the run is abandoned. Work that outlives the run, such as a spawned task or a blocking closure,
+    /// Returns when the run is abandoned. Work that outlives the run, such as a spawned task or a blocking closure,
     /// should end by then.
     pub fn deadline(&self) -> Instant {
         self.deadline

@@ -4,13 +4,13 @@ use thiserror::Error;
 
 use crate::model::spec::MAX_NAME;
 
-/// Why a call was refused. A refused call changes nothing.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+/// The reason why a [`Health`](crate::Health) refused a call. A refused call changes nothing.
+#[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A name or a tag is not allowed.
     #[error(
-        "the name {0:?} is not allowed; use 1 to {MAX_NAME} of a-z A-Z 0-9 - _ . : but not only dots"
+        "the name {0:?} is not allowed; use 1 to {MAX_NAME} of the characters a-z A-Z 0-9 - _ . : and not only dots"
     )]
     InvalidName(String),
     /// An option of a check or reporter is not allowed.
@@ -22,7 +22,7 @@ pub enum Error {
         problem: String,
     },
     /// There is a check, a group or an extension of this name.
-    #[error("`{0}` is registered already; choose another name, or remove the other one first")]
+    #[error("`{0}` is already registered")]
     Taken(String),
     /// No check has this name.
     #[error("no check `{0}` is registered")]
@@ -49,6 +49,21 @@ pub enum Error {
     #[error("check `{0}` gave no result in time")]
     NoResult(String),
     /// There is no runtime to run tasks on.
-    #[error("no tokio runtime here; call this from within one")]
+    #[error("`Health::start` must be called within a tokio runtime")]
     NoRuntime,
 }
+
+/// Implements `Debug` for an error as its message with its sources. That is what people read when `main` returns it.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __debug_as_sentence {
+    ($error:ty) => {
+        impl ::std::fmt::Debug for $error {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(&$crate::integration::error_chain(self))
+            }
+        }
+    };
+}
+
+__debug_as_sentence!(Error);

@@ -1,4 +1,6 @@
-//! The extension point: how a shutdown manager, a lag monitor, a cluster or your own code adds to a node.
+//! Adds metrics, JSON, commands and a section of the page to a node.
+//!
+//! The shutdown manager, the lag monitor and the cluster are extensions, and your service can attach its own.
 //!
 //! ```
 //! use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,8 +25,9 @@
 //! let health = Health::new();
 //! health.attach("queues", MailQueue::default())?;
 //!
-//! health.extension::<MailQueue>().unwrap().0.store(3, Ordering::Relaxed);
-//! assert_eq!(health_core::integration::extension_metrics(&health)[0].samples[0].value, 3.0);
+//! let queue = health.extension::<MailQueue>().unwrap();
+//! queue.0.store(3, Ordering::Relaxed);
+//! assert_eq!(queue.metrics()[0].samples[0].value, 3.0);
 //! # Ok::<(), health_core::Error>(())
 //! ```
 
@@ -32,16 +35,15 @@ pub(crate) mod audit;
 mod command;
 mod guard;
 mod metric;
-mod recovery;
+pub(crate) mod recovery;
 pub(crate) mod registry;
 mod row;
-mod section;
+pub(crate) mod section;
 
-pub use audit::AuditLog;
 pub use command::{Command, CommandError, Role};
 pub use guard::{CriticalFailure, Guard, Veto};
 pub use metric::{Metric, MetricKind, MetricSample};
-pub use recovery::{RecoveryAction, RequestStats, Symptom};
-pub use registry::{Extension, ExtensionState};
+pub use recovery::{RecoveryAction, Symptom};
+pub use registry::Extension;
 pub use row::{Field, NamedField, Row, Series};
-pub use section::{MAX_FIELDS, MAX_POINTS, MAX_ROWS, Section};
+pub use section::Section;

@@ -30,10 +30,11 @@ use crate::verdict::Verdict;
 /// How long `stop` waits for the extensions, and for tasks that do not end when they are aborted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The health of one node: runs checks, and answers probes.
+/// A handle to one node: it runs the checks, and answers probes from their latest results.
 ///
-/// Cheap to clone; all clones are the same node. When the last one is dropped,
-/// its tasks end. Works before [`start`](Self::start) and after [`stop`](Self::stop).
+/// Create one at the start of `main`, register checks, and pass it to the other crates. It is cheap to clone, and all
+/// clones refer to the same node. When the last one is dropped, the node's tasks end. All methods work before
+/// [`start`](Self::start) and after [`stop`](Self::stop).
 ///
 /// # Examples
 ///
@@ -132,8 +133,10 @@ impl Health {
         Ok(())
     }
 
-    /// Replaces the check of the same name, and drops its results. If the old check was passing, readiness is not
-    /// interrupted. If it had failed, the new one counts as unknown until its first result.
+    /// Replaces the check of the same name, and drops its results. Use it when the configuration of a check changes.
+    ///
+    /// If the old check was passing, the node stays ready. If it was failing, the new one counts as unknown until its
+    /// first result.
     ///
     /// # Errors
     ///
@@ -177,7 +180,7 @@ impl Health {
             .update(|engine, now| engine.set_enabled(name, true, now))
     }
 
-    /// Disables a check: it is shown, but it does not run and does not count.
+    /// Disables a check: it is still shown, but neither runs nor counts. Use it during planned work on a dependency.
     ///
     /// # Errors
     ///
@@ -199,7 +202,7 @@ impl Health {
     pub async fn run_now(&self, name: &str) -> Result<Arc<CheckState>, Error> {
         let next = self.shared().update(|engine, _| engine.run_now(name))?;
         let Some(next) = next else {
-            let reporter = self.check(name);
+            let reporter = self.check_state(name);
             return reporter.ok_or_else(|| Error::UnknownCheck(name.to_owned()));
         };
         match tokio::time::timeout(next.timeout, next.receiver).await {
@@ -208,12 +211,13 @@ impl Health {
         }
     }
 
-    /// Adds a reporter, and returns its handle.
+    /// Adds a reporter, and returns its handle. Use it for a part of the service that knows its own state, such as a
+    /// consumer.
     ///
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or an option is invalid.
-    pub fn reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
+    pub fn register_reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
         self.check_budget(&spec.spec)?;
         let key = self
             .shared()
@@ -221,17 +225,17 @@ impl Health {
         Ok(Reporter::new(Arc::clone(self.shared()), key))
     }
 
-    /// Adds a group. Before [`start`](Self::start) it may list checks that are not registered yet.
+    /// Adds a group of checks. Before [`start`](Self::start) it may list checks that are not registered yet.
     ///
     /// # Errors
     ///
     /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
-    pub fn group(&self, group: Group) -> Result<(), Error> {
+    pub fn register_group(&self, group: Group) -> Result<(), Error> {
         self.shared()
             .update(|engine, now| engine.add_group(group, now))
     }
 
-    /// A stream of the events from now on.
+    /// Subscribes to the events from now on. Use it to react to changes, or to forward them to another system.
     ///
     /// # Examples
     ///
@@ -242,8 +246,8 @@ impl Health {
     /// let mut events = health.subscribe();
     /// health.spawn(async move {
     ///     while let Some(event) = events.next().await {
-    ///         if let EventKind::Transition { check, from } = &event.kind {
-    ///             eprintln!("{}: {from} -> {}", check.name(), check.status);
+    ///         if let EventKind::Transition { check, from, .. } = &event.kind {
+    ///             eprintln!("{}: {from} -> {}", check.name(), check.status());
     ///         }
     ///     }
     /// });
@@ -252,8 +256,9 @@ impl Health {
         Subscription::new(self.shared())
     }
 
-    /// Runs `task` from [`start`](Self::start) on, or at once if the node was started, until it
-    /// completes or [`stop`](Self::stop) drops it. A panic ends only this task.
+    /// Runs `task` from [`start`](Self::start) on, or at once if the node was started, until it completes or
+    /// [`stop`](Self::stop) drops it. Use it for a task that follows [events](Self::subscribe). A panic ends only this
+    /// task.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks().add(None, Box::pin(task));
     }
@@ -261,7 +266,7 @@ impl Health {
     /// Starts running checks, on the runtime this is called from. `Shutdown::serve` and `Shutdown::run` of
     /// `health-shutdown` call it. A second call has no effect.
     ///
-    /// If a shutdown has begun already, for example by a signal during the initialisation, no check runs.
+    /// If a shutdown has begun already, for example by a signal during the initialization, no check runs.
     /// That is not an error, so that the service continues to its shutdown.
     ///
     /// # Errors
@@ -275,27 +280,22 @@ impl Health {
         Ok(())
     }
 
-    /// Marks the node as stopping: readiness fails, and never passes again. Checks run until
-    /// [`stop`](Self::stop).
+    /// Marks the node as stopping: readiness fails, and never passes again. Checks run until [`stop`](Self::stop).
+    ///
+    /// `health-shutdown` calls this. Call it yourself only if you handle signals without that crate.
     pub fn begin_shutdown(&self) {
         self.shared()
             .update(|engine, now| engine.begin_shutdown(Moment::NEVER, now));
     }
 
-    /// Like [`begin_shutdown`](Self::begin_shutdown), but liveness fails after `deadline`, so that an
-    /// orchestrator ends a shutdown that hangs.
-    pub fn begin_shutdown_within(&self, deadline: Duration) {
-        self.shared()
-            .update(|engine, now| engine.begin_shutdown(now.mono.after(deadline), now));
-    }
-
-    /// Ends long responses such as `/health/events`, so that a server that waits for its connections can end.
+    /// Ends long responses such as `/health/events`, so that a server that waits for its connections can exit.
     /// `health-shutdown` calls this when servers stop taking requests. It cannot be undone.
     pub fn close_streams(&self) {
         self.shared().streams_closed.send_replace(true);
     }
 
-    /// Completes once [`close_streams`](Self::close_streams) was called. Cancel safe.
+    /// Waits until [`close_streams`](Self::close_streams) is called. Use it to end your own long responses during a
+    /// shutdown. Cancel safe.
     pub fn streams_closed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut closed = self.shared().streams_closed.subscribe();
         async move {
@@ -307,7 +307,7 @@ impl Health {
     /// Stops the checks, the [streams](Self::close_streams), the extensions and all tasks. Waits at most 5 s for the
     /// extensions, and 5 s for a task that blocks its thread.
     ///
-    /// Cancel safe: the tasks end all the same.
+    /// Cancel safe: the tasks end even if the future is dropped.
     pub async fn stop(&self) {
         self.shared().update(Engine::stop);
         self.close_streams();
@@ -316,17 +316,19 @@ impl Health {
         tasks.end(STOP_TIMEOUT).await;
     }
 
-    /// The answer of `probe`. It is published with each change, so reading it costs the same for any number of checks.
+    /// Returns whether `probe` passes, and why. Use it to serve a probe through a protocol that no crate covers.
+    ///
+    /// This runs no check. It reads a published value, so it costs the same for any number of checks.
     pub fn verdict(&self, probe: Probe) -> Verdict {
         self.shared().current_verdicts().probe(probe).clone()
     }
 
-    /// The answer of a group; `None` if there is no such group.
+    /// Returns whether a group passes, and why; `None` if there is no such group.
     pub fn group_verdict(&self, name: &str) -> Option<Verdict> {
         self.shared().current_verdicts().groups.get(name).cloned()
     }
 
-    /// The names of all groups, sorted.
+    /// Returns the names of all groups, sorted.
     pub fn group_names(&self) -> Vec<Arc<str>> {
         self.shared()
             .verdicts
@@ -337,23 +339,25 @@ impl Health {
             .collect()
     }
 
-    /// The report on the node. It is the same `Arc` as long as nothing changes.
+    /// Returns a snapshot of the node and all its checks. It is the same `Arc` as long as nothing changes. For a probe,
+    /// [`verdict`](Self::verdict) is cheaper.
     pub fn report(&self) -> Arc<Report> {
         self.shared().report()
     }
 
-    /// The report on a group; `None` if there is no such group.
+    /// Returns a snapshot of a group and its checks; `None` if there is no such group.
     pub fn group_report(&self, name: &str) -> Option<Arc<Report>> {
         self.shared()
             .read(|engine, now| engine.group_report(name, now))
     }
 
-    /// The state of a check or reporter.
-    pub fn check(&self, name: &str) -> Option<Arc<CheckState>> {
+    /// Returns the latest state of a check or reporter; `None` if there is none of that name. To get a new result, use
+    /// [`run_now`](Self::run_now).
+    pub fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
         self.shared().read(|engine, _| engine.check(name))
     }
 
-    /// The latest runs of a check.
+    /// Returns the latest results of a check or reporter; `None` if there is none of that name.
     pub fn history(&self, name: &str) -> Option<History> {
         self.shared().read(|engine, _| engine.history(name))
     }
@@ -371,12 +375,12 @@ impl Health {
         self.shared().redaction.line(text)
     }
 
-    /// The time since this `Health` was made.
+    /// Returns the time since the node was created.
     pub fn uptime(&self) -> Duration {
         self.shared().clock.uptime()
     }
 
-    /// The lifecycle of the node.
+    /// Returns whether the node is starting, running, stopping or stopped.
     pub fn lifecycle(&self) -> Lifecycle {
         self.shared().verdicts.load().lifecycle
     }

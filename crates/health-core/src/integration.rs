@@ -1,9 +1,8 @@
-//! What other crates build on: health-http, health-shutdown, health-lag, and adapters of your own.
-//!
-//! A service needs none of this to register checks and to answer probes.
+//! What the other crates of this toolkit build on. This module is outside semver, so they depend on an exact version.
 
 #[cfg(feature = "deserialize")]
 pub mod duration;
+pub mod json;
 mod requests;
 mod task;
 mod worker;
@@ -17,11 +16,15 @@ use tracing::{Dispatch, dispatcher};
 
 use crate::health::Health;
 use crate::model::readiness::KeptReady;
-use crate::model::state::CheckState;
-use crate::model::status::{Lifecycle, NodeStatus, Probe, Status};
+use crate::model::status::{Lifecycle, NodeStatus, Probe};
 use crate::reporter::ReporterSpec;
 
+pub use crate::__debug_as_sentence as debug_as_sentence;
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
+pub use crate::extension::audit::AuditLog;
+pub use crate::extension::recovery::RequestStats;
+pub use crate::extension::registry::ExtensionState;
+pub use crate::extension::section::{MAX_FIELDS, MAX_POINTS, MAX_ROWS};
 pub use crate::health::WeakHealth;
 pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::extensions::{
@@ -42,8 +45,9 @@ pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 pub use crate::startup_gate::StartupGate;
 pub use crate::validate::validate_name;
 
-/// Like [`Health::begin_shutdown_within`], but returns the log lines instead of writing them. For a caller that
-/// must not wait for a blocked log. The caller knows the reason, so it logs that the node is stopping.
+/// Like [`Health::begin_shutdown`], but liveness fails after `deadline`, so that an orchestrator ends a shutdown that
+/// hangs. Returns the log lines instead of writing them, for a caller that must not wait for a blocked log. The caller
+/// knows the reason, so it logs that the node is shutting down.
 pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> PendingLogs {
     let PendingLogs(mut lines) = health.shared().update_deferring_logs(|engine, now| {
         engine.begin_shutdown(now.mono.after(deadline), now);
@@ -93,11 +97,6 @@ pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
 pub fn forbid_restart(mut reporter: ReporterSpec) -> ReporterSpec {
     reporter.spec.allows_restart = false;
     reporter
-}
-
-/// The status of a check's latest result before the thresholds, for the native JSON; `None` before the first result.
-pub fn raw_status(check: &CheckState) -> Option<Status> {
-    check.raw
 }
 
 /// The latest changes of the checks and probes, as the log has told them.

@@ -20,7 +20,7 @@
 //!         .interval(Duration::from_secs(5)),
 //! )?;
 //! // A reporter is for a part of the service that knows its own state.
-//! let ingest = health.reporter(ReporterSpec::new("ingest").critical())?;
+//! let ingest = health.register_reporter(ReporterSpec::new("ingest").critical())?;
 //!
 //! health.start()?;
 //! ingest.set_healthy();
@@ -63,6 +63,7 @@ mod engine;
 mod error;
 pub mod extension;
 mod health;
+#[doc(hidden)]
 pub mod integration;
 mod isolation;
 mod log;
@@ -75,6 +76,9 @@ mod verdict;
 
 #[cfg(feature = "testing")]
 pub mod testing;
+
+#[doc(no_inline)]
+pub use {async_trait::async_trait, serde_json};
 
 pub use check::blocking::blocking_fn;
 pub use check::closure::{check_fn, check_fn_with_state};

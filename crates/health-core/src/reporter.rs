@@ -10,7 +10,8 @@ use crate::model::spec::{Budget, Spec};
 use crate::model::status::{Cause, CheckStatus, Impact, Kind, Probe, Probes, Status};
 use crate::sanitize::Sanitized;
 
-/// The options of a reporter. They mean the same as those of [`CheckExt`](crate::CheckExt).
+/// The options of a [`Reporter`], for [`Health::register_reporter`](crate::Health::register_reporter). They mean the
+/// same as those of [`CheckExt`](crate::CheckExt).
 ///
 /// Until its first report a reporter is `starting`, and so is the node if the reporter is critical.
 #[derive(Clone, Debug)]
@@ -20,60 +21,63 @@ pub struct ReporterSpec {
 }
 
 impl ReporterSpec {
-    /// A non-critical reporter without a heartbeat.
+    /// Creates the options of a non-critical reporter without a heartbeat.
     pub fn new(name: impl Into<String>) -> Self {
         let mut spec = Spec::new(name);
         spec.kind = Kind::Passive;
         Self { spec }
     }
 
-    /// Describes the reporter for people, in at most 512 bytes.
+    /// Sets a description of at most 512 bytes, which the page and the detailed reports show.
     pub fn description(mut self, description: impl Into<String>) -> Self {
         self.spec.description = description.into();
         self
     }
 
-    /// The node is not ready until the reporter has passed once, and while it fails.
+    /// Makes the node unready until the reporter has passed once, and whenever it fails. Use it if the node cannot
+    /// serve without this part.
     pub fn critical(self) -> Self {
         self.impact(Impact::Critical)
     }
 
-    /// The reporter is shown, but does not count.
+    /// Shows the reporter in reports, but never lets it affect the node's status.
     pub fn informational(self) -> Self {
         self.impact(Impact::Informational)
     }
 
-    /// Sets the reporter's impact on the node; non-critical by default.
+    /// Sets the reporter's impact on the node. The default is [`Impact::NonCritical`].
     pub fn impact(mut self, impact: Impact) -> Self {
         self.spec.impact = impact;
         self
     }
 
-    /// The reporter counts for these probes, instead of health and readiness.
+    /// Makes the reporter count for these probes instead of health and readiness.
     pub fn probes(mut self, probes: Probes) -> Self {
         self.spec.set_probes(probes);
         self
     }
 
-    /// The reporter counts for liveness too. Use it only for faults that a restart repairs.
+    /// Makes liveness fail too while the reporter is unhealthy. Use it only for faults that a restart repairs.
     pub fn live(mut self) -> Self {
         self.spec.probes = self.spec.probes.with(Probe::Live);
         self
     }
 
-    /// Readiness and the startup probe fail until the reporter has been healthy or degraded once.
+    /// Makes readiness and the startup probe fail until the reporter has been healthy or degraded once. Use it for work
+    /// at the start, such as loading a model.
     pub fn startup(mut self) -> Self {
         self.spec.probes = self.spec.probes.with(Probe::Startup);
         self
     }
 
-    /// While the reporter fails, the node becomes unready only within the cluster's `budget`.
+    /// Limits how many replicas become unready because of this reporter, as
+    /// [`CheckExt::within`](crate::CheckExt::within) does for a check.
     pub fn within(mut self, budget: Budget) -> Self {
         self.spec.budget = Some(budget);
         self
     }
 
-    /// Keeps this many past reports: 100 by default, at most 10,000, and at least the last one.
+    /// Sets how many past reports are kept: 100 by default, and at most 10,000. The latest one is always kept.
     pub fn history(mut self, reports: usize) -> Self {
         self.spec.history = reports;
         self
@@ -85,11 +89,14 @@ impl ReporterSpec {
         self
     }
 
-    /// After `ttl` without a report or a [`Reporter::beat`] the reporter is unhealthy, also for liveness and for a
-    /// critical shutdown if it counts for them. The first `ttl` begins at the start of the node.
+    /// Makes the reporter unhealthy if it neither reports nor [beats](Reporter::beat) for `ttl`. Use it to detect a
+    /// loop that hangs. By default a report stays valid until the next one.
     ///
-    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report. A loop
-    /// that blocks every thread of the runtime looks the same; `Shutdown::spawn_worker` of `health-shutdown` detects that.
+    /// A missed heartbeat is a failure like any other, so it can fail liveness or begin a shutdown. The first `ttl`
+    /// begins at the start of the node.
+    ///
+    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report. A loop that
+    /// blocks every thread of the runtime looks the same; `Shutdown::spawn_worker` of `health-shutdown` detects that.
     pub fn heartbeat(mut self, ttl: Duration) -> Self {
         self.spec.max_age = Some(ttl);
         self.spec.interval = ttl;
@@ -98,10 +105,10 @@ impl ReporterSpec {
     }
 }
 
-/// The owner's handle on a reporter.
+/// A handle through which a part of the service reports its own health.
 ///
-/// Dropping it shows the reporter as `stopped`, or as `panicked` if a panic is
-/// what drops it; the name can then be registered again by a restarted task.
+/// Dropping it shows the reporter as `stopped`, or as `panicked` if a panic drops it. A restarted task can then
+/// register the same name again.
 ///
 /// # Examples
 ///
@@ -109,12 +116,12 @@ impl ReporterSpec {
 /// use health_core::{CheckStatus, Health, ReporterSpec};
 ///
 /// let health = Health::new();
-/// let ingest = health.reporter(ReporterSpec::new("ingest").critical())?;
+/// let ingest = health.register_reporter(ReporterSpec::new("ingest").critical())?;
 /// ingest.set_healthy();
-/// assert_eq!(health.check("ingest").unwrap().status, CheckStatus::Healthy);
+/// assert_eq!(health.check_state("ingest").unwrap().status(), CheckStatus::Healthy);
 /// ingest.set_degraded("queue 83 % full");
 /// drop(ingest);
-/// assert_eq!(health.check("ingest").unwrap().status, CheckStatus::Stopped);
+/// assert_eq!(health.check_state("ingest").unwrap().status(), CheckStatus::Stopped);
 /// # Ok::<(), health_core::Error>(())
 /// ```
 #[derive(Debug)]
@@ -149,13 +156,13 @@ impl Reporter {
         self.report(Outcome::unhealthy(message));
     }
 
-    /// Reports a whole outcome: status, message, details, private error. Without details the last
-    /// ones stay.
+    /// Reports an outcome with details or a private error. If it has no details, the previous ones stay.
     pub fn report(&self, outcome: impl Into<Outcome>) {
         self.record(outcome.into(), None);
     }
 
-    /// Announces that it stops; dropping the handle then shows it as stopped.
+    /// Announces that this part is stopping, so that no more heartbeats are expected. The reporter counts as unhealthy
+    /// from now on.
     pub fn set_stopping(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
         self.record(Outcome::unhealthy(message), Some(CheckStatus::Stopping));
     }
@@ -165,8 +172,8 @@ impl Reporter {
         self.shared.update(|engine, now| engine.beat(self.key, now));
     }
 
-    /// Keeps the last report valid forever, and gives up the handle. For work that is done once,
-    /// such as a migration at start.
+    /// Keeps the last report valid permanently, and gives up the handle. Use it for work that is done once, such as a
+    /// migration.
     pub fn freeze(mut self) {
         self.frozen = true;
         self.shared

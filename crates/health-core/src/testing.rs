@@ -31,12 +31,14 @@ use crate::check::closure::check_fn;
 use crate::check::registration::Registration;
 use crate::model::outcome::Outcome;
 
-/// Sets the outcome of a check made by [`manual`]. Clones control the same check.
+/// A handle that sets the outcome of a check made by [`manual`]. Clones control the same check.
 #[derive(Clone, Debug)]
 pub struct Manual(Arc<Mutex<Outcome>>);
 
-/// A check that returns `outcome` until its handle sets another one. The next run returns that: wait for the
-/// schedule, or call [`Health::run_now`](crate::Health::run_now).
+/// Creates a check that returns `outcome` until its handle sets another one.
+///
+/// The node sees a new outcome at the next run: wait for the schedule, or call
+/// [`Health::run_now`](crate::Health::run_now).
 pub fn manual(name: impl Into<String>, outcome: impl Into<Outcome>) -> (Registration, Manual) {
     let outcome = Arc::new(Mutex::new(outcome.into()));
     let handle = Manual(Arc::clone(&outcome));

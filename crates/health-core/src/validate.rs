@@ -16,6 +16,9 @@ impl Spec {
             let check = self.name.clone();
             Err(Error::InvalidOption { check, problem })
         };
+        if let Some(problem) = &self.problem {
+            return refuse(problem.clone());
+        }
         let max_age = self.max_age.unwrap_or(Duration::MAX);
         for (duration, what) in [
             (self.interval, "interval"),
@@ -27,14 +30,14 @@ impl Spec {
             (max_age, "max_age"),
         ] {
             if duration.is_zero() {
-                return refuse(format!("{what} is zero; give it a positive duration"));
+                return refuse(format!("{what} is zero; expected a positive duration"));
             }
         }
         if let Some((degraded, unhealthy)) = self.latency_limits
             && (degraded.is_zero() || degraded > unhealthy)
         {
             return refuse(format!(
-                "the latency limits are {degraded:?} and {unhealthy:?}; give 0 < degraded <= unhealthy"
+                "the latency limits are {degraded:?} and {unhealthy:?}; expected 0 < degraded <= unhealthy"
             ));
         }
         if self.thresholds.down == 0 || self.thresholds.up == 0 {
@@ -59,7 +62,7 @@ impl Spec {
             }
         }
         let period = self.interval.saturating_add(self.jitter);
-        if !is_reporter && self.max_age.is_some_and(|it| it <= period) {
+        if !is_reporter && self.max_age.is_some_and(|age| age <= period) {
             return refuse(format!(
                 "max_age {max_age:?} ends between two runs; raise it above interval + jitter, {period:?}"
             ));

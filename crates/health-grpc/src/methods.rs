@@ -130,10 +130,10 @@ mod tests {
     #[tokio::test]
     async fn maintenance_fails_the_services_that_route_traffic() {
         let health = Health::new();
-        let db = health.reporter(ReporterSpec::new("db")).unwrap();
+        let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
         db.set_healthy();
         health
-            .group(Group::listed("shop.v1.Orders", ["db"]))
+            .register_group(Group::listed("shop.v1.Orders", ["db"]))
             .unwrap();
         health.start().unwrap();
         let services = ["", "readiness", "shop.v1.Orders", "liveness", "startup"];
@@ -148,7 +148,7 @@ mod tests {
     async fn a_slow_reader_gets_the_latest_change() {
         let health = Health::new();
         let queue = health
-            .reporter(ReporterSpec::new("queue").critical())
+            .register_reporter(ReporterSpec::new("queue").critical())
             .unwrap();
         queue.set_healthy();
         health.start().unwrap();
@@ -173,7 +173,7 @@ mod tests {
         let health = Health::new();
         let queue = ReporterSpec::new("queue").critical();
         let queue = queue.heartbeat(Duration::from_secs(10));
-        let queue = health.reporter(queue).unwrap();
+        let queue = health.register_reporter(queue).unwrap();
         queue.set_healthy();
         let scheduler = Runtime::new().unwrap();
         let entered = scheduler.enter();

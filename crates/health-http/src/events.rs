@@ -102,7 +102,7 @@ fn beat(health: &Health) -> Bytes {
 fn text(event: &Event) -> Option<Bytes> {
     let at = timestamp(event.at);
     let (name, data) = match &event.kind {
-        EventKind::Transition { check, from } => {
+        EventKind::Transition { check, from, .. } => {
             ("transition", check_json(check, &at, Some(*from)))
         }
         EventKind::Probe {
@@ -111,6 +111,7 @@ fn text(event: &Event) -> Option<Bytes> {
             to,
             passing,
             reason,
+            ..
         } => (
             "probe",
             json!({
@@ -118,16 +119,16 @@ fn text(event: &Event) -> Option<Bytes> {
                 "message": reason.as_ref(),
             }),
         ),
-        EventKind::Lifecycle { from, to } => (
+        EventKind::Lifecycle { from, to, .. } => (
             "lifecycle",
             json!({ "timestamp": at, "from": from, "to": to }),
         ),
-        EventKind::Registered { check } => ("registered", check_json(check, &at, None)),
-        EventKind::Unregistered { name } => (
+        EventKind::Registered { check, .. } => ("registered", check_json(check, &at, None)),
+        EventKind::Unregistered { name, .. } => (
             "unregistered",
             json!({ "timestamp": at, "name": name.as_ref() }),
         ),
-        EventKind::Missed { count, report } => {
+        EventKind::Missed { count, report, .. } => {
             let data = json!({ "timestamp": at, "count": count, "status": report.status });
             return Some(format!("event: missed\ndata: {data}\n\n").into());
         }
@@ -140,13 +141,13 @@ fn text(event: &Event) -> Option<Bytes> {
 /// The data of an event about a check.
 fn check_json(check: &CheckState, at: &str, from: Option<CheckStatus>) -> Value {
     let mut data = json!({
-        "timestamp": at, "name": check.name(), "status": check.status, "cause": check.cause,
-        "impact": check.spec.impact, "message": check.reason(), "enabled": check.enabled,
+        "timestamp": at, "name": check.name(), "status": check.status(), "cause": check.cause(),
+        "impact": check.spec().impact(), "message": check.reason(), "enabled": check.is_enabled(),
     });
     // A transition also has the status from which it changed.
     if let (Some(from), Some(data)) = (from, data.as_object_mut()) {
         data.insert("from".into(), json!(from));
-        data.insert("to".into(), json!(check.status));
+        data.insert("to".into(), json!(check.status()));
     }
     data
 }
@@ -164,7 +165,9 @@ mod tests {
     async fn each_transition_is_one_event() {
         let health = Health::new();
         let mut events = health.subscribe();
-        let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
+        let queue = health
+            .register_reporter(ReporterSpec::new("queue"))
+            .unwrap();
         queue.set_healthy();
         queue.set_healthy();
         queue.set_degraded("a\nb");

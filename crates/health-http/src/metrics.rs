@@ -190,17 +190,17 @@ fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
 fn check_metrics(report: &Report) -> Vec<Metric> {
     let checks = || report.checks.iter().map(|check| (check.name(), check));
     let statuses = checks().map(|(name, check)| {
-        let status = if check.enabled {
-            check.status.as_str()
+        let status = if check.is_enabled() {
+            check.status().as_str()
         } else {
             "disabled"
         };
-        ([name, check.spec.impact.as_str(), status], 1.0)
+        ([name, check.spec().impact().as_str(), status], 1.0)
     });
-    let failures = checks().map(|(name, check)| ([name], as_float(check.consecutive_failures)));
-    let durations = checks().filter_map(|(name, it)| Some(([name], it.latency?.as_secs_f64())));
+    let failures = checks().map(|(name, check)| ([name], as_float(check.consecutive_failures())));
+    let durations = checks().filter_map(|(name, it)| Some(([name], it.latency()?.as_secs_f64())));
     let runs = checks().flat_map(|(name, check)| {
-        let totals = &check.totals;
+        let totals = &check.totals();
         [
             ([name, "healthy"], as_float(totals.healthy)),
             ([name, "degraded"], as_float(totals.degraded)),

@@ -254,14 +254,18 @@ impl Inner {
             ActuatorPath::Component(name) if is_group(name) => Some(Route::Group(name)),
             ActuatorPath::Component(name) => match probe(name) {
                 Some(probe) => Some(Route::Probe(probe)),
-                None => health.check(name).map(|_| Route::Check(name)),
+                None => health.check_state(name).map(|_| Route::Check(name)),
             },
             ActuatorPath::Member { group, check } => {
                 let is_member = if is_group(group) {
                     health.group_report(group)?.check(check).is_some()
                 } else {
                     let probe = probe(group)?;
-                    health.check(check)?.spec.impact_for(probe).is_some()
+                    health
+                        .check_state(check)?
+                        .spec()
+                        .impact_for(probe)
+                        .is_some()
                 };
                 is_member.then_some(Route::Check(check))
             }
@@ -351,14 +355,14 @@ impl Inner {
     }
 
     fn check(&self, name: &str, format: Format) -> Option<Response<Body>> {
-        let check = self.health.check(name)?;
-        let passing = matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded);
+        let check = self.health.check_state(name)?;
+        let passing = matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded);
         let body = format.render_check(&check);
         Some(response::verdict(passing, format, body))
     }
 
     fn history(&self, name: &str) -> Option<Response<Body>> {
-        let check = self.health.check(name)?;
+        let check = self.health.check_state(name)?;
         let history = self.health.history(name)?;
         Some(response::json(native::history(&check, &history)))
     }

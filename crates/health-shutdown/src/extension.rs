@@ -3,7 +3,8 @@
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use health_core::extension::{Extension, ExtensionState, Metric};
+use health_core::extension::{Extension, Metric};
+use health_core::integration::ExtensionState;
 use health_core::model::Phase;
 
 use crate::report::ShutdownReport;
@@ -41,7 +42,9 @@ impl Extension for ShutdownExtension {
             .report()
             .map(|it| (it.phase, it.elapsed, it.steps_left()));
         let (phase, elapsed, steps_left) = progress.unwrap_or_default();
-        let phases = Phase::ALL.map(|it| ([it.as_str()], f64::from(phase == Some(it))));
+        let phases = Phase::ALL
+            .iter()
+            .map(|&each| ([each.as_str()], f64::from(phase == Some(each))));
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed) as f64;
         vec![
             Metric::gauge("health_shutdown_phase", "The phase of the shutdown.")

@@ -64,7 +64,7 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
     let drain_delay = progress.drain_delay.saturating_sub(progress.elapsed());
     let available = shutdown.deadline.saturating_sub(progress.elapsed());
     let reserve = reserve(shutdown.deadline).min(available / 2);
-    for phase in Phase::ALL {
+    for &phase in Phase::ALL {
         let phase_start = clock::instant();
         if phase_start >= deadline && !shutdown.plan().is_empty() {
             break;

@@ -19,7 +19,7 @@ pub(crate) fn spawn(
     work: impl Future<Output: TaskOutput> + Send + 'static,
 ) -> Result<(), Error> {
     let spec = ReporterSpec::new(&name).startup();
-    let reporter = shutdown.health.reporter(spec)?;
+    let reporter = shutdown.health.register_reporter(spec)?;
     let gate = startup_gate(&shutdown.health);
     if shutdown.run_called.is_completed() {
         // A service that is serving keeps its routes open, even if it has had no request yet.

@@ -237,7 +237,7 @@ fn liveness_failures(health: &Health) -> Vec<String> {
     }
     let checks = report.checks.iter();
     let failing = checks
-        .filter(|check| check.counted && check.impact_for(Probe::Live).is_some())
+        .filter(|check| check.is_counted() && check.impact_for(Probe::Live).is_some())
         .filter_map(|check| Some(format!("check `{}`: {}", check.name(), check.problem()?)));
     std::iter::once(live.message.to_string())
         .chain(failing)

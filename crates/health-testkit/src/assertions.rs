@@ -16,8 +16,8 @@ pub const SECRET: &str = "swordfish-9";
 /// Asserts that a check is unhealthy with `words` in its message, and does not show [`SECRET`].
 #[track_caller]
 pub fn assert_unhealthy(state: &CheckState, words: &str) {
-    assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-    assert!(state.message.contains(words), "no {words:?}: {state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    assert!(state.message().contains(words), "no {words:?}: {state:?}");
     assert!(!format!("{state:?}").contains(SECRET), "{state:?}");
 }
 
@@ -37,8 +37,8 @@ pub async fn assert_run_unhealthy(check: impl Into<Registration>, words: &str) {
 
 /// Whether a run failed with `words` in its message. Asserts that the message has no password.
 pub fn failed_with(state: &CheckState, words: &str) -> bool {
-    assert!(!state.message.contains(PASSWORD), "{state:?}");
-    !state.healthy() && state.message.contains(words)
+    assert!(!state.message().contains(PASSWORD), "{state:?}");
+    !state.healthy() && state.message().contains(words)
 }
 
 #[track_caller]
@@ -47,7 +47,7 @@ pub fn assert_failed_with(state: &CheckState, words: &str) {
 }
 
 pub fn detail(state: &CheckState, name: &str) -> String {
-    state.details.as_ref().unwrap()[name].to_string()
+    state.details().unwrap()[name].to_string()
 }
 
 /// Waits until this runtime has no tasks, and this process no connections to `port`.

@@ -89,7 +89,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
             .unwrap()
             .unwrap();
         // A dropped reporter fails.
-        drop(health.reporter(ReporterSpec::new("worker")));
+        drop(health.register_reporter(ReporterSpec::new("worker")));
     }
     for (health, text) in &mut members {
         timeout(WAIT_LIMIT, text.wait_for(|it| it.as_ref() == Some(&good)))

@@ -118,11 +118,11 @@ async fn run_on_server<S: ServerCheck>() {
 
 fn assert_defaults(name: &str, check: &Registration) {
     let spec = check.spec();
-    assert_eq!(spec.name, name);
-    assert_eq!(spec.impact, Impact::NonCritical);
-    assert_eq!(spec.interval, Duration::from_secs(5));
-    assert_eq!(spec.timeout, Duration::from_secs(5));
-    assert_eq!((spec.thresholds.down, spec.thresholds.up), (3, 2));
+    assert_eq!(spec.name(), name);
+    assert_eq!(spec.impact(), Impact::NonCritical);
+    assert_eq!(spec.interval(), Duration::from_secs(5));
+    assert_eq!(spec.timeout(), Duration::from_secs(5));
+    assert_eq!((spec.thresholds().down, spec.thresholds().up), (3, 2));
 }
 
 async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, port: u16) {

@@ -30,7 +30,7 @@ pub struct Monitored {
 impl Monitored {
     pub fn start(registration: impl Into<Registration>) -> Self {
         let registration = registration.into();
-        let name = registration.spec().name.clone();
+        let name = registration.spec().name().to_owned();
         let health = Health::new();
         health.register(registration).unwrap();
         health.start().unwrap();

@@ -1,5 +1,6 @@
 //! Test support for this workspace: starts real servers, waits for conditions, and detects leaks.
 #![allow(
+    missing_debug_implementations,
     missing_docs,
     clippy::missing_errors_doc,
     reason = "the crate is not published"

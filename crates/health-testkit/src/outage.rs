@@ -43,7 +43,9 @@ pub async fn only_an_outage_fails_full_pools(
 async fn all_become(checks: &[Monitored], status: CheckStatus) {
     join_all(checks.iter().enumerate().map(async |(index, check)| {
         let what = format!("check {index} to be {status:?}");
-        check.run_until(&what, |state| state.status == status).await;
+        check
+            .run_until(&what, |state| state.status() == status)
+            .await;
         assert_eq!(
             check.passes(Probe::Ready),
             status == CheckStatus::Degraded,
@@ -137,8 +139,8 @@ pub async fn suspend_until_timeout(dependency: &impl Dependency, check: &Monitor
         check.run_until("an answer", CheckState::healthy).await;
         dependency.suspend();
         let state = check.run_now().await;
-        assert_eq!(state.cause, Cause::Timeout, "{state:?}");
-        if state.message.contains(words) {
+        assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
+        if state.message().contains(words) {
             return;
         }
         assert!(begin.elapsed() < WAIT_LIMIT, "no {words:?}: {state:?}");
@@ -171,7 +173,7 @@ pub async fn recovers_from_kill(
     // The first run finds a broken connection, and the second tries to open a new one.
     for _ in 0..2 {
         for state in join_all(checks.iter().map(Monitored::run_now)).await {
-            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+            assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
         }
     }
     dependency.restart();

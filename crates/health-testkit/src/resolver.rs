@@ -59,7 +59,7 @@ async fn run_all(checks: Vec<Registration>) {
     }
     for _ in 0..RUNS {
         for state in join_all(monitored.iter().map(Monitored::run_now)).await {
-            assert_eq!(state.cause, Cause::Timeout, "{state:?}");
+            assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
         }
     }
     let threads = threads();

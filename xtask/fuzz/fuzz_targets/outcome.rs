@@ -18,7 +18,7 @@ fuzz_target!(|text: &str| {
     };
     let health = Health::new();
     let part = health
-        .reporter(ReporterSpec::new("part"))
+        .register_reporter(ReporterSpec::new("part"))
         .expect("the name is free");
     for status in [Status::Healthy, Status::Degraded, Status::Unhealthy] {
         part.report(

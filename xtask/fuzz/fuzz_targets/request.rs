@@ -28,11 +28,11 @@ struct Node {
 static NODE: LazyLock<Node> = LazyLock::new(|| {
     let health = Health::new();
     let part = health
-        .reporter(ReporterSpec::new(COVERT).tag("all"))
+        .register_reporter(ReporterSpec::new(COVERT).tag("all"))
         .expect("the name is free");
     part.set_degraded(COVERT);
     health
-        .group(Group::tagged("all", "all"))
+        .register_group(Group::tagged("all", "all"))
         .expect("the name is free");
     // Longer than any input that the fuzzer makes up.
     let token = Token::new(&"k3".repeat(100)).expect("it is a token");

@@ -20,7 +20,7 @@
 //! for seed in ["a.example.com:7000", "b.example.com:7000", "c.example.com:7000"] {
 //!     health.register(TcpCheck::new(seed)?.named(seed).tag("seed"))?;
 //! }
-//! health.group(Group::tagged("seeds", "seed").aggregation(Aggregation::Quorum(2)).critical())?;
+//! health.register_group(Group::tagged("seeds", "seed").aggregation(Aggregation::Quorum(2)).critical())?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

@@ -5,7 +5,8 @@ use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use health_core::extension::{Extension, ExtensionState, RequestStats};
+use health_core::extension::Extension;
+use health_core::integration::{ExtensionState, RequestStats};
 use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};

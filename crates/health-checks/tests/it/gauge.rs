@@ -41,7 +41,7 @@ async fn only_a_number_within_the_limits_is_healthy() {
     ] {
         let state = check.run_now().await;
         assert_eq!(
-            (state.status, state.cause, &*state.message),
+            (state.status(), state.cause(), &*state.message()),
             (status, cause, message)
         );
     }
@@ -55,8 +55,8 @@ async fn a_value_that_blocks_is_a_timeout() {
         1
     };
     let state = result(gauge("blocked", blocked).timeout(Duration::from_millis(50))).await;
-    assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert_eq!(state.cause, Cause::Timeout);
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
+    assert_eq!(state.cause(), Cause::Timeout);
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn an_async_closure_has_the_same_limits() {
             .unwrap(),
     )
     .await;
-    assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert_eq!(&*state.message, "lag is 12 s; less than 10 s is required");
-    assert_eq!(state.details.as_ref().unwrap()["value_seconds"], 12.0);
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
+    assert_eq!(&*state.message(), "lag is 12 s; less than 10 s is required");
+    assert_eq!(state.details().unwrap()["value_seconds"], 12.0);
 }

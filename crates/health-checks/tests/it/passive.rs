@@ -29,7 +29,7 @@ async fn the_status_follows_the_recorded_results() {
             requests.record(number < good, Duration::from_millis(10));
         }
         let state = check.run_now().await;
-        assert_eq!(state.status, status, "{state:?}");
+        assert_eq!(state.status(), status, "{state:?}");
     }
     check.stop().await;
 }
@@ -49,7 +49,7 @@ fn many_threads_record_at_once_and_nothing_is_lost() {
         }
     });
     let state = block_on(result(check));
-    let details = state.details.as_ref().unwrap();
+    let details = state.details().unwrap();
     assert_eq!(
         (&details["samples"], &details["errors"]),
         (&80_000.into(), &800.into())
@@ -73,7 +73,7 @@ fn it_is_passive() {
     let registration: Registration = RateCheck::default().into();
     let spec = registration.spec();
     assert_eq!(
-        (spec.name.as_str(), spec.kind, spec.interval),
+        (spec.name(), spec.kind(), spec.interval()),
         ("rate", Kind::Passive, secs(15))
     );
 }

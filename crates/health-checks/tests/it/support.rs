@@ -15,7 +15,7 @@ pub(crate) const fn secs(seconds: u64) -> Duration {
 
 /// Returns a detail of a check, or null if it is missing.
 pub(crate) fn detail(state: &CheckState, key: &str) -> Value {
-    let detail = state.details.as_ref().and_then(|details| details.get(key));
+    let detail = state.details().and_then(|details| details.get(key));
     detail.cloned().unwrap_or_default()
 }
 

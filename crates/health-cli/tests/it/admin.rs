@@ -188,11 +188,16 @@ async fn a_watched_change_exits_with_its_verdict() {
             a.expect("admin", line, 1, "automatic rollback to version 1");
         });
         until("version 2", || {
-            let details = b.health.check("config:limit").unwrap().details.clone();
-            details.is_some_and(|it| it.get("version") == Some(&2.into()))
+            let state = b.health.check_state("config:limit").unwrap();
+            state
+                .details()
+                .is_some_and(|it| it.get("version") == Some(&2.into()))
         });
         // A dropped reporter fails.
-        drop(b.health.reporter(health_core::ReporterSpec::new("worker")));
+        drop(
+            b.health
+                .register_reporter(health_core::ReporterSpec::new("worker")),
+        );
     });
 }
 

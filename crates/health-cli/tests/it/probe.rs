@@ -66,7 +66,9 @@ async fn the_reason_names_the_checks_of_a_node_that_fail() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_grpc_service_is_probed_by_name() {
     let health = Health::new();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_unhealthy("down");
     health.start().unwrap();
     let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::extension::{AuditLog, CommandError, Field, Row, Section};
+use health_core::extension::{CommandError, Field, Row, Section};
+use health_core::integration::AuditLog;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};

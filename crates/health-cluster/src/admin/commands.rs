@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use health_core::extension::{AuditLog, Command, CommandError, Extension, Role, Section};
+use health_core::extension::{Command, CommandError, Extension, Role, Section};
+use health_core::integration::AuditLog;
 use health_core::integration::MaintenanceRequest;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

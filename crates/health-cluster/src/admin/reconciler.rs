@@ -35,7 +35,8 @@ impl Drop for Joining<'_> {
 /// Applies the stored maintenance to a node that joins. The node is not ready until that is done, or the store has
 /// failed for some intervals.
 pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Error> {
-    let _reporter = health.reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
+    let _reporter =
+        health.register_reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
     let _joining = Joining(health);
     let interval = shared.timings.interval;
     let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);

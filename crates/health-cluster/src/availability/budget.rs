@@ -71,11 +71,7 @@ impl Failure<'_> {
         if !others.iter().any(is_seen) {
             Some(KeptReady::Isolated)
         } else if unavailable > allowed {
-            Some(KeptReady::OverBudget {
-                unavailable,
-                members,
-                allowed,
-            })
+            Some(KeptReady::over_budget(unavailable, members, allowed))
         } else if !others
             .iter()
             .any(|it| (counts_all || is_seen(it)) && it.member.fitness() == Fitness::Ready)
@@ -101,11 +97,7 @@ mod tests {
     };
 
     fn over(unavailable: usize, members: usize, allowed: usize) -> KeptReady {
-        KeptReady::OverBudget {
-            unavailable,
-            members,
-            allowed,
-        }
+        KeptReady::over_budget(unavailable, members, allowed)
     }
 
     #[test]

@@ -38,14 +38,18 @@ impl BudgetedCheck {
     /// Whether `decision` would make the member unready for a result from a shared outage that has ended.
     fn needs_new_result(&mut self, check: &CheckState, decision: Option<KeptReady>) -> bool {
         let was_kept = check
-            .kept_ready
+            .kept_ready()
             .is_some_and(|it| it != KeptReady::Undecided);
-        if decision.is_some() || !was_kept || check.reporter || check.status == CheckStatus::Unknown
+        if decision.is_some()
+            || !was_kept
+            || check.is_reporter()
+            || check.status() == CheckStatus::Unknown
         {
             self.runs_in_outage = None;
             return false;
         }
-        check.runs == *self.runs_in_outage.get_or_insert(check.runs) || check.confirmation.is_some()
+        check.runs() == *self.runs_in_outage.get_or_insert(check.runs())
+            || check.confirmation().is_some()
     }
 }
 
@@ -76,11 +80,11 @@ impl<'a> Budgets<'a> {
         for check in report
             .checks
             .iter()
-            .filter(|check| check.spec.budget.is_some())
+            .filter(|check| check.spec().budget().is_some())
         {
             let tracked = checks.entry(check.name().to_owned()).or_default();
-            tracked.has_passed |= check.last_success.is_some();
-            if matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded) {
+            tracked.has_passed |= check.last_success().is_some();
+            if matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded) {
                 tracked.published = None;
                 keep_ready(&health, check.name(), Some(KeptReady::Undecided));
             }
@@ -102,10 +106,10 @@ impl<'a> Budgets<'a> {
                 Duration::ZERO
             };
         for (name, tracked) in self.checks().iter_mut() {
-            let Some(check) = health.check(name) else {
+            let Some(check) = health.check_state(name) else {
                 continue;
             };
-            let Some(budget) = check.spec.budget else {
+            let Some(budget) = check.spec().budget() else {
                 continue;
             };
             let state = self.shared.lock();
@@ -116,7 +120,7 @@ impl<'a> Budgets<'a> {
                 check: name,
                 budget,
                 has_passed: tracked.has_passed,
-                kept_ready: check.kept_ready,
+                kept_ready: check.kept_ready(),
             };
             let decision = failure.decide(source, &others);
             let failing = others
@@ -136,7 +140,7 @@ impl<'a> Budgets<'a> {
             } else if tracked.needs_new_result(&check, decision) {
                 let _ = health.run_now(name).now_or_never();
             } else if decision.is_none()
-                && check.kept_ready.is_some()
+                && check.kept_ready().is_some()
                 && source == Some(Source::Summary)
             {
                 // A summary may lack the latest failures.
@@ -150,7 +154,7 @@ impl<'a> Budgets<'a> {
 
     fn set(&self, health: &Health, check: &CheckState, decision: Option<KeptReady>) {
         // The node itself logs that readiness fails.
-        if let (Some(reason), None | Some(KeptReady::Undecided)) = (decision, check.kept_ready) {
+        if let (Some(reason), None | Some(KeptReady::Undecided)) = (decision, check.kept_ready()) {
             let remedy = match (reason, &self.shared.endpoint) {
                 (KeptReady::Isolated, None) => {
                     "; without the store, members need `ClusterBuilder::peers`"

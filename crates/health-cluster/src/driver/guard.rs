@@ -15,17 +15,17 @@ impl Guard for Shared {
         let check = self
             .health
             .upgrade()
-            .and_then(|health| health.check(&failure.check));
+            .and_then(|health| health.check_state(&failure.check));
         // This check has kept the member out of service from its start, so a restart costs the cluster nothing.
         if check.as_ref().is_some_and(|it| {
-            is_critical(it) && it.last_success.is_none() && it.kept_ready.is_none()
+            is_critical(it) && it.last_success().is_none() && it.kept_ready().is_none()
         }) {
             return Ok(());
         }
         let request = RestartRequest {
             name: &self.me.name,
             check: &failure.check,
-            budget: check.and_then(|check| check.spec.budget),
+            budget: check.and_then(|check| check.spec().budget()),
         };
         let reserve = |restarts: &mut Restarts| {
             let mut state = self.lock();

@@ -185,12 +185,12 @@ impl Member {
     /// The node of `health` at this moment.
     pub(crate) fn new(health: &Health, id: MemberId) -> Self {
         let report = health.report();
-        let checks = || report.checks.iter().filter(|check| check.enabled);
+        let checks = || report.checks.iter().filter(|check| check.is_enabled());
         let name = |check: &Arc<CheckState>| check.name().to_owned();
-        let is_counted = |check: &CheckState| check.spec.impact != Impact::Informational;
+        let is_counted = |check: &CheckState| check.spec().impact() != Impact::Informational;
         let failing = checks().filter(|check| fails(check) && is_counted(check));
         // The others see a shared outage before the thresholds of its members are reached.
-        let failed = |check: &CheckState| fails(check) || check.consecutive_failures > 0;
+        let failed = |check: &CheckState| fails(check) || check.consecutive_failures() > 0;
         let critical = checks().filter(|check| failed(check) && is_critical(check));
         let state = extension_state(health);
         Self {
@@ -288,15 +288,15 @@ pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
 pub(crate) fn fails(check: &CheckState) -> bool {
     use CheckStatus::{Panicked, Stopped, Stopping, Unhealthy, Unknown};
     let fails = matches!(
-        check.status,
+        check.status(),
         Unhealthy | Unknown | Panicked | Stopping | Stopped
     );
-    fails && check.enabled && check.cause != Cause::Pending
+    fails && check.is_enabled() && check.cause() != Cause::Pending
 }
 
 /// Whether a failure of the check makes the node unready, unless a budget keeps it ready.
 pub(crate) fn is_critical(check: &CheckState) -> bool {
-    check.spec.impact_for(Probe::Ready) == Some(Impact::Critical)
+    check.spec().impact_for(Probe::Ready) == Some(Impact::Critical)
 }
 
 /// The status of this member. Maintenance has a separate field, so it does not hide the status of the checks.
@@ -308,7 +308,7 @@ fn own_status(report: &Report) -> CheckStatus {
         return CheckStatus::Starting;
     }
     let effect = |check: &Arc<CheckState>| {
-        let status = match check.status {
+        let status = match check.status() {
             CheckStatus::Degraded => Status::Degraded,
             _ if fails(check) => Status::Unhealthy,
             _ => Status::Healthy,
@@ -356,11 +356,13 @@ mod tests {
         ] {
             let health = Health::builder().build();
             health.start().unwrap();
-            let reporter = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+            let reporter = health
+                .register_reporter(ReporterSpec::new("db").critical())
+                .unwrap();
             reporter.set_healthy();
             reporter.report(Outcome::new(db, ""));
             let ignored = health
-                .reporter(ReporterSpec::new("cache").informational())
+                .register_reporter(ReporterSpec::new("cache").informational())
                 .unwrap();
             ignored.set_unhealthy("full");
             for _ in 0..2 {

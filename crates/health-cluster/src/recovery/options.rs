@@ -3,7 +3,8 @@
 use std::time::Duration;
 use std::{fmt, io};
 
-use health_core::extension::{RecoveryAction, RequestStats};
+use health_core::extension::RecoveryAction;
+use health_core::integration::RequestStats;
 use thiserror::Error;
 
 /// A [`RecoveryAction`] and the failure that it responds to, for [`Cluster::recover`](crate::Cluster::recover).

@@ -56,13 +56,14 @@ impl Cluster {
         if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {
             return Err(RecoveryError::NoRequests);
         }
-        let Some(state) = self.health.check(&check) else {
+        let Some(state) = self.health.check_state(&check) else {
             return Err(Error::UnknownCheck(check).into());
         };
-        if recovery.trigger == Trigger::Exhaustion && state.spec.impact == Impact::Informational {
+        if recovery.trigger == Trigger::Exhaustion && state.spec().impact() == Impact::Informational
+        {
             return Err(RecoveryError::Informational(check));
         }
-        if !state.spec.allows_restart {
+        if !state.spec().allows_restart() {
             return Err(RecoveryError::Exempt(check));
         }
         // All actions share the extension of the first.

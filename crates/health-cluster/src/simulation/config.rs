@@ -102,9 +102,9 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
         let refuses = || {
             user.cluster
                 .health
-                .check("config:number")
+                .check_state("config:number")
                 .unwrap()
-                .message
+                .message()
                 .contains("cannot accept")
         };
         assert!(
@@ -234,7 +234,7 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
                 drop(
                     user.cluster
                         .health
-                        .reporter(health_core::ReporterSpec::new("worker")),
+                        .register_reporter(health_core::ReporterSpec::new("worker")),
                 );
             }
             result

@@ -84,9 +84,9 @@ async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     b.health.run_now("db").await.unwrap();
     sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [true, true, true]);
-    let check = c.health.check("db").unwrap();
+    let check = c.health.check_state("db").unwrap();
     assert_eq!(
-        check.status,
+        check.status(),
         CheckStatus::Unhealthy,
         "the check still fails"
     );
@@ -112,7 +112,7 @@ async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     a.set_fails(true);
     a.health.run_now("db").await.unwrap();
     let reason = "check failed; stays ready while the other members run the same check";
-    assert_eq!(a.health.check("db").unwrap().reason(), reason);
+    assert_eq!(a.health.check_state("db").unwrap().reason(), reason);
     sleep(DECISION_TIME).await;
     assert_eq!(log.lines_with("but this member stays ready").len(), 2);
 }
@@ -126,7 +126,7 @@ async fn an_isolated_replica_stays_ready() {
     a.set_fails(true);
     sleep(Duration::from_secs(2 * 60)).await;
     assert_eq!(ready(&replicas), [true, true, true]);
-    let reason = a.health.check("db").unwrap().reason().into_owned();
+    let reason = a.health.check_state("db").unwrap().reason().into_owned();
     assert!(
         reason.ends_with("stays ready: no other member can be reached"),
         "{reason}"
@@ -276,7 +276,9 @@ async fn each_failing_check_is_decided_on() {
     // More than the 16 checks that `Member::failing` lists.
     let specs = (0..20).map(|number| critical(format!("part-{number}")));
     let parts = specs.map(|spec| {
-        let part = a.health.reporter(spec.within(a.cluster.budget(0.3)));
+        let part = a
+            .health
+            .register_reporter(spec.within(a.cluster.budget(0.3)));
         part.unwrap()
     });
     let parts: Vec<_> = parts.collect();
@@ -325,7 +327,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
     let permit = async |replica: &Replica| {
         let spec = ReporterSpec::new("loop").critical();
         let live = spec.probes(Probes::NONE.with(Probe::Live));
-        let live = replica.health.reporter(live).unwrap();
+        let live = replica.health.register_reporter(live).unwrap();
         live.set_healthy();
         live.set_unhealthy("stuck");
         sleep(DECISION_TIME).await;

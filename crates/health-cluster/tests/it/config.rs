@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use health_cluster::{Cluster, Store};
-use health_core::extension::{Extension, ExtensionState};
+use health_core::extension::Extension;
+use health_core::integration::ExtensionState;
 use health_core::integration::{
     extension_command, extension_json, extension_metrics, extension_sections,
 };
@@ -29,7 +30,7 @@ struct User {
 impl User {
     async fn start(name: &str, store: &FaultyStore) -> Self {
         let (health, is_strict) = (node(name), name == "strict");
-        let db = health.reporter(ReporterSpec::new("db")).unwrap();
+        let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
         db.set_healthy();
         let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
         let limit = cluster.config::<u32>("limit", move |limit| match limit {
@@ -79,11 +80,11 @@ impl User {
     /// Asserts that the member has no value, and that only its readiness fails for that.
     #[track_caller]
     fn assert_waits(&self, reason: &str) {
-        let check = self.health.check("config:limit").unwrap();
+        let check = self.health.check_state("config:limit").unwrap();
         assert!(
-            check.message.contains(reason)
-                && !check.message.contains("too high")
-                && !check.spec.allows_restart,
+            check.message().contains(reason)
+                && !check.message().contains("too high")
+                && !check.spec().allows_restart(),
             "{check:?}"
         );
         assert_eq!(*self.limit.borrow(), None);
@@ -208,8 +209,8 @@ async fn a_validator_that_hangs_does_not_block_a_rollback() {
     // A member that has a value keeps it.
     sleep(SECOND * 3).await;
     assert_limit(&strict, 1);
-    let check = strict[0].health.check("config:limit").unwrap();
-    assert!(check.status == CheckStatus::Degraded && strict[0].is_ready());
+    let check = strict[0].health.check_state("config:limit").unwrap();
+    assert!(check.status() == CheckStatus::Degraded && strict[0].is_ready());
 }
 
 #[tokio::test(start_paused = true)]

@@ -59,7 +59,7 @@ async fn a_leader_without_a_job_hands_over_to_a_member_with_one_even_if_that_is_
         journal.add_job(&worker, "billing");
         for _ in 0..200 {
             sleep(LEASE / 10).await;
-            assert!(web_node.check("cluster").unwrap().healthy());
+            assert!(web_node.check_state("cluster").unwrap().healthy());
         }
         assert_eq!(worker.epoch(), Some(epoch + 1));
         assert_eq!(journal.entries(), ["worker starts"]);
@@ -83,7 +83,7 @@ async fn a_job_that_the_leader_lacks_degrades_all_members() {
     journal.add_job(&b, "billing");
     sleep(LEASE * 10).await;
     assert_eq!(b.epoch(), Some(epoch + 1));
-    assert!(web_node.check("cluster").unwrap().healthy());
+    assert!(web_node.check_state("cluster").unwrap().healthy());
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,7 +115,7 @@ async fn a_job_whose_last_member_is_gone_is_reported_only_where_it_is_expected()
 #[tokio::test(start_paused = true)]
 async fn a_job_waits_for_the_startup_of_its_node() {
     let (health, journal) = (node("a"), Journal::default());
-    let migration = health.reporter(ReporterSpec::new("migration").startup());
+    let migration = health.register_reporter(ReporterSpec::new("migration").startup());
     let a = crate::builder(&health)
         .join(MemoryStore::new())
         .await
@@ -147,7 +147,7 @@ async fn a_planned_handover_waits_for_the_job() {
         sleep(ROUND * 2).await;
         let expected = ["a starts", "a returns", "b starts"];
         assert_eq!(journal.entries(), expected, "{cause}");
-        assert!(b_node.check("cluster").unwrap().healthy(), "{cause}");
+        assert!(b_node.check_state("cluster").unwrap().healthy(), "{cause}");
     }
 }
 
@@ -155,7 +155,9 @@ async fn a_planned_handover_waits_for_the_job() {
 async fn a_handover_for_unreadiness_waits_for_a_lease_and_names_a_slow_job() {
     let (store, journal) = (MemoryStore::new(), Journal::default());
     let (a_node, a) = join("a", &store).await;
-    let db = a_node.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = a_node
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_healthy();
     journal.add_job(&a, "billing");
     let epoch = wait_for_leadership(&a).await;
@@ -341,9 +343,9 @@ async fn a_job_that_blocks_its_thread_is_hung_too() {
     added.unwrap();
     let reported = async {
         while !health
-            .check("cluster")
+            .check_state("cluster")
             .unwrap()
-            .message
+            .message()
             .contains("made no progress")
         {
             sleep(Duration::from_millis(10)).await;

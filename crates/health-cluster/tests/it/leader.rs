@@ -43,11 +43,11 @@ async fn a_job_that_keeps_failing_degrades_the_check_even_without_a_handle() {
     crate::spawn_endless(&cluster, "billing", LEASE, fails).unwrap();
     drop(cluster);
     sleep(LEASE * 4).await;
-    let check = health.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Degraded);
+    let check = health.check_state("cluster").unwrap();
+    assert_eq!(check.status(), CheckStatus::Degraded);
     assert!(
         check
-            .message
+            .message()
             .contains("the job `billing` returned an error on `a`"),
         "{check:?}"
     );

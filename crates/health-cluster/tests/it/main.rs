@@ -71,14 +71,14 @@ where
 
 #[track_caller]
 fn assert_degraded(health: &Health, message: &str) {
-    let check = health.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Degraded, "{check:?}");
-    assert!(check.message.contains(message), "{check:?}");
+    let check = health.check_state("cluster").unwrap();
+    assert_eq!(check.status(), CheckStatus::Degraded, "{check:?}");
+    assert!(check.message().contains(message), "{check:?}");
 }
 
 #[track_caller]
 fn assert_healthy(health: &Health) {
-    let check = health.check("cluster").unwrap();
+    let check = health.check_state("cluster").unwrap();
     assert!(check.healthy(), "{check:?}");
 }
 
@@ -233,10 +233,10 @@ async fn two_processes_with_one_name_are_noticed() {
     let (node, _cluster) = join("a", &store).await;
     let (_other_node, _other) = join("a", &store).await;
     sleep(Duration::from_secs(10)).await;
-    let check = node.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Degraded);
+    let check = node.check_state("cluster").unwrap();
+    assert_eq!(check.status(), CheckStatus::Degraded);
     assert_eq!(
-        check.message,
+        check.message(),
         "another process also uses the member name `a`"
     );
 }
@@ -250,8 +250,8 @@ async fn a_panic_of_the_election_fails_the_check() {
     store.set(Fault::Panics);
     sleep(LEASE * 2).await;
     assert!(!cluster.is_leader());
-    let check = health.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Panicked);
+    let check = health.check_state("cluster").unwrap();
+    assert_eq!(check.status(), CheckStatus::Panicked);
     assert!(health.verdict(Probe::Ready).passing);
 }
 
@@ -265,9 +265,9 @@ async fn without_the_store_members_stay_ready_without_a_leader() {
     sleep(LEASE).await;
     assert!(!cluster.is_leader());
     sleep(LEASE * 3).await;
-    let check = health.check("cluster").unwrap();
-    assert_eq!(check.status, CheckStatus::Unhealthy);
-    assert_eq!(check.message, "the store fails: connection refused");
+    let check = health.check_state("cluster").unwrap();
+    assert_eq!(check.status(), CheckStatus::Unhealthy);
+    assert_eq!(check.message(), "the store fails: connection refused");
     assert!(health.verdict(Probe::Ready).passing);
     assert!(
         cluster.members()[0].ready,

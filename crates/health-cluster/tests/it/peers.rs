@@ -30,7 +30,9 @@ impl Replica {
             .await
             .unwrap();
         let db = ReporterSpec::new("db").critical();
-        let db = health.reporter(db.within(cluster.budget(0.3))).unwrap();
+        let db = health
+            .register_reporter(db.within(cluster.budget(0.3)))
+            .unwrap();
         db.set_healthy();
         Self {
             health,
@@ -88,7 +90,12 @@ async fn a_wrong_address_degrades_the_check_before_an_outage() {
         .advertise("127.0.0.1:1");
     let _b = builder.join(store).await.unwrap();
     eventually("the check to name the peer", || {
-        let message = a.health.check("cluster").unwrap().message.clone();
+        let message = a
+            .health
+            .check_state("cluster")
+            .unwrap()
+            .message()
+            .to_owned();
         Some(message).filter(|it| !it.starts_with("cannot reach the member `b` (127.0.0.1:1)"))
     })
     .await;
@@ -103,8 +110,8 @@ async fn a_member_without_a_listener_works_beside_one_with_it() {
     let cluster = builder.join(store).await.unwrap();
     tokio::time::sleep(Duration::from_secs(30)).await;
     for health in [&a.health, &b] {
-        let check = health.check("cluster").unwrap();
-        assert!(check.healthy() && check.message.is_empty(), "{check:?}");
+        let check = health.check_state("cluster").unwrap();
+        assert!(check.healthy() && check.message().is_empty(), "{check:?}");
     }
     a.cluster.leave().await;
     crate::wait_for_leadership(&cluster).await;

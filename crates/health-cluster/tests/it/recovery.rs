@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{MemoryStore, Recovery};
-use health_core::extension::{Extension, ExtensionState, RequestStats};
+use health_core::extension::Extension;
+use health_core::integration::{ExtensionState, RequestStats};
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckExt, ReporterSpec, Status, check_fn};
 use health_testkit::log::Log;
@@ -24,7 +25,9 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
     let mut members = Vec::new();
     for name in ["a", "b", "c", "d"] {
         let (health, cluster) = join(name, &store).await;
-        let memory = health.reporter(ReporterSpec::new("memory")).unwrap();
+        let memory = health
+            .register_reporter(ReporterSpec::new("memory"))
+            .unwrap();
         memory.set_healthy();
         let runs = runs.clone();
         let scale = move |_| {

@@ -25,7 +25,9 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         }
         let [leader, crashed, _] = &nodes;
         let db = ReporterSpec::new("db").critical();
-        let db = leader.reporter(db.within(clusters[0].budget(0.3))).unwrap();
+        let db = leader
+            .register_reporter(db.within(clusters[0].budget(0.3)))
+            .unwrap();
         db.set_healthy();
         store.set(fault);
         crate::crash(crashed).await;
@@ -33,7 +35,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         sleep(Duration::from_secs(11 * 60)).await;
         db.set_unhealthy("no route");
         sleep(Duration::from_secs(5)).await;
-        assert_eq!(leader.check("db").unwrap().reason(), reason);
+        assert_eq!(leader.check_state("db").unwrap().reason(), reason);
     }
 }
 
@@ -44,11 +46,11 @@ async fn a_refusal_is_named_and_the_member_backs_off() {
     let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(
-        health.check("cluster").unwrap().message,
+        health.check_state("cluster").unwrap().message(),
         "the store fails: permission denied"
     );
     assert!(store.count("put") <= 20);
     store.set(Fault::None);
     sleep(Duration::from_secs(15)).await;
-    assert!(cluster.is_leader() && health.check("cluster").unwrap().healthy());
+    assert!(cluster.is_leader() && health.check_state("cluster").unwrap().healthy());
 }

@@ -15,8 +15,10 @@ use crate::clock;
 use crate::isolation::catch;
 use crate::model::outcome::{IntoOutcome, Outcome};
 
-/// A check from a closure that may block its thread. Each run has a dedicated thread, and a check that hangs keeps
-/// at most one.
+/// Creates a check from a closure that may block its thread, such as one that reads a file or calls a synchronous
+/// client.
+///
+/// Each run has a dedicated thread. No new run starts while one hangs, so a check occupies at most one thread.
 ///
 /// # Examples
 ///
@@ -62,7 +64,7 @@ impl Check for Blocking {
         };
         let thread = std::thread::Builder::new().name("health-blocking".into());
         if let Err(error) = thread.spawn(run) {
-            return Outcome::unhealthy("no thread for the blocking check").with_error(error);
+            return Outcome::unhealthy("cannot start a thread for the check").with_error(error);
         }
         let (started, result) = running.insert((clock::instant(), result));
         match cx.with_deadline(result).await {

@@ -20,12 +20,11 @@ where
     }
 }
 
-/// A check from an async closure. It returns `()`, a `bool`, a [`Status`](crate::Status), an
-/// [`Outcome`], or a `Result` of one of these: `?` works with any error. To return the
-/// `Result` of another function, write `Ok(function().await?)`.
+/// Creates a check from an async closure.
 ///
-/// For a closure that uses something of the service, such as a connection pool, see
-/// [`check_fn_with_state`].
+/// The closure returns `()`, a `bool`, a [`Status`](crate::Status), an [`Outcome`], or a `Result` of one of these, and
+/// `?` works with any error. To return the `Result` of another function, write `Ok(function().await?)`. If the closure
+/// needs a value of the service, such as a connection pool, use [`check_fn_with_state`].
 ///
 /// # Examples
 ///
@@ -45,8 +44,10 @@ where
     Registration::new(name, CheckFn(check))
 }
 
-/// A check from an async closure that gets a clone of `state` for each run: a connection pool,
-/// a client, or anything in an `Arc`. What it returns is as for [`check_fn`].
+/// Creates a check from an async closure that gets a clone of `state` for each run.
+///
+/// Use it to check a connection pool, a client, or anything in an `Arc`. The closure returns the same types as that of
+/// [`check_fn`].
 ///
 /// # Examples
 ///

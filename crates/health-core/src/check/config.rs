@@ -7,8 +7,8 @@ use crate::integration::duration;
 use crate::model::spec::Spec;
 use crate::model::status::Impact;
 
-/// Overrides the options of a check: see [`CheckExt::configure`](crate::CheckExt::configure). Implements
-/// `Deserialize` with the feature `deserialize`.
+/// The options of a check as the service's configuration gives them. Deserialize it with the feature `deserialize`, and
+/// pass it to [`CheckExt::configure`](crate::CheckExt::configure).
 ///
 /// A missing key keeps the value that the code or the check has set. An unknown key is an error.
 ///
@@ -31,8 +31,8 @@ use crate::model::status::Impact;
 ///
 /// let config: CheckConfig = serde_json::from_str(r#"{"interval": "5s"}"#)?;
 /// let check = check_fn("queue", |_| async { true }).critical().configure(&config);
-/// assert_eq!(check.spec().interval.as_secs(), 5);
-/// assert_eq!(check.spec().impact, Impact::Critical);
+/// assert_eq!(check.spec().interval().as_secs(), 5);
+/// assert_eq!(check.spec().impact(), Impact::Critical);
 /// # }
 /// # Ok::<(), serde_json::Error>(())
 /// ```

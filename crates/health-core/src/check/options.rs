@@ -8,10 +8,11 @@ use crate::model::hysteresis::Thresholds;
 use crate::model::spec::{Budget, Spec};
 use crate::model::status::{Impact, Kind, Probe, Probes};
 
-/// The options of any check: a closure, a custom [`Check`](crate::Check) or a ready-made one.
+/// Sets the options of any check: a closure, a custom [`Check`](crate::Check) or a ready-made one.
 ///
-/// Each method turns the check into a [`Registration`], so these options come after those that are specific to a
-/// ready-made check.
+/// Each method turns the check into a [`Registration`], so call these methods after those that are specific to a
+/// ready-made check. No method fails: [`Health::register`](crate::Health::register) reports the first invalid option.
+/// The trait is implemented for every type that converts into a registration.
 ///
 /// # Examples
 ///
@@ -27,64 +28,67 @@ use crate::model::status::{Impact, Kind, Probe, Probes};
 /// # Ok::<(), health_core::Error>(())
 /// ```
 pub trait CheckExt: Into<Registration> {
-    /// Registers the check under another name.
+    /// Gives the check another name. Use it to register a ready-made check twice, such as for two disks.
     fn named(self, name: impl Into<String>) -> Registration {
         edit(self, |spec| spec.name = name.into())
     }
 
-    /// Describes the check for people, in at most 512 bytes.
+    /// Sets a description of at most 512 bytes, which the page and the detailed reports show.
     fn description(self, description: impl Into<String>) -> Registration {
         edit(self, |spec| spec.description = description.into())
     }
 
-    /// The node is not ready until the check has passed once, and while it fails.
+    /// Makes the node unready until the check has passed once, and whenever it fails.
+    ///
+    /// Use it if the node cannot serve without what is checked. By default a failing check only degrades the node,
+    /// which stays ready.
     fn critical(self) -> Registration {
         self.impact(Impact::Critical)
     }
 
-    /// The check can only degrade the node. This is the default.
-    fn non_critical(self) -> Registration {
-        self.impact(Impact::NonCritical)
-    }
-
-    /// The check is shown, but does not count.
+    /// Shows the check in reports, but never lets it affect the node's status. Use it to try out a new check.
     fn informational(self) -> Registration {
         self.impact(Impact::Informational)
     }
 
-    /// Sets the check's impact on the node.
+    /// Sets the check's impact on the node, for example from a variable. The default is [`Impact::NonCritical`].
     fn impact(self, impact: Impact) -> Registration {
         edit(self, |spec| spec.impact = impact)
     }
 
-    /// The check counts for these probes, instead of health and readiness. Without [`Probe::Ready`], a critical check
-    /// holds readiness only until its first result.
+    /// Makes the check count for these probes instead of health and readiness. Without [`Probe::Ready`], a critical
+    /// check keeps the node unready only until its first result.
     fn probes(self, probes: Probes) -> Registration {
         edit(self, |spec| spec.set_probes(probes))
     }
 
-    /// The check counts for liveness too: while it is unhealthy, liveness fails. Use it only for faults that a
-    /// restart repairs. A dependency in liveness is a restart loop.
+    /// Makes liveness fail too while the check is unhealthy.
+    ///
+    /// Use it only for faults that a restart repairs, such as a deadlock. With a dependency in liveness, its outage
+    /// restarts every replica, again and again.
     fn live(self) -> Registration {
         edit(self, |spec| spec.probes = spec.probes.with(Probe::Live))
     }
 
-    /// Readiness and the startup probe fail until the check has passed once.
+    /// Makes readiness and the startup probe fail until the check has passed once. Use it for something that the node
+    /// needs in order to start, such as a warm cache.
     fn startup(self) -> Registration {
         edit(self, |spec| spec.probes = spec.probes.with(Probe::Startup))
     }
 
-    /// While the check fails, the node becomes unready only if at most `budget` of the replicas fail it too. The check
-    /// must be [`critical`](Self::critical), and the node must have joined a cluster.
+    /// Limits how many replicas become unready because of this check. Beyond `budget`, the others stay ready.
+    ///
+    /// Use it for a dependency that all replicas share. The check must be [`critical`](Self::critical), and the node
+    /// must have joined a cluster.
     fn within(self, budget: Budget) -> Registration {
         edit(self, |spec| spec.budget = Some(budget))
     }
 
-    /// Runs the check once every `interval`; 5 s by default.
+    /// Sets the time between the starts of two runs. The default is 5 s.
     ///
-    /// While its status is unhealthy, the check is also retried after 1 s, 2 s, 4 s and so on, up to `interval` or a
-    /// minute, whichever is shorter. Each pause is up to a quarter shorter, so that replicas do not retry at the same
-    /// time. [`min_interval`](Self::min_interval) still applies.
+    /// While the check is unhealthy, it is also retried after 1 s, 2 s, 4 s and so on, up to `interval` or a minute,
+    /// whichever is shorter. Each pause is up to a quarter shorter, so that replicas do not retry at the same time.
+    /// [`min_interval`](Self::min_interval) still applies.
     fn interval(self, interval: Duration) -> Registration {
         edit(self, |spec| spec.interval = interval)
     }
@@ -109,56 +113,67 @@ pub trait CheckExt: Into<Registration> {
         edit(self, |spec| spec.confirm_interval = Some(interval))
     }
 
-    /// Limits the time of one run; 5 s by default.
+    /// Limits the time of one run. A run that takes longer is dropped, and counts as unhealthy. The default is 5 s.
     fn timeout(self, timeout: Duration) -> Registration {
         edit(self, |spec| spec.timeout = timeout)
     }
 
-    /// A run that takes `degraded` or longer is degraded at best, and one that takes `unhealthy` or longer is
-    /// unhealthy. With `Duration::MAX` for `unhealthy`, only the [`timeout`](Self::timeout) fails a slow run.
+    /// Sets the latencies from which a run is degraded and unhealthy, even if it succeeds. There are no limits by
+    /// default.
+    ///
+    /// To only warn about slow runs, pass `Duration::MAX` for `unhealthy`. The [`timeout`](Self::timeout) still
+    /// applies.
     fn latency_limits(self, degraded: Duration, unhealthy: Duration) -> Registration {
         edit(self, |spec| {
             spec.latency_limits = Some((degraded, unhealthy));
         })
     }
 
-    /// `down` worse results in a row lower the status, `up` better ones raise it. The first
-    /// result applies at once. The report shows the latest result in any case.
+    /// Sets how many worse results in a row lower the status (`down`), and how many better ones raise it (`up`). Both
+    /// are 1 by default.
+    ///
+    /// Raise them so that a single failure does not take the node out of service. The first result applies at once, and
+    /// the report always shows the latest result.
     fn thresholds(self, down: u32, up: u32) -> Registration {
         edit(self, |spec| spec.thresholds = Thresholds { down, up })
     }
 
-    /// Waits this long before the first run.
+    /// Delays the first run, for a check that cannot pass right after the start. There is no delay by default.
     fn initial_delay(self, delay: Duration) -> Registration {
         edit(self, |spec| spec.initial_delay = delay)
     }
 
-    /// Delays each run by a random time below `jitter`.
+    /// Delays each run by a random time below `jitter`, so that replicas do not query a server at the same time. There
+    /// is no jitter by default.
     fn jitter(self, jitter: Duration) -> Registration {
         edit(self, |spec| spec.jitter = jitter)
     }
 
-    /// A result older than this is stale; by default 3 × interval + timeout + jitter.
+    /// Sets the age from which a result is stale, and the status becomes unknown. The default is 3 × interval + timeout
+    /// + jitter.
     fn max_age(self, max_age: Duration) -> Registration {
         edit(self, |spec| spec.max_age = Some(max_age))
     }
 
-    /// Keeps this many past results: 100 by default, at most 10,000, and at least the last one.
+    /// Sets how many past results are kept for the score and the history: 100 by default, and at most 10,000. The
+    /// latest one is always kept.
     fn history(self, runs: usize) -> Registration {
         edit(self, |spec| spec.history = runs)
     }
 
-    /// Adds a tag, by which groups find the check.
+    /// Adds a tag, by which a [`Group`](crate::Group) finds the check. A check can have 32 tags.
     fn tag(self, tag: impl Into<String>) -> Registration {
         edit(self, |spec| spec.tags.push(tag.into()))
     }
 
-    /// Marks a check that sends no requests, and only observes what the service does anyway.
+    /// Marks a check that sends no requests, and only observes what the service does anyway. Reports show the mark; it
+    /// changes nothing else.
     fn passive(self) -> Registration {
         edit(self, |spec| spec.kind = Kind::Passive)
     }
 
-    /// The check is shown, but does not run or count until it is enabled.
+    /// Registers the check as disabled. It is shown, but neither runs nor counts until
+    /// [`Health::enable`](crate::Health::enable) is called.
     fn disabled(self) -> Registration {
         edit(self, |spec| spec.enabled = false)
     }
@@ -211,7 +226,6 @@ mod tests {
         assert_eq!(spec(Ready.named("other")).name, "other");
         assert_eq!(spec(Ready.description("words")).description, "words");
         assert_eq!(spec(Ready.critical()).impact, Impact::Critical);
-        assert_eq!(spec(Ready.non_critical()).impact, Impact::NonCritical);
         assert_eq!(spec(Ready.informational()).impact, Impact::Informational);
         assert_eq!(spec(Ready.probes(Probes::NONE)).probes, Probes::NONE);
         assert!(spec(Ready.live()).probes.contains(Probe::Live));

@@ -7,8 +7,10 @@ use crate::check::Check;
 use crate::check::config::CheckConfig;
 use crate::model::spec::Spec;
 
-/// A check with its options, which [`CheckExt`](crate::CheckExt) sets. Ready-made checks convert into it, each with
-/// its own defaults.
+/// A check together with its options, as [`Health::register`](crate::Health::register) takes it.
+///
+/// [`CheckExt`](crate::CheckExt) sets the options. Ready-made checks convert into a registration, each with its own
+/// defaults.
 #[must_use = "a registration does nothing until it is registered"]
 pub struct Registration {
     pub(crate) spec: Spec,
@@ -17,8 +19,10 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// Registers `check` as `name`: non-critical, for health and readiness,
-    /// every 5 s, timeout 5 s, thresholds 1 and 1, a history of 100.
+    /// Creates a registration for a custom [`Check`]. For a closure, use [`check_fn`](crate::check_fn).
+    ///
+    /// By default the check is non-critical, counts for health and readiness, and runs every 5 s with a timeout of 5 s.
+    /// A name consists of 1 to 64 of the characters `a-z A-Z 0-9 - _ . :`.
     pub fn new(name: impl Into<String>, check: impl Check) -> Self {
         Self {
             spec: Spec::new(name),
@@ -27,23 +31,43 @@ impl Registration {
         }
     }
 
-    /// The options.
+    /// Returns the options that were set so far.
     pub fn spec(&self) -> &Spec {
         &self.spec
     }
 
-    /// The check itself, which a unit test can run with [`CheckContext::for_test`](crate::CheckContext::for_test).
+    /// Returns the check itself, so that a unit test can run it with
+    /// [`CheckContext::for_test`](crate::CheckContext::for_test).
     pub fn check(&self) -> &Arc<dyn Check> {
         &self.check
     }
 
-    /// Replaces the check by one that `wrap` makes from it, with the same options.
+    /// Marks the options as invalid, so that [`Health::register`](crate::Health::register) fails with `problem`. If
+    /// this is called several times, the first problem is reported.
+    ///
+    /// Use it when you convert a reusable check into a registration. The setters of that check then need not fail.
     ///
     /// # Examples
     ///
     /// ```
-    /// use async_trait::async_trait;
-    /// use health_core::{Check, CheckContext, Outcome, Registration, Status, check_fn};
+    /// use health_core::{Health, check_fn};
+    ///
+    /// let check = check_fn("queue", |_| async { true }).invalid("the limit is 0; expected at least 1");
+    /// let error = Health::new().register(check).unwrap_err();
+    /// assert_eq!(error.to_string(), "check `queue`: the limit is 0; expected at least 1");
+    /// ```
+    pub fn invalid(mut self, problem: impl fmt::Display) -> Self {
+        self.spec.problem.get_or_insert_with(|| problem.to_string());
+        self
+    }
+
+    /// Replaces the check by the one that `wrap` makes from it, and keeps the options. Use it to adjust the results of
+    /// a ready-made check.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use health_core::{Check, CheckContext, Outcome, Registration, Status, async_trait, check_fn};
     /// # use std::sync::Arc;
     ///
     /// struct NeverUnhealthy(Arc<dyn Check>);

@@ -50,11 +50,11 @@ fn spec(name: &str, change: impl FnOnce(&mut Spec)) -> Spec {
 }
 
 fn critical(name: &str) -> Spec {
-    spec(name, |it| it.impact = Impact::Critical)
+    spec(name, |spec| spec.impact = Impact::Critical)
 }
 
 fn live(name: &str) -> Spec {
-    spec(name, |it| it.probes = it.probes.with(Probe::Live))
+    spec(name, |spec| spec.probes = spec.probes.with(Probe::Live))
 }
 
 fn result(status: Status) -> Sanitized {
@@ -96,7 +96,7 @@ impl Engine {
     /// Takes one step per second on the reporter `part`: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
     /// `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.` nothing.
     fn play(&mut self, heartbeat: Option<u64>, steps: &str) {
-        let spec = spec("part", |it| it.max_age = heartbeat.map(secs));
+        let spec = spec("part", |spec| spec.max_age = heartbeat.map(secs));
         let key = self.register_reporter(spec, at(0)).unwrap();
         for (now, step) in (0..).map(at).zip(steps.chars()) {
             self.catch_up(now);
@@ -191,8 +191,8 @@ fn a_check_cannot_replace_a_reporter() {
 #[test]
 fn a_check_past_its_max_age_is_unknown_and_confirms_nothing() {
     let mut engine = started();
-    let key = engine.add_check(spec("db", |it| {
-        (it.max_age, it.thresholds.down) = (Some(secs(10)), 3);
+    let key = engine.add_check(spec("db", |spec| {
+        (spec.max_age, spec.thresholds.down) = (Some(secs(10)), 3);
     }));
     for (second, status) in [(0, Healthy), (5, Unhealthy)] {
         assert!(engine.starts_run(key, at(second)));
@@ -216,8 +216,8 @@ fn a_slow_run_replaces_only_a_better_result() {
         (Unhealthy, "its message"),
     ] {
         let mut engine = started();
-        let key = engine.add_check(spec("db", |it| {
-            it.latency_limits = Some((secs(1), secs(3)));
+        let key = engine.add_check(spec("db", |spec| {
+            spec.latency_limits = Some((secs(1), secs(3)));
         }));
         engine.begin(key, at(0));
         engine.finish(key, result(status), at(2));
@@ -264,9 +264,9 @@ fn a_run_wakes_the_sweeper_if_its_deadline_is_the_earliest() {
         ("d", 2, true),
     ];
     for (name, timeout, expected) in runs {
-        let key = engine.add_check(spec(name, |it| {
+        let key = engine.add_check(spec(name, |spec| {
             // The deadline of the first result is later than that of any run.
-            (it.timeout, it.initial_delay) = (secs(timeout), secs(60));
+            (spec.timeout, spec.initial_delay) = (secs(timeout), secs(60));
         }));
         engine.start(at(0)).unwrap();
         let _next = engine.run_now(name).unwrap();
@@ -289,7 +289,7 @@ fn the_jitter_differs_between_replicas_checks_and_runs() {
         let mut engine = started();
         engine.seed = seed;
         for name in ["a", "b", "c"] {
-            let key = engine.add_check(spec(name, |it| it.jitter = secs(1)));
+            let key = engine.add_check(spec(name, |spec| spec.jitter = secs(1)));
             for second in [10, 20, 30] {
                 // Slots begin at whole seconds.
                 delays.insert(engine.entry(name).unwrap().schedule.starts_at.0 % 1_000_000_000);
@@ -304,8 +304,8 @@ fn the_jitter_differs_between_replicas_checks_and_runs() {
 #[test]
 fn a_starting_node_names_the_checks_that_it_awaits() {
     let mut engine = unstarted();
-    engine.add_check(spec("warm", |it| {
-        it.probes = it.probes.with(Probe::Startup);
+    engine.add_check(spec("warm", |spec| {
+        spec.probes = spec.probes.with(Probe::Startup);
     }));
     for name in ["a", "b", "c", "d"] {
         engine.add_check(critical(name));
@@ -417,7 +417,7 @@ fn a_critical_group_waits_for_a_new_member_only_if_that_can_save_it() {
         (Aggregation::All, Unhealthy, "unhealthy"),
     ] {
         let mut engine = started();
-        let member = |name| spec(name, |it| it.tags = vec!["pool".into()]);
+        let member = |name| spec(name, |spec| spec.tags = vec!["pool".into()]);
         let key = engine.add_reporter(member("old"), Healthy);
         let group = Group::tagged("pool", "pool")
             .aggregation(aggregation)

@@ -11,22 +11,23 @@ use thiserror::Error;
 
 use crate::isolation::catch_panic;
 
-/// What an operator may do. Each role includes the earlier ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The permissions of an operator. Each role includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum Role {
-    /// Reads.
+    /// May read.
     Viewer,
-    /// Also changes the state of members.
+    /// May also change the state of members.
     Operator,
-    /// Also changes the configuration.
+    /// May also change the configuration.
     Admin,
 }
 
 impl Role {
     /// All roles, from the least to the most privileged.
-    pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Admin];
+    pub const ALL: &[Self] = &[Self::Viewer, Self::Operator, Self::Admin];
 
-    /// `viewer`, `operator` or `admin`.
+    /// Returns `viewer`, `operator` or `admin`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -36,13 +37,13 @@ impl Role {
     }
 }
 
-/// Why a command was refused or has failed, in words for the operator.
+/// The reason why a command was refused or has failed, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct CommandError(String);
 
 impl CommandError {
-    /// An error with this reason.
+    /// Creates an error with this reason.
     pub fn new(reason: impl fmt::Display) -> Self {
         Self(reason.to_string())
     }
@@ -77,7 +78,8 @@ pub struct Command {
 }
 
 impl Command {
-    /// A command that calls `handler` with the operator's name and the arguments, which are a JSON object.
+    /// Creates a command that calls `handler` with the operator's name and the arguments, which are a JSON object.
+    /// Return it from [`Extension::commands`](super::Extension::commands).
     pub fn new<A, R, F>(
         name: &'static str,
         role: Role,
@@ -113,11 +115,13 @@ impl Command {
     }
 
     /// Whether the condition of [`urgent_if`](Self::urgent_if) holds.
+    #[doc(hidden)]
     pub fn is_urgent(&self, arguments: &Value) -> bool {
         (self.is_urgent)(arguments)
     }
 
-    /// Runs the handler, without a role check or an audit entry. Cancel safe if the handler is.
+    /// Runs the handler without a role check or an audit entry, for example in a unit test. Cancel safe if the handler
+    /// is.
     ///
     /// # Errors
     ///

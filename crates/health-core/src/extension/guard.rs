@@ -5,17 +5,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use thiserror::Error;
 
-/// Can veto a shutdown that a critical failure would begin, but not one that a signal begins. Examples are a
-/// disruption budget and a switch for operators.
+/// A guard can veto a shutdown that a critical failure would begin, but not one that a signal begins. Use one for a
+/// disruption budget, or a switch for operators.
 ///
-/// A timeout, a panic and an error are vetoes too. After a veto the node stays up but is not ready, and the
-/// guard is asked again later.
+/// A timeout and a panic are vetoes too. After a veto the node keeps running but is not ready, and the guard is asked
+/// again later.
 ///
 /// # Examples
 ///
 /// ```
 /// use std::sync::atomic::{AtomicBool, Ordering};
-/// use async_trait::async_trait;
+/// use health_core::async_trait;
 /// use health_core::extension::{CriticalFailure, Guard, Veto};
 ///
 /// struct Switch(AtomicBool);
@@ -33,7 +33,7 @@ use thiserror::Error;
 /// ```
 #[async_trait]
 pub trait Guard: Send + Sync + 'static {
-    /// Permits the shutdown, or vetoes it. Dropped at a timeout.
+    /// Permits the shutdown, or vetoes it. The future is dropped if it takes too long.
     ///
     /// # Errors
     ///
@@ -58,7 +58,7 @@ pub struct CriticalFailure {
 }
 
 impl CriticalFailure {
-    /// A failure of one run that has just begun.
+    /// Creates a failure of one run that has just begun, for the unit test of a guard.
     pub fn new(node_id: &str, check: &str, message: &str) -> Self {
         Self {
             node_id: node_id.to_owned(),
@@ -70,13 +70,13 @@ impl CriticalFailure {
     }
 }
 
-/// Why the node must stay up.
+/// The refusal of a [`Guard`], with the reason why the node must keep running.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Veto(String);
 
 impl Veto {
-    /// A veto, and its reason for the log.
+    /// Creates a veto. The log shows its `reason`.
     pub fn new(reason: impl Into<String>) -> Self {
         Self(reason.into())
     }

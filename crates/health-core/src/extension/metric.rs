@@ -26,6 +26,7 @@ pub struct Metric {
 
 /// The type of a [`Metric`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum MetricKind {
     /// A value that rises and falls.
     Gauge,
@@ -44,7 +45,8 @@ pub struct MetricSample {
 }
 
 impl Metric {
-    /// A gauge without samples.
+    /// Creates a gauge, for a value that rises and falls. Add samples with [`value`](Self::value) or
+    /// [`series`](Self::series).
     pub fn gauge(name: &'static str, help: &'static str) -> Self {
         Self {
             name,
@@ -54,7 +56,7 @@ impl Metric {
         }
     }
 
-    /// A counter without samples. By convention its name ends with `_total`.
+    /// Creates a counter, for a value that only rises. By convention its name ends with `_total`.
     pub fn counter(name: &'static str, help: &'static str) -> Self {
         Self {
             kind: MetricKind::Counter,

@@ -13,7 +13,7 @@ use crate::model::status::Status;
 /// A closure is an action. So is the `Shutdown` of `health-shutdown`, which restarts the process.
 #[async_trait]
 pub trait RecoveryAction: Send + Sync + 'static {
-    /// Responds to `symptom`. Dropped at a timeout, so it must not block its thread.
+    /// Responds to `symptom`. The future is dropped at a timeout, so it must not block its thread.
     ///
     /// # Errors
     ///
@@ -43,7 +43,7 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// A failure of `check` on these members.
+    /// Creates a failure of `check` on these members, for the unit test of an action.
     pub fn new(check: String, members: Vec<String>) -> Self {
         Self { check, members }
     }

@@ -18,46 +18,51 @@ use super::section::Section;
 use crate::isolation::{catch, catch_panic};
 use crate::model::phase::Phase;
 
-/// Adds state, metrics and a section of the page to a node; see [`Health::attach`](crate::Health::attach).
+/// Adds metrics, JSON, commands or a section of the page to a node. Attach it with
+/// [`Health::attach`](crate::Health::attach), and implement the methods that you need.
 ///
-/// Readers call the methods on demand, so the methods must not block. The node redacts their results and catches
-/// their panics. Probes never call an extension: to affect the node's health, register a check.
+/// Readers call the methods on demand, so the methods must not block. The node redacts their results and catches their
+/// panics. Probes never call an extension: to affect the node's health, register a check.
 #[async_trait]
 pub trait Extension: Any + Send + Sync {
     /// Sets the fields of `state` that this extension knows.
+    #[doc(hidden)]
     fn state(&self, _state: &mut ExtensionState) {}
 
-    /// The state for other programs, which `health-http` serves at `/health/extensions/NAME`.
+    /// Returns the state for other programs, which `health-http` serves at `/health/extensions/NAME`.
     fn json(&self) -> Option<Value> {
         None
     }
 
-    /// The metrics, which `health-http` serves at `/metrics`.
+    /// Returns the current metrics, which `health-http` serves at `/metrics`.
     fn metrics(&self) -> Vec<Metric> {
         Vec::new()
     }
 
-    /// A table on the page of `health-http`; `None` while there is nothing to show.
+    /// Returns a table for the page of `health-http`; `None` while there is nothing to show.
     fn section(&self) -> Option<Section> {
         None
     }
 
     /// A guard that may veto a shutdown after a critical failure.
+    #[doc(hidden)]
     fn guard(&self) -> Option<Arc<dyn Guard>> {
         None
     }
 
-    /// Commands for the admin service of `health-http`. Their results are not redacted.
+    /// Returns commands for the `AdminServer` of `health-http`. Their results are not redacted.
     fn commands(&self) -> Vec<Command> {
         Vec::new()
     }
 
     /// The log in which the node records commands.
+    #[doc(hidden)]
     fn audit_log(&self) -> Option<Arc<dyn AuditLog>> {
         None
     }
 
     /// How long the extension's jobs may take to return once they are asked to stop; `None` if it has no jobs.
+    #[doc(hidden)]
     fn drain_timeout(&self) -> Option<Duration> {
         None
     }
@@ -68,11 +73,13 @@ pub trait Extension: Any + Send + Sync {
     /// # Errors
     ///
     /// A job had to be dropped before it returned. The text names the job.
+    #[doc(hidden)]
     async fn drain(&self, _limit: Duration) -> Result<(), String> {
         Ok(())
     }
 
     /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.
+    #[doc(hidden)]
     async fn stop(&self) {}
 }
 
@@ -111,7 +118,7 @@ impl Extensions {
     /// What `read` returns for each extension, in the order of their names. One that panics is left out.
     pub(crate) fn read<T>(&self, mut read: impl FnMut(String, &dyn Extension) -> T) -> Vec<T> {
         let all = self.all().into_iter();
-        all.filter_map(|(name, it)| catch(|| read(name, &*it)).ok())
+        all.filter_map(|(name, extension)| catch(|| read(name, &*extension)).ok())
             .collect()
     }
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::model::status::CheckStatus;
 
-/// One row of a section: a name, with a status, a message and fields if wanted.
+/// One row of a [`Section`](super::Section). It has a name, and optionally a status, a message and fields.
 ///
 /// # Examples
 ///
@@ -61,7 +61,7 @@ pub enum Field {
     Series(Series),
 }
 
-/// Values over time, with a forecast and limits if wanted.
+/// Values over time, optionally with a forecast and limits. The page draws them as a chart.
 ///
 /// Times are seconds from now: negative in the past, positive in the future.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -78,7 +78,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// A series without a forecast or limits.
+    /// Creates a series without a forecast or limits. Each point is `[time, value]`, the oldest first.
     pub fn new(unit: impl Into<String>, points: Vec<[f64; 2]>) -> Self {
         Self {
             unit: unit.into(),
@@ -89,7 +89,7 @@ impl Series {
 }
 
 impl Row {
-    /// A row with a name only.
+    /// Creates a row that has only a name.
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -99,19 +99,19 @@ impl Row {
         }
     }
 
-    /// Sets the status.
+    /// Sets the status, which gives the row its icon and colour.
     pub fn status(mut self, status: CheckStatus) -> Self {
         self.status = Some(status);
         self
     }
 
-    /// A sentence for people.
+    /// Sets a sentence that explains the row to people.
     pub fn message(mut self, message: impl Into<String>) -> Self {
         self.message = message.into();
         self
     }
 
-    /// Adds a field.
+    /// Adds a field. Fields of the same name form a column.
     pub fn field(mut self, name: impl Into<String>, field: Field) -> Self {
         self.fields.push(NamedField {
             name: name.into(),

@@ -14,7 +14,9 @@ pub const MAX_FIELDS: usize = 16;
 /// The maximum number of points, expected points and limits of a series, each.
 pub const MAX_POINTS: usize = 120;
 
-/// A table on the page.
+/// A table on the page, which [`Extension::section`](super::Extension::section) returns.
+///
+/// The page shows at most 256 rows, 16 fields of a row, and 120 points of a series.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Section {
@@ -27,7 +29,7 @@ pub struct Section {
 }
 
 impl Section {
-    /// A section with the first [`MAX_ROWS`] of `rows`.
+    /// Creates a section with the first 256 of `rows`.
     pub fn new(title: impl Into<String>, rows: impl IntoIterator<Item = Row>) -> Self {
         let mut rows = rows.into_iter();
         Self {

@@ -14,8 +14,8 @@ use crate::sanitize::sanitize_line;
 /// The longest node id and the longest version, in bytes: the longest name of a host has 253.
 pub const MAX_IDENTITY: usize = 256;
 
-/// The options of a [`Health`].
-#[derive(Default)]
+/// A builder for a [`Health`] with a name, a version or other options. Create it with [`Health::builder`].
+#[derive(Debug, Default)]
 #[must_use = "call `build`"]
 pub struct HealthBuilder {
     node_id: Option<String>,
@@ -25,12 +25,12 @@ pub struct HealthBuilder {
 }
 
 impl Health {
-    /// A node with the default options.
+    /// Creates a node with the default options.
     pub fn new() -> Self {
         Self::builder().build()
     }
 
-    /// Sets up a node.
+    /// Returns a builder, to set the name, the version and other options of a node.
     pub fn builder() -> HealthBuilder {
         HealthBuilder::default()
     }
@@ -43,23 +43,26 @@ impl Default for Health {
 }
 
 impl HealthBuilder {
-    /// The node's name in reports and in a cluster. The default is the host name, which in a pod is the pod's name.
+    /// Sets the node's name in reports and in a cluster. The default is the host name, which in Kubernetes is the pod's
+    /// name.
     ///
-    /// Like a message it is redacted, put on one line
-    /// and cut, with `…`, at [`MAX_IDENTITY`] bytes.
+    /// The name is redacted, put on one line, and cut to 256 bytes.
     pub fn node_id(mut self, node_id: impl Into<String>) -> Self {
         self.node_id = Some(node_id.into());
         self
     }
 
-    /// The service's version in reports; empty by default, and limited like the node id.
+    /// Sets the service's version, which reports and the page show. It is empty by default, and limited like the node's
+    /// name.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.version = version.into();
         self
     }
 
-    /// The node is in [maintenance](Health::begin_maintenance) while a file exists at `path`. The content of the file
-    /// is the reason. The file is read by [`build`](Self::build), and then once a second.
+    /// Keeps the node in [maintenance](Health::begin_maintenance) while a file exists at `path`, so that an operator
+    /// can take it out of service with `touch`.
+    ///
+    /// The content of the file is the reason. The file is read by [`build`](Self::build), and then once a second.
     pub fn maintenance_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.maintenance_file = Some(path.into());
         self
@@ -80,9 +83,9 @@ impl HealthBuilder {
     /// use health_core::{Health, ReporterSpec};
     ///
     /// let health = Health::builder().secret_key("ssn").build();
-    /// let queue = health.reporter(ReporterSpec::new("queue"))?;
+    /// let queue = health.register_reporter(ReporterSpec::new("queue"))?;
     /// queue.set_unhealthy("rejected: ssn=123 password=hunter2");
-    /// assert_eq!(health.check("queue").unwrap().message, "rejected: ssn=*** password=***");
+    /// assert_eq!(health.check_state("queue").unwrap().message(), "rejected: ssn=*** password=***");
     /// # Ok::<(), health_core::Error>(())
     /// ```
     pub fn secret_key(mut self, key: &str) -> Self {
@@ -139,8 +142,8 @@ mod tests {
             let versioned = Health::builder().version(given).build();
             assert_eq!(
                 {
-                    let it = named.report();
-                    (it.node_id.to_string(), it.version.to_string())
+                    let report = named.report();
+                    (report.node_id.to_string(), report.version.to_string())
                 },
                 (kept.clone(), String::new())
             );

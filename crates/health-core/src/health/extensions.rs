@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::error::Error;
 use crate::extension::audit::{AuditLog, TracingLog};
-use crate::extension::{Command, Extension, ExtensionState, Guard, Metric, Section};
+use crate::extension::registry::ExtensionState;
+use crate::extension::{Command, Extension, Guard, Metric, Section};
 use crate::health::Health;
 use crate::isolation::catch;
 use crate::sanitize::sanitize_json;
@@ -37,18 +38,24 @@ impl Health {
         let _removed = self.inner.extensions.lock().remove(name);
     }
 
-    /// The extension of type `E`; the first by name if there are several.
+    /// Returns the extension of type `E`, or the first by name if there are several. Use it to reach an extension that
+    /// the node owns.
     pub fn extension<E: Extension>(&self) -> Option<Arc<E>> {
         let downcast = |extension: Arc<dyn Any + Send + Sync>| extension.downcast().ok();
         let extensions = self.inner.extensions.lock();
-        extensions.values().find_map(|it| downcast(it.clone()))
+        extensions
+            .values()
+            .find_map(|extension| downcast(extension.clone()))
     }
 }
 
 /// The [state](Extension::state) that the extensions share.
 pub fn extension_state(health: &Health) -> ExtensionState {
     let mut state = ExtensionState::default();
-    health.inner.extensions.read(|_, it| it.state(&mut state));
+    health
+        .inner
+        .extensions
+        .read(|_, extension| extension.state(&mut state));
     state
 }
 
@@ -61,7 +68,11 @@ pub fn extension_json(health: &Health, name: &str) -> Option<Value> {
 
 /// The [metrics](Extension::metrics) of all extensions.
 pub fn extension_metrics(health: &Health) -> Vec<Metric> {
-    let mut metrics = health.inner.extensions.read(|_, it| it.metrics()).concat();
+    let mut metrics = health
+        .inner
+        .extensions
+        .read(|_, extension| extension.metrics())
+        .concat();
     let samples = metrics.iter_mut().flat_map(|metric| &mut metric.samples);
     for (_, label) in samples.flat_map(|sample| &mut sample.labels) {
         *label = health.redact(label);
@@ -72,33 +83,48 @@ pub fn extension_metrics(health: &Health) -> Vec<Metric> {
 /// The [sections](Extension::section) by the names of their extensions.
 pub fn extension_sections(health: &Health) -> BTreeMap<String, Section> {
     let (extensions, redaction) = (&health.inner.extensions, &health.shared().redaction);
-    let sections = extensions.read(|name, it| Some((name, it.section()?.sanitize(redaction))));
+    let sections =
+        extensions.read(|name, extension| Some((name, extension.section()?.sanitize(redaction))));
     sections.into_iter().flatten().collect()
 }
 
 /// The [command](Extension::commands) `name`, from the first extension that has it.
 pub fn extension_command(health: &Health, name: &str) -> Option<Command> {
-    let commands = health.inner.extensions.read(|_, it| it.commands());
-    commands.into_iter().flatten().find(|it| it.name == name)
+    let commands = health
+        .inner
+        .extensions
+        .read(|_, extension| extension.commands());
+    commands
+        .into_iter()
+        .flatten()
+        .find(|command| command.name == name)
 }
 
 /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
 /// `tracing` events with the target `health::audit`.
 pub fn audit_log(health: &Health) -> Arc<dyn AuditLog> {
-    let logs = health.inner.extensions.read(|_, it| it.audit_log());
+    let logs = health
+        .inner
+        .extensions
+        .read(|_, extension| extension.audit_log());
     let first = logs.into_iter().flatten().next();
     first.unwrap_or_else(|| Arc::new(TracingLog))
 }
 
 /// The [guards](Extension::guard) of all extensions.
 pub fn extension_guards(health: &Health) -> Vec<Arc<dyn Guard>> {
-    let guards = health.inner.extensions.read(|_, it| it.guard());
+    let guards = health
+        .inner
+        .extensions
+        .read(|_, extension| extension.guard());
     guards.into_iter().flatten().collect()
 }
 
 /// The extensions that have jobs to [drain](Extension::drain), with their names and timeouts.
 pub fn extension_drains(health: &Health) -> Vec<(String, Duration, Arc<dyn Extension>)> {
     let all = health.inner.extensions.all().into_iter();
-    all.filter_map(|(name, it)| Some((name, catch(|| it.drain_timeout()).ok()??, it)))
-        .collect()
+    all.filter_map(|(name, extension)| {
+        Some((name, catch(|| extension.drain_timeout()).ok()??, extension))
+    })
+    .collect()
 }

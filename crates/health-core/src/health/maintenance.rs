@@ -185,7 +185,8 @@ async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::
 }
 
 fn set(shared: &Shared, source: MaintenanceSource, reason: Option<String>) {
-    let reason = reason.map(|it| sanitize_line(it.into(), &shared.redaction, MAX_MESSAGE).into());
+    let reason =
+        reason.map(|text| sanitize_line(text.into(), &shared.redaction, MAX_MESSAGE).into());
     shared.update(|engine, now| engine.set_maintenance(source, reason, now));
 }
 

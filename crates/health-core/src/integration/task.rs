@@ -2,7 +2,8 @@
 
 use crate::BoxError;
 
-/// What a step, a worker, a startup task or a server returns: `()`, or a `Result` whose error is reported.
+/// The value that a step, a worker, a startup task or a server returns: `()`, or a `Result` whose error is reported.
+/// This trait is sealed.
 ///
 /// The error is a [`BoxError`] by default, so `?` works in an async block without a type annotation. A server may
 /// return any error `E`.
@@ -11,7 +12,7 @@ use crate::BoxError;
     note = "end an async block with `the_last_call().await?; Ok(())`",
     note = "an endless `loop` must return when it is asked to stop"
 )]
-pub trait TaskOutput<E = BoxError> {
+pub trait TaskOutput<E = BoxError>: sealed::Sealed {
     #[doc(hidden)]
     fn into_result(self) -> Result<(), BoxError>;
 }
@@ -26,4 +27,11 @@ impl<E: Into<BoxError>> TaskOutput<E> for Result<(), E> {
     fn into_result(self) -> Result<(), BoxError> {
         self.map_err(Into::into)
     }
+}
+
+mod sealed {
+    pub trait Sealed {}
+
+    impl Sealed for () {}
+    impl<E> Sealed for Result<(), E> {}
 }

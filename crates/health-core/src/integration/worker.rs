@@ -101,7 +101,7 @@ impl Worker {
         self.activity.beats.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether the worker must stop. For a loop that does not call [`idle`](Self::idle).
+    /// Returns whether the worker must stop. Use it in a loop that does not call [`idle`](Self::idle).
     pub fn is_stopping(&self) -> bool {
         *self.stop.borrow() || self.stop.has_changed().is_err()
     }
@@ -168,9 +168,9 @@ mod tests {
             ("00000.111111111111", Some(16)),
         ] {
             let mut detector = HangDetector::new(Duration::from_secs(1));
-            let mut beats = ticks.chars().map(|it| it.to_string().parse().ok());
+            let mut beats = ticks.chars().map(|tick| tick.to_string().parse().ok());
             assert_eq!(
-                beats.position(|it| detector.observe(it)),
+                beats.position(|count| detector.observe(count)),
                 expected,
                 "{ticks}"
             );

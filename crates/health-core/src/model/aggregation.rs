@@ -7,7 +7,8 @@ pub(super) const DEGRADED_SCORE: f64 = 0.75;
 /// Scores are summed in millionths, so that the sums are exact.
 pub(super) const SCORE_ONE: u64 = 1_000_000;
 
-/// How the checks of a [`Group`](crate::Group) become one status. A group in which no check counts is unhealthy.
+/// The rule by which the checks of a [`Group`](crate::Group) become one status. A group in which no check counts is
+/// unhealthy.
 ///
 /// The node itself always has the worst status of its checks, so a failing critical check always counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -23,7 +24,7 @@ pub enum Aggregation {
     /// Healthy with at least this many healthy checks, degraded with at least this many healthy or degraded
     /// ones, else unhealthy. 0 means 1.
     Quorum(u32),
-    /// By the weighted mean of the scores.
+    /// Rates the mean [score](crate::CheckState::score) of the checks, in which a critical check counts twice.
     Score {
         /// The lowest score that is healthy; 0.95 by default.
         healthy: f64,
@@ -33,7 +34,7 @@ pub enum Aggregation {
 }
 
 impl Aggregation {
-    /// Score thresholds with the defaults 0.95 and 0.75.
+    /// Returns [`Score`](Self::Score) with the default limits: healthy from 0.95, and degraded from 0.75.
     pub const fn score() -> Self {
         Self::Score {
             healthy: HEALTHY_SCORE,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::model::aggregation::Aggregation;
 use crate::model::spec::Spec;
 
-/// A named subset of the checks, by tag or by list, with one status.
+/// A named subset of the checks with one status. Use it to serve a part of the report at its own path, or to require
+/// only some of several checks.
 ///
 /// Each check keeps its own interval, timeout and thresholds. A group is unhealthy while no check counts in it: none
 /// matches, for example because of a misspelt tag, or all that match are disabled or informational.
@@ -21,7 +22,7 @@ use crate::model::spec::Spec;
 /// let health = Health::new();
 /// health.register(check_fn("east", |_| async { true }).tag("dns"))?;
 /// health.register(check_fn("west", |_| async { false }).tag("dns"))?;
-/// health.group(Group::tagged("resolvers", "dns").aggregation(Aggregation::Any).critical())?;
+/// health.register_group(Group::tagged("resolvers", "dns").aggregation(Aggregation::Any).critical())?;
 /// # Ok::<(), health_core::Error>(())
 /// ```
 #[derive(Clone, Debug)]
@@ -49,7 +50,7 @@ impl Members {
 }
 
 impl Group {
-    /// All checks that carry `tag`, also those registered later.
+    /// Creates a group of all checks that have `tag`, including those that are registered later.
     pub fn tagged(name: impl Into<String>, tag: impl Into<String>) -> Self {
         Self {
             name: name.into().into(),
@@ -59,7 +60,7 @@ impl Group {
         }
     }
 
-    /// The checks of these names, which must be registered when the node starts.
+    /// Creates a group of the checks with these names. They must be registered when the node starts.
     pub fn listed<S: Into<String>>(
         name: impl Into<String>,
         checks: impl IntoIterator<Item = S>,
@@ -72,18 +73,19 @@ impl Group {
         }
     }
 
-    /// How its checks become its status; worst-of by default.
+    /// Sets how the statuses of the checks become the status of the group. The default is [`Aggregation::WorstOf`].
     pub fn aggregation(mut self, aggregation: Aggregation) -> Self {
         self.aggregation = aggregation;
         self
     }
 
-    /// The node is not ready until the group has passed once, and while it is unhealthy.
+    /// Makes the node unready until the group has passed once, and whenever it is unhealthy. Use it if the node needs
+    /// only some of the checks, such as one of two resolvers.
     ///
-    /// The group's status appears as a critical check with the group's name, so it is logged, exported and can start
-    /// a shutdown like any other. That name is also the one to exclude from a probe. The group cannot be a member of
-    /// another critical group. [`Aggregation::All`] takes the place
-    /// of [`Aggregation::WorstOf`], by which a non-critical member could never fail the group.
+    /// The group's status appears as a critical check with the group's name, so it is logged, exported and can begin a
+    /// shutdown like any other. That name is also the one to exclude from a probe. The group cannot be a member of
+    /// another critical group. [`Aggregation::All`] takes the place of [`Aggregation::WorstOf`], by which a
+    /// non-critical member could never fail the group.
     pub fn critical(mut self) -> Self {
         self.is_critical = true;
         self

@@ -8,29 +8,29 @@ use crate::model::aggregation::SCORE_ONE;
 use crate::model::outcome::Outcome;
 use crate::model::status::{Cause, Status};
 
-/// One past run.
+/// One past result of a check or reporter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryEntry {
-    /// When it ended.
+    /// When the result arrived.
     pub at: SystemTime,
-    /// How long it took.
+    /// How long the run took; zero for a reporter.
     pub latency: Duration,
-    /// Its status, before thresholds.
+    /// The status of the result, before thresholds.
     pub status: Status,
     /// The cause of the status.
     pub cause: Cause,
-    /// Its public message; empty when it had none.
+    /// The public message, which may be empty.
     pub message: Arc<str>,
 }
 
-/// The latest runs of a check.
+/// The latest results of a check or reporter. [`Health::history`](crate::Health::history) returns them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct History {
     /// The entries, oldest first.
     pub entries: VecDeque<HistoryEntry>,
-    /// How many older ones were dropped to keep the bound.
+    /// How many older results were dropped.
     pub dropped: u64,
     bound: usize,
     /// The sum of the [`points`] of the entries.
@@ -38,7 +38,7 @@ pub struct History {
 }
 
 impl History {
-    /// The share of runs that were healthy, in 0..=1; `None` before the first.
+    /// Returns the share of the results that were healthy, from 0 to 1; `None` before the first result.
     #[allow(clippy::cast_precision_loss, reason = "a ratio for display")]
     pub fn success_rate(&self) -> Option<f64> {
         let healthy = self
@@ -49,9 +49,10 @@ impl History {
         (!self.entries.is_empty()).then(|| healthy as f64 / self.entries.len() as f64)
     }
 
-    /// The latency that a share `q` (0..=1) of the runs did not exceed: the
-    /// nearest-rank quantile, always one of the recorded values.
-    /// `None` before the first run, or if `q` is out of range or NaN.
+    /// Returns the latency that a share `q` of the runs did not exceed, such as 0.99 for the 99th percentile.
+    ///
+    /// This is the nearest-rank quantile, so it is always one of the recorded values. Returns `None` before the first
+    /// run, and if `q` is not between 0 and 1.
     #[allow(
         clippy::cast_precision_loss,
         clippy::cast_possible_truncation,

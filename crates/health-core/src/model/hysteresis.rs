@@ -4,12 +4,14 @@ use serde::Serialize;
 
 use crate::model::status::Status;
 
-/// How many results in a row it takes to change the status.
+/// The number of results in a row that change the status of a check.
+/// [`CheckExt::thresholds`](crate::CheckExt::thresholds) sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Thresholds {
-    /// Consecutive worse results until the status falls; at least 1.
+    /// How many worse results in a row lower the status; at least 1.
     pub down: u32,
-    /// Consecutive better results until the status rises; at least 1.
+    /// How many better results in a row raise the status; at least 1.
     pub up: u32,
 }
 
@@ -197,7 +199,7 @@ mod tests {
                 state.observe(*raw, thresholds)
             });
             let confirmation = state.confirmation(thresholds);
-            let shown = confirmation.map(|it| (it.count, it.needed));
+            let shown = confirmation.map(|progress| (progress.count, progress.needed));
             assert_eq!(shown, expected, "{results:?}");
             assert_eq!(state.wants_confirmation(), soon, "{results:?}");
         }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::model::status::{Cause, Status};
 
-/// The error of a check, a step or a worker: any error converts into it with `?`, and so does a text.
+/// The error of a check, a step or a worker. Any error converts into it with `?`, and so does a string.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The result of one run of a check.
@@ -39,7 +39,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// An outcome of `status` with a public `message`.
+    /// Creates an outcome of `status` with a public `message`.
     pub fn new(status: Status, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             status,
@@ -50,23 +50,24 @@ impl Outcome {
         }
     }
 
-    /// Healthy, without a message.
+    /// Creates a healthy outcome without a message.
     pub fn healthy() -> Self {
         Self::new(Status::Healthy, "")
     }
 
-    /// Degraded: it works, but not as it should. `message` says what was observed.
+    /// Creates a degraded outcome, for something that works, but not as it should. The public `message` says what was
+    /// observed.
     pub fn degraded(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Degraded, message)
     }
 
-    /// Unhealthy: it does not work. `message` says what was observed.
+    /// Creates an unhealthy outcome, for something that does not work. The public `message` says what was observed.
     pub fn unhealthy(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Unhealthy, message)
     }
 
-    /// Unhealthy with the cause `timeout`, for checks that have a deadline of their own and can name what they
-    /// waited for.
+    /// Creates an unhealthy outcome that counts as a timeout. Use it in a check that has its own deadline, and can name
+    /// what it waited for.
     pub fn timeout(message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             cause: Cause::Timeout,
@@ -74,7 +75,8 @@ impl Outcome {
         }
     }
 
-    /// Unhealthy with the public message `check failed`; `error` is for the log only.
+    /// Creates an unhealthy outcome with the public message `check failed`. Use it for an `error` that clients must not
+    /// see: only the log shows it.
     pub fn failed(error: impl Into<BoxError>) -> Self {
         Self::unhealthy("check failed").with_error(error)
     }
@@ -105,7 +107,7 @@ impl Outcome {
         self
     }
 
-    /// Adds one public detail if it is known.
+    /// Adds one public detail if `value` is `Some`.
     ///
     /// # Examples
     ///
@@ -149,33 +151,33 @@ impl Outcome {
         self
     }
 
-    /// The underlying error, for the log only.
+    /// Adds the underlying error, which only the log shows.
     pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(Arc::from(error.into()));
         self
     }
 
-    /// The status.
+    /// Returns the status.
     pub fn status(&self) -> Status {
         self.status
     }
 
-    /// Why: [`Cause::Reported`], unless it timed out or panicked.
+    /// Returns [`Cause::Reported`], unless the run timed out or panicked.
     pub fn cause(&self) -> Cause {
         self.cause
     }
 
-    /// The public message; empty if there is none.
+    /// Returns the public message, which may be empty.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// The public details.
+    /// Returns the public details.
     pub fn details(&self) -> &Map<String, Value> {
         &self.details
     }
 
-    /// The private error.
+    /// Returns the private error, if there is one.
     pub fn error(&self) -> Option<&(dyn Error + Send + Sync)> {
         self.error.as_deref()
     }
@@ -216,9 +218,9 @@ impl<T: Into<Outcome>> From<Result<T, BoxError>> for Outcome {
     }
 }
 
-/// What a closure may return as a check: anything that converts into an [`Outcome`].
+/// A value that the closure of a check may return: anything that converts into an [`Outcome`].
 ///
-/// Implement `From<T> for Outcome` to return a type of your own.
+/// To return a custom type, implement `From<T> for Outcome`.
 #[diagnostic::on_unimplemented(
     message = "a check cannot return `{Self}`",
     note = "a check returns `()`, `bool`, `Status`, `Outcome`, or a `Result` of one of these with a `BoxError`",

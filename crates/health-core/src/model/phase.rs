@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A phase of the shutdown. Each phase ends before the next one begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Phase {
     /// Readiness fails, and hooks run, for example to deregister the service.
     Announce,
@@ -28,7 +29,7 @@ pub enum Phase {
 
 impl Phase {
     /// All phases, in order.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: &[Self] = &[
         Self::Announce,
         Self::DrainDelay,
         Self::StopIntake,
@@ -39,7 +40,7 @@ impl Phase {
         Self::Final,
     ];
 
-    /// The name in logs, reports and metrics, such as `stop_intake`.
+    /// Returns the name in logs, reports and metrics, such as `stop_intake`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Announce => "announce",

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Why the checks do not decide readiness. If several reasons apply, the first variant wins.
+/// A reason why the checks do not decide readiness. If several reasons apply, the first variant wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadinessOverride {
@@ -13,6 +13,7 @@ pub enum ReadinessOverride {
     /// Not ready: the node is in [maintenance](crate::Health::begin_maintenance), for this reason.
     Maintenance(Arc<str>),
     /// Not ready: the application's runtime does not respond.
+    #[non_exhaustive]
     Stalled {
         /// How long the runtime has not responded.
         duration: Duration,
@@ -24,7 +25,7 @@ pub enum ReadinessOverride {
 }
 
 impl ReadinessOverride {
-    /// The name in JSON and metrics: `stopping`, `maintenance`, `stalled` or `kept_ready`.
+    /// Returns the name in JSON and metrics: `stopping`, `maintenance`, `stalled` or `kept_ready`.
     pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Stopping => "stopping",
@@ -51,7 +52,7 @@ impl fmt::Display for ReadinessOverride {
     }
 }
 
-/// Why a cluster's budget keeps the node ready while a critical check fails.
+/// A reason why a cluster's budget keeps the node ready while a critical check fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeptReady {
@@ -62,6 +63,7 @@ pub enum KeptReady {
     /// No other member could take the traffic.
     NoHealthyMember,
     /// More members fail the check or are unavailable than the budget allows.
+    #[non_exhaustive]
     OverBudget {
         /// The members that fail the check or are unavailable.
         unavailable: usize,
@@ -70,6 +72,17 @@ pub enum KeptReady {
         /// How many members may be unready.
         allowed: usize,
     },
+}
+
+impl KeptReady {
+    #[doc(hidden)]
+    pub fn over_budget(unavailable: usize, members: usize, allowed: usize) -> Self {
+        Self::OverBudget {
+            unavailable,
+            members,
+            allowed,
+        }
+    }
 }
 
 impl fmt::Display for KeptReady {

@@ -15,13 +15,15 @@ pub(crate) struct Identity {
     pub(crate) version: Arc<str>,
 }
 
-/// The state of the node, or of a group of its checks, at one moment.
+/// A snapshot of the node, or of a group of its checks. [`Health::report`](crate::Health::report) returns it.
+///
+/// A report serializes as the JSON that `health-http` serves at `/health`, so a custom endpoint can return it as it is.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
-    /// Increases with each change of the node. Reports with the same revision are the same.
+    /// A number that increases with each change of the node. Reports with the same revision are the same.
     pub revision: u64,
-    /// The status.
+    /// The status of the node or group.
     pub status: NodeStatus,
     /// A sentence that explains the status.
     pub message: Arc<str>,
@@ -31,9 +33,9 @@ pub struct Report {
     pub readiness_override: Option<ReadinessOverride>,
     /// When this snapshot was taken.
     pub at: SystemTime,
-    /// How long the node had been up.
+    /// How long the node had been up when the snapshot was taken.
     pub uptime: Duration,
-    /// When the `Health` was made.
+    /// When the node was created.
     pub start_time: SystemTime,
     /// When the latest result arrived; the start time before the first one.
     pub last_update: SystemTime,
@@ -54,7 +56,7 @@ impl Report {
         by_score(self.score, HEALTHY_SCORE, DEGRADED_SCORE)
     }
 
-    /// The check of this name.
+    /// Returns the state of the check or reporter with this name.
     pub fn check(&self, name: &str) -> Option<&Arc<CheckState>> {
         let at = self
             .checks

@@ -5,61 +5,45 @@ use std::time::Duration;
 use crate::model::hysteresis::Thresholds;
 use crate::model::status::{Impact, Kind, Probe, Probes, Status};
 
-/// Everything about a check but the check itself. The defaults are those of
-/// [`Registration::new`](crate::Registration::new).
+/// The options of a check or reporter. Set them with [`CheckExt`](crate::CheckExt) or
+/// [`ReporterSpec`](crate::ReporterSpec), which document the defaults.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Spec {
-    /// Unique in its `Health`: 1 to 64 of `a-z A-Z 0-9 - _ . :`.
-    pub name: String,
-    /// A description for people; empty by default.
-    pub description: String,
-    /// Whether it probes or observes; active by default.
-    pub kind: Kind,
-    /// Its impact on the node; non-critical by default.
-    pub impact: Impact,
-    /// The probes it counts for; health and readiness by default.
-    pub probes: Probes,
-    /// How many members of a cluster may be unready because of it; no limit by default.
-    pub budget: Option<Budget>,
-    /// Time between the starts of two runs; 5 s by default.
-    pub interval: Duration,
-    /// A lower bound on `interval`; 0 by default.
-    pub min_interval: Duration,
-    /// How soon a result that disagrees with the status is checked again; by default 2 s, or
-    /// as scheduled if it counts for liveness. It never delays a run of the schedule.
-    pub confirm_interval: Option<Duration>,
-    /// How long a run may take; 5 s by default.
-    pub timeout: Duration,
-    /// How long a run may take before it is degraded, and before it is unhealthy; no limits by default.
-    pub latency_limits: Option<(Duration, Duration)>,
-    /// Results in a row that change the status; 1 and 1 by default.
-    pub thresholds: Thresholds,
-    /// Wait this long before the first run; 0 by default.
-    pub initial_delay: Duration,
-    /// Each start is delayed by up to this time; 0 by default.
-    pub jitter: Duration,
-    /// A result older than this is stale; by default 3 × interval + timeout + jitter.
-    pub max_age: Option<Duration>,
-    /// How many past runs are kept; 100 by default.
-    pub history: usize,
-    /// The tags, by which groups find their members.
-    pub tags: Vec<String>,
-    /// A disabled check neither runs nor counts.
-    pub enabled: bool,
-    /// Whether a critical policy or a recovery action may respond to its failure; true by default.
-    pub allows_restart: bool,
+    pub(crate) name: String,
+    pub(crate) description: String,
+    pub(crate) kind: Kind,
+    pub(crate) impact: Impact,
+    pub(crate) probes: Probes,
+    pub(crate) budget: Option<Budget>,
+    pub(crate) interval: Duration,
+    pub(crate) min_interval: Duration,
+    pub(crate) confirm_interval: Option<Duration>,
+    pub(crate) timeout: Duration,
+    pub(crate) latency_limits: Option<(Duration, Duration)>,
+    pub(crate) thresholds: Thresholds,
+    pub(crate) initial_delay: Duration,
+    pub(crate) jitter: Duration,
+    pub(crate) max_age: Option<Duration>,
+    pub(crate) history: usize,
+    pub(crate) tags: Vec<String>,
+    pub(crate) enabled: bool,
+    pub(crate) allows_restart: bool,
+    /// The first invalid option of a ready-made check.
+    pub(crate) problem: Option<String>,
 }
 
-/// How many members of a cluster may be unready because they fail the same check. `Cluster::budget` of
-/// `health-cluster` creates it.
+/// A limit on how many members of a cluster may be unready because they fail the same check.
+///
+/// Pass it to [`CheckExt::within`](crate::CheckExt::within) for a dependency that all replicas share, so that its
+/// outage does not take all of them out of service.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
     share: f64,
 }
 
 impl Budget {
-    /// A share of the members, from 0 to 1. A check with any other value cannot be registered.
+    /// Creates a budget of this share of the members, from 0 to 1. The number is rounded up, and one member always
+    /// stays ready. [`Health::register`](crate::Health::register) refuses any other value.
     pub fn new(share: f64) -> Self {
         Self { share }
     }
@@ -75,6 +59,7 @@ impl Budget {
         clippy::cast_sign_loss,
         reason = "a small count"
     )]
+    #[doc(hidden)]
     pub fn of(self, members: usize) -> usize {
         // In binary floating point, 0.07 × 100 is slightly more than 7.
         let share = (self.share * members as f64 - 1e-9).ceil() as usize;
@@ -115,7 +100,104 @@ impl Spec {
             tags: Vec::new(),
             enabled: true,
             allows_restart: true,
+            problem: None,
         }
+    }
+
+    /// Returns the name, which is unique in its node.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the description for people, which may be empty.
+    pub fn description(&self) -> &str {
+        &self.description
+    }
+
+    /// Returns whether the check sends requests or only observes.
+    pub fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    /// Returns the check's impact on the node.
+    pub fn impact(&self) -> Impact {
+        self.impact
+    }
+
+    /// Returns the probes for which the check counts.
+    pub fn probes(&self) -> Probes {
+        self.probes
+    }
+
+    /// Returns how many members of a cluster may be unready because of the check, if there is a limit.
+    pub fn budget(&self) -> Option<Budget> {
+        self.budget
+    }
+
+    /// Returns the time between the starts of two runs.
+    pub fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    /// Returns the shortest time between two scheduled runs.
+    pub fn min_interval(&self) -> Duration {
+        self.min_interval
+    }
+
+    /// Returns the [`confirm_interval`](crate::CheckExt::confirm_interval), or `None` if the default applies.
+    pub fn confirm_interval(&self) -> Option<Duration> {
+        self.confirm_interval
+    }
+
+    /// Returns how long a run may take.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Returns the latencies from which a run is degraded and unhealthy, if they were set.
+    pub fn latency_limits(&self) -> Option<(Duration, Duration)> {
+        self.latency_limits
+    }
+
+    /// Returns how many results in a row change the status.
+    pub fn thresholds(&self) -> Thresholds {
+        self.thresholds
+    }
+
+    /// Returns the delay of the first run.
+    pub fn initial_delay(&self) -> Duration {
+        self.initial_delay
+    }
+
+    /// Returns the longest random delay of a run.
+    pub fn jitter(&self) -> Duration {
+        self.jitter
+    }
+
+    /// Returns the [`max_age`](crate::CheckExt::max_age), or `None` if the default applies.
+    pub fn max_age(&self) -> Option<Duration> {
+        self.max_age
+    }
+
+    /// Returns how many past results are kept.
+    pub fn history(&self) -> usize {
+        self.history
+    }
+
+    /// Returns the tags, by which groups find their members.
+    pub fn tags(&self) -> &[String] {
+        &self.tags
+    }
+
+    /// Returns whether the check is enabled when it is registered.
+    pub fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
+    /// Returns whether a critical policy or a recovery action may respond to a failure of the check.
+    #[doc(hidden)]
+    pub fn allows_restart(&self) -> bool {
+        self.allows_restart
     }
 
     /// Replaces health and readiness by `probes`. Liveness and startup stay, because they may have been set first.
@@ -125,7 +207,7 @@ impl Spec {
         self.probes = added.fold(probes, Probes::with);
     }
 
-    /// The age from which a result is stale.
+    /// Returns the age from which a result is stale, whether it was set or is the default.
     pub fn effective_max_age(&self) -> Duration {
         self.max_age.unwrap_or_else(|| {
             self.interval
@@ -151,10 +233,10 @@ impl Spec {
         limits.into_iter().find(|(_, limit)| latency >= *limit)
     }
 
-    /// Its impact on `probe`; `None` if it does not count for it.
+    /// Returns the impact of the check on `probe`, or `None` if it does not count for that probe.
     ///
-    /// For liveness, a non-critical check is critical: it is added there so that its failure
-    /// restarts the process.
+    /// For liveness a non-critical check is critical, because it was added there so that its failure restarts the
+    /// process.
     pub fn impact_for(&self, probe: Probe) -> Option<Impact> {
         self.probes
             .contains(probe)

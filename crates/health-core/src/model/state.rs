@@ -12,60 +12,36 @@ use crate::model::readiness::KeptReady;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 
-/// The state of a check or reporter at one moment.
+/// A snapshot of a check or reporter. Get one from [`Health::check_state`](crate::Health::check_state), a
+/// [`Report`](crate::Report) or an [`Event`](crate::Event).
 ///
-/// `status` has the thresholds applied. `cause`, `message`, `latency`, `at` and `consecutive_failures` belong to the
-/// latest result, also while a threshold still holds the status.
+/// The [`status`](Self::status) has the thresholds applied. The cause, the message and the latency belong to the latest
+/// result, even while a threshold still holds the status. The state serializes as one check of the JSON at `/health`.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct CheckState {
-    /// How it is registered. For a reporter, `interval` has no meaning, `timeout` limits the wait for the first
-    /// report, and `max_age` is its heartbeat.
-    pub spec: Arc<Spec>,
-    /// Whether it is a reporter, and not a check.
-    pub reporter: bool,
-    /// Whether it is enabled.
-    pub enabled: bool,
-    /// The status, with the thresholds applied.
-    pub status: CheckStatus,
-    /// The status of the latest result, before thresholds.
+    pub(crate) spec: Arc<Spec>,
+    pub(crate) reporter: bool,
+    pub(crate) enabled: bool,
+    pub(crate) status: CheckStatus,
     pub(crate) raw: Option<Status>,
-    /// The progress towards a threshold, while the latest result disagrees with the status.
-    pub confirmation: Option<Confirmation>,
-    /// How the latest result came about, or why there is none that counts.
-    pub cause: Cause,
-    /// The public message of the latest result; empty when there is none.
-    pub message: Cow<'static, str>,
-    /// The public details of the latest result. A timeout, a panic or a report without details keeps the previous
-    /// details.
-    pub details: Option<Arc<Map<String, Value>>>,
-    /// How many parts of its details did not fit the bound.
-    pub details_dropped: u32,
-    /// Why a failure of this critical check leaves the node ready; `None` if the failure counts as usual. Also set
-    /// while the check passes.
-    pub kept_ready: Option<KeptReady>,
-    /// How long the last run took.
-    pub latency: Option<Duration>,
-    /// When the last result was measured.
-    pub at: Option<SystemTime>,
-    /// When it entered this status.
-    pub since: SystemTime,
-    /// How many results it has given.
-    pub runs: u64,
-    /// How many of them there were of each kind.
-    pub totals: Totals,
-    /// How many of the latest results in a row were unhealthy.
-    pub consecutive_failures: u64,
-    /// When it was last healthy or degraded.
-    pub last_success: Option<SystemTime>,
-    /// Whether it counts: a disabled check does not, nor does a new check during its grace period.
-    pub counted: bool,
-    /// The share of healthy results in its history, in 0..=1. A degraded result counts half. It is 0 before the
-    /// first result.
-    pub score: f64,
+    pub(crate) confirmation: Option<Confirmation>,
+    pub(crate) cause: Cause,
+    pub(crate) message: Cow<'static, str>,
+    pub(crate) details: Option<Arc<Map<String, Value>>>,
+    pub(crate) details_dropped: u32,
+    pub(crate) kept_ready: Option<KeptReady>,
+    pub(crate) latency: Option<Duration>,
+    pub(crate) at: Option<SystemTime>,
+    pub(crate) since: SystemTime,
+    pub(crate) runs: u64,
+    pub(crate) totals: Totals,
+    pub(crate) consecutive_failures: u64,
+    pub(crate) last_success: Option<SystemTime>,
+    pub(crate) counted: bool,
+    pub(crate) score: f64,
 }
 
-/// The results of a check or reporter since it was registered. Each result is in one of the counts.
+/// The number of results of a check or reporter since it was registered. Each result is in exactly one count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Totals {
@@ -161,18 +137,119 @@ impl CheckState {
         }
     }
 
-    /// The name.
+    /// Returns the name of the check.
     pub fn name(&self) -> &str {
         &self.spec.name
     }
 
-    /// Whether there is fresh evidence that it is healthy. Degraded is not healthy.
+    /// Returns the options with which the check was registered. For a reporter, `interval` has no meaning, `timeout`
+    /// limits the wait for the first report, and `max_age` is its heartbeat.
+    pub fn spec(&self) -> &Spec {
+        &self.spec
+    }
+
+    /// Returns whether this is a [`Reporter`](crate::Reporter), which pushes its results, rather than a check.
+    pub fn is_reporter(&self) -> bool {
+        self.reporter
+    }
+
+    /// Returns whether the check is [enabled](crate::Health::enable) now.
+    pub fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
+    /// Returns the status, with the thresholds applied.
+    pub fn status(&self) -> CheckStatus {
+        self.status
+    }
+
+    /// Returns the progress towards a threshold, while the latest result disagrees with the status.
+    pub fn confirmation(&self) -> Option<Confirmation> {
+        self.confirmation
+    }
+
+    /// Returns how the latest result came about, or why there is no valid one.
+    pub fn cause(&self) -> Cause {
+        self.cause
+    }
+
+    /// Returns the public message of the latest result, which may be empty. To show the state to a person, prefer
+    /// [`reason`](Self::reason).
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the public details of the latest result. A timeout, a panic or a report without details keeps the
+    /// previous details.
+    pub fn details(&self) -> Option<&Map<String, Value>> {
+        self.details.as_deref()
+    }
+
+    /// Returns how many parts of the details were dropped because they exceeded the size limit.
+    pub fn details_dropped(&self) -> u32 {
+        self.details_dropped
+    }
+
+    /// Returns why a cluster's budget keeps the node ready if this critical check fails. It may be set while the check
+    /// passes.
+    pub fn kept_ready(&self) -> Option<KeptReady> {
+        self.kept_ready
+    }
+
+    /// Returns how long the latest run took. A reporter has no latency.
+    pub fn latency(&self) -> Option<Duration> {
+        self.latency
+    }
+
+    /// Returns when the latest result arrived.
+    pub fn at(&self) -> Option<SystemTime> {
+        self.at
+    }
+
+    /// Returns when the check entered its present status.
+    pub fn since(&self) -> SystemTime {
+        self.since
+    }
+
+    /// Returns the number of results since the check was registered.
+    pub fn runs(&self) -> u64 {
+        self.runs
+    }
+
+    /// Returns the number of results of each kind since the check was registered.
+    pub fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Returns how many of the latest results in a row were unhealthy.
+    pub fn consecutive_failures(&self) -> u64 {
+        self.consecutive_failures
+    }
+
+    /// Returns when the last healthy or degraded result arrived.
+    pub fn last_success(&self) -> Option<SystemTime> {
+        self.last_success
+    }
+
+    /// Returns whether the check counts for its probes and groups. A disabled check does not count, nor does a new
+    /// check during its grace period.
+    pub fn is_counted(&self) -> bool {
+        self.counted
+    }
+
+    /// Returns the share of healthy results in the history, from 0 to 1. A degraded result counts half. The score is 0
+    /// before the first result.
+    pub fn score(&self) -> f64 {
+        self.score
+    }
+
+    /// Returns whether the status is healthy. A degraded check is not healthy.
     pub fn healthy(&self) -> bool {
         self.status == CheckStatus::Healthy
     }
 
-    /// Its impact on `probe`; `None` if it does not count for it. If the node is kept ready, a critical check can
-    /// only degrade it.
+    /// Returns the impact of the check on `probe`, or `None` if it does not count for that probe. While the node is
+    /// [kept ready](Self::kept_ready), a critical check can only degrade it.
     pub fn impact_for(&self, probe: Probe) -> Option<Impact> {
         let impact = self.spec.impact_for(probe)?;
         let is_kept_ready = self.kept_ready.is_some() && probe != Probe::Live;
@@ -182,10 +259,10 @@ impl CheckState {
         })
     }
 
-    /// Explains the status: the latest message, or the cause if there is none. While a threshold
-    /// holds the status, it begins with the progress towards that threshold:
-    /// `failing 1 of 3: connection refused`, or `recovering 1 of 2`. It ends with why the node stays
-    /// ready, if it does.
+    /// Explains the status to a person: returns the latest message, or the cause if there is no message.
+    ///
+    /// While a threshold holds the status, the text begins with the progress towards it, as in `failing 1 of 3:
+    /// connection refused`. If the node stays ready despite the failure, the text ends with the reason.
     pub fn reason(&self) -> Cow<'_, str> {
         let reason = self.status_reason();
         let fails = !matches!(self.status, CheckStatus::Healthy | CheckStatus::Degraded);
@@ -222,8 +299,8 @@ impl CheckState {
         }
     }
 
-    /// The [`reason`](Self::reason), if there is something to report: the check is not
-    /// healthy, or its latest result was not.
+    /// Returns the [`reason`](Self::reason) if the check or its latest result is not healthy. Use it to list only what
+    /// needs attention.
     pub fn problem(&self) -> Option<Cow<'_, str>> {
         (!self.healthy() || self.confirmation.is_some()).then(|| self.reason())
     }

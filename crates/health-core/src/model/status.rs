@@ -11,7 +11,7 @@ macro_rules! wire_names {
             /// Every value, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// The name on the wire and in logs.
+            /// Returns the name in JSON, metrics and logs.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $name),+ }
             }
@@ -55,6 +55,7 @@ wire_names!(Status { Healthy => "healthy", Degraded => "degraded", Unhealthy => 
 
 /// The displayed status of the node, or of one probe of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum NodeStatus {
     /// Everything that counts is healthy.
     Healthy,
@@ -86,6 +87,7 @@ impl From<Status> for NodeStatus {
 
 /// The displayed status of a check or reporter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum CheckStatus {
     /// Its results are healthy. A single other result may not count yet, because of
     /// [`thresholds`](crate::CheckExt::thresholds).
@@ -121,24 +123,25 @@ impl From<Option<Status>> for CheckStatus {
     }
 }
 
-/// The phase that the node is in.
+/// The stage that the node is in. It only moves forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum Lifecycle {
-    /// Until the node was [started](crate::Health::start), each critical check has a result, and each check for
-    /// startup has passed. A check that is added later changes the probes, but not the lifecycle.
+    /// The node was not [started](crate::Health::start) yet, a critical check has no result, or a startup check has not
+    /// passed. A check that is added later changes the probes, but not the lifecycle.
     Starting,
-    /// In service.
+    /// The node has started, and its checks decide readiness.
     Running,
-    /// Draining. The node never becomes ready again.
+    /// The node is shutting down, and never becomes ready again.
     Stopping,
-    /// Nothing runs any more; reads still answer.
+    /// No check runs any more. Reports and verdicts can still be read.
     Stopped,
 }
 wire_names!(Lifecycle {
     Starting => "starting", Running => "running", Stopping => "stopping", Stopped => "stopped",
 });
 
-/// Why a status is what it is.
+/// The way in which the status of a check came about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Cause {
@@ -162,13 +165,14 @@ wire_names!(Cause {
     Pending => "pending", Dropped => "dropped", Disabled => "disabled",
 });
 
-/// How a failing check affects the node.
+/// The effect of a failing check on the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(
     feature = "deserialize",
     derive(serde::Deserialize),
     serde(rename_all = "snake_case")
 )]
+#[non_exhaustive]
 pub enum Impact {
     /// While it is unhealthy or unknown, the node is unhealthy and not ready.
     Critical,
@@ -182,7 +186,7 @@ wire_names!(Impact {
 });
 
 impl Impact {
-    /// The worst node status that a check of this impact causes with `status`; `None` is unknown.
+    /// Returns the status that a check of this impact gives the node. A `status` of `None` stands for unknown.
     ///
     /// # Examples
     ///
@@ -218,7 +222,7 @@ pub enum Probe {
     Health,
     /// May traffic be sent here?
     Ready,
-    /// Must the process be restarted?
+    /// Is the process alive, or must it be restarted?
     Live,
     /// Has it started?
     Startup,
@@ -241,20 +245,20 @@ wire_names!(Probe { Health => "health", Ready => "ready", Live => "live", Startu
 pub struct Probes(u8);
 
 impl Probes {
-    /// Shown in reports, counted by no probe.
+    /// The empty set. A check without probes is shown in reports, but counts for no probe.
     pub const NONE: Self = Self(0);
 
-    /// This set and `probe`.
+    /// Returns this set with `probe` added.
     pub const fn with(self, probe: Probe) -> Self {
         Self(self.0 | (1 << probe as u8))
     }
 
-    /// This set without `probe`.
+    /// Returns this set with `probe` removed.
     pub const fn without(self, probe: Probe) -> Self {
         Self(self.0 & !(1 << probe as u8))
     }
 
-    /// Whether `probe` is in the set.
+    /// Returns whether `probe` is in the set.
     pub const fn contains(self, probe: Probe) -> bool {
         self.0 & (1 << probe as u8) != 0
     }
@@ -266,8 +270,9 @@ impl Default for Probes {
     }
 }
 
-/// Whether a check causes work.
+/// The way in which a check gets its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Kind {
     /// It sends requests, such as a query.
     Active,

@@ -266,7 +266,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
     };
     let before = out.text.get(..colon).unwrap_or_default();
     let scheme = before.rsplit(|c: char| !c.is_alphanumeric()).next();
-    let is_web = scheme.is_some_and(|it| ["http", "https", "ws", "wss"].contains(&it));
+    let is_web = scheme.is_some_and(|scheme| ["http", "https", "ws", "wss"].contains(&scheme));
     // A password may contain a raw `/`, `?` or `#`. The path of a web address may contain an `@`.
     let user_info = match after_colon {
         Some(after) if !is_web || !(after.contains('@') || after.parse::<u16>().is_ok()) => {

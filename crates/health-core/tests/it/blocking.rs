@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};
 
 fn cause(health: &Health, name: &str) -> Cause {
-    check(health, name).cause
+    check(health, name).cause()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +31,7 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
     health.start().unwrap();
     let stuck = |i: usize| check(&health, &format!("stuck-{i}"));
     until_async("all eight are timed out, again and again", || {
-        (0..8).all(|i| stuck(i).cause == Cause::Timeout && stuck(i).runs > 3)
+        (0..8).all(|i| stuck(i).cause() == Cause::Timeout && stuck(i).runs() > 3)
     })
     .await;
 
@@ -41,8 +41,11 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
         others.spawn(async { tokio::task::yield_now().await });
     }
     assert_eq!(others.join_all().await.len(), 100);
-    let runs = health.run_now("brisk").await.unwrap().runs;
-    until_async("brisk goes on", || check(&health, "brisk").runs > runs + 3).await;
+    let runs = health.run_now("brisk").await.unwrap().runs();
+    until_async("brisk goes on", || {
+        check(&health, "brisk").runs() > runs + 3
+    })
+    .await;
     assert!(!health.verdict(Probe::Ready).passing);
     assert!(health.verdict(Probe::Live).passing);
     for (i, meter) in meters.iter().enumerate() {
@@ -79,7 +82,7 @@ async fn a_panic_in_a_blocking_check_is_reported() {
     }
     health.start().unwrap();
     for name in ["text", "number", "explosive"] {
-        until_async(name, || check(&health, name).runs > 3).await;
+        until_async(name, || check(&health, name).runs() > 3).await;
         assert_eq!(cause(&health, name), Cause::Panic, "{name}");
     }
 }
@@ -107,7 +110,7 @@ async fn a_check_that_blocks_in_poll_times_out() {
     })
     .await;
     let state = check(&health, "blocking");
-    assert_eq!(state.status, CheckStatus::Unhealthy);
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
     assert!(state.reason().contains("no result within"), "{state:?}");
     assert!(!health.verdict(Probe::Ready).passing);
     assert_eq!((meter.runs(), meter.inside()), (1, 1));
@@ -149,7 +152,7 @@ async fn further_runs_report_how_long_a_check_has_been_blocked() {
     tokio::time::sleep(secs(60)).await;
     let state = check(&health, "stuck");
     assert!(state.reason().ends_with("60 s ago"), "{}", state.reason());
-    assert_eq!((state.cause, meter.runs()), (Cause::Timeout, 1));
+    assert_eq!((state.cause(), meter.runs()), (Cause::Timeout, 1));
     // Seven runs of the schedule, and three retries.
-    assert_eq!(state.runs, 10, "each further run reports at once");
+    assert_eq!(state.runs(), 10, "each further run reports at once");
 }

@@ -17,7 +17,7 @@ impl Pool {
 
 async fn status(check: Registration) -> Status {
     let health = Health::new();
-    let name = check.spec().name.clone();
+    let name = check.spec().name().to_owned();
     health.register(check).unwrap();
     health.start().unwrap();
     health.run_now(&name).await.unwrap();
@@ -67,7 +67,7 @@ async fn closures_use_state_and_the_question_mark() {
             Status::Healthy,
         ),
     ] {
-        let name = check.spec().name.clone();
+        let name = check.spec().name().to_owned();
         assert_eq!(status(check).await, expected, "{name}");
     }
 }

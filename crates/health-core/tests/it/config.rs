@@ -23,7 +23,7 @@ fn check() -> Registration {
 fn register(config: Value) -> Result<Spec, Box<dyn Error>> {
     let health = Health::new();
     health.register(in_code(check().configure(&from_value(config)?)))?;
-    Ok(Spec::clone(&health.check("db").unwrap().spec))
+    Ok(Spec::clone(&health.check_state("db").unwrap().spec()))
 }
 
 #[test]
@@ -31,7 +31,10 @@ fn a_key_overrides_its_option_and_no_other() {
     let time = Duration::from_secs(90);
     for (config, expected) in [
         (json!({}), check()),
-        (json!({"impact": "non_critical"}), check().non_critical()),
+        (
+            json!({"impact": "non_critical"}),
+            check().impact(health_core::Impact::NonCritical),
+        ),
         (json!({"interval": "1m 30s"}), check().interval(time)),
         (
             json!({"interval": "1ms"}),

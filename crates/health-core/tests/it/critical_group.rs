@@ -34,9 +34,9 @@ async fn the_group_decides_readiness_once_its_members_allow_a_decision() {
             let health = Health::new();
             let members = (0..row.len()).map(|i| ReporterSpec::new(format!("part-{i}")));
             let members: Vec<_> = members
-                .map(|spec| health.reporter(spec.tag("dns")).unwrap())
+                .map(|spec| health.register_reporter(spec.tag("dns")).unwrap())
                 .collect();
-            health.group(group(aggregation)).unwrap();
+            health.register_group(group(aggregation)).unwrap();
             health.start().unwrap();
             for (member, status) in members.iter().zip(row) {
                 status.inspect(|status| member.report(*status));
@@ -63,7 +63,7 @@ async fn members_keep_their_intervals_and_thresholds() {
     health
         .register(patient.thresholds(3, 1).tag("dns"))
         .unwrap();
-    health.group(group(Aggregation::Any)).unwrap();
+    health.register_group(group(Aggregation::Any)).unwrap();
     health.start().unwrap();
     sleep(secs(60)).await;
     assert_eq!(readiness(&health), H);
@@ -73,7 +73,7 @@ async fn members_keep_their_intervals_and_thresholds() {
     sleep(secs(15)).await;
     assert_eq!(readiness(&health), D);
     assert_eq!(
-        check(&health, "dns").message,
+        check(&health, "dns").message(),
         "1 of 2 checks not healthy: east"
     );
     sleep(secs(20)).await;
@@ -93,7 +93,7 @@ async fn a_group_that_is_added_later_does_not_pass_in_the_grace_period_of_a_memb
         .unwrap();
     let slow = check_fn("west", |_| sleep(secs(2)));
     health.register(slow.tag("dns")).unwrap();
-    health.group(group(Aggregation::All)).unwrap();
+    health.register_group(group(Aggregation::All)).unwrap();
     settle().await;
     assert_eq!(readiness(&health), S);
     sleep(secs(3)).await;
@@ -106,7 +106,9 @@ async fn replacing_a_healthy_member_keeps_the_quorum() {
     let member = |name: &str| check_fn(name, |_| sleep(secs(1))).tag("dns");
     health.register(member("east")).unwrap();
     health.register(member("west")).unwrap();
-    health.group(group(Aggregation::Quorum(2))).unwrap();
+    health
+        .register_group(group(Aggregation::Quorum(2)))
+        .unwrap();
     health.start().unwrap();
     sleep(secs(2)).await;
     health.replace(member("west")).unwrap();
@@ -119,9 +121,9 @@ async fn replacing_a_healthy_member_keeps_the_quorum() {
 async fn the_name_is_that_of_a_check_and_cannot_be_listed_by_a_critical_group() {
     let health = Health::new();
     health.register(check_fn("db", |_| async {})).unwrap();
-    let taken = health.group(Group::listed("db", ["db"]).critical());
+    let taken = health.register_group(Group::listed("db", ["db"]).critical());
     assert_eq!(taken, Err(Error::Taken("db".into())));
     let cycle = Group::listed("any", ["any", "db"]).aggregation(Aggregation::Any);
-    health.group(cycle.critical()).unwrap();
+    health.register_group(cycle.critical()).unwrap();
     assert!(matches!(health.start(), Err(Error::InvalidOption { .. })));
 }

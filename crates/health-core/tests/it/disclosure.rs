@@ -20,7 +20,7 @@ async fn everything(health: &Health, events: &mut Subscription) -> String {
         parts.push(format!("{:?}", check(health, name)));
         parts.push(state.reason().into_owned());
         parts.push(format!("{:?}", health.history(name)));
-        parts.push(json!(state.details.as_deref()).to_string());
+        parts.push(json!(state.details()).to_string());
     }
     for probe in Probe::ALL {
         parts.push(format!("{:?}", health.verdict(*probe)));
@@ -79,8 +79,8 @@ async fn credentials_are_removed_everywhere() {
             health.register(check.critical().tag("all")).unwrap();
         }
     }
-    health.group(Group::tagged("all", "all")).unwrap();
-    let part = health.reporter(ReporterSpec::new("part")).unwrap();
+    health.register_group(Group::tagged("all", "all")).unwrap();
+    let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     health.start().unwrap();
     part.set_unhealthy(planted[1].clone());
     part.report(Outcome::degraded(planted[2].clone()).with_error(planted[0].clone()));
@@ -125,10 +125,7 @@ async fn control_characters_are_replaced() {
             .contains(['\u{1b}', '\0', '\u{2028}', '\u{202e}'])
     );
     let state = check(&health, "nasty");
-    assert!(!state.message.contains(char::is_control));
+    assert!(!state.message().contains(char::is_control));
     // Details are JSON, which escapes what a line must not hold.
-    assert_eq!(
-        json!(state.details.as_deref()).to_string().lines().count(),
-        1
-    );
+    assert_eq!(json!(state.details()).to_string().lines().count(), 1);
 }

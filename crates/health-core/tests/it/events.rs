@@ -25,7 +25,7 @@ impl EventCounter {
     fn take(&mut self, event: &Event) {
         let seq = event.seq;
         let gap = self.last.map_or(0, |last| seq - last - 1);
-        if let EventKind::Missed { count, report } = &event.kind {
+        if let EventKind::Missed { count, report, .. } = &event.kind {
             // The first event may be one of those that were missed.
             assert!(self.last.is_none() || gap + 1 == *count, "before {seq}");
             self.missed += count;
@@ -57,12 +57,12 @@ async fn events_are_in_order() {
     while let Some(event) = events.next().await {
         counter.take(&event);
         received.push(match &event.kind {
-            EventKind::Result { check } => format!("result {}", check.status),
-            EventKind::Transition { check, from } => format!("{from} -> {}", check.status),
+            EventKind::Result { check, .. } => format!("result {}", check.status()),
+            EventKind::Transition { check, from, .. } => format!("{from} -> {}", check.status()),
             EventKind::Probe { probe, to, .. } => format!("{probe} {to}"),
-            EventKind::Lifecycle { from, to } => format!("node {from} -> {to}"),
-            EventKind::Registered { check } => format!("registered {}", check.cause),
-            EventKind::Unregistered { name } => format!("unregistered {name}"),
+            EventKind::Lifecycle { from, to, .. } => format!("node {from} -> {to}"),
+            EventKind::Registered { check, .. } => format!("registered {}", check.cause()),
+            EventKind::Unregistered { name, .. } => format!("unregistered {name}"),
             _ => unreachable!(),
         });
     }
@@ -100,7 +100,7 @@ async fn events_are_in_order() {
 #[tokio::test(start_paused = true)]
 async fn missed_events_are_counted_and_come_with_the_present_report() {
     let health = Health::new();
-    let part = health.reporter(ReporterSpec::new("part")).unwrap();
+    let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     health.start().unwrap();
     let mut events = health.subscribe();
     let (mut counter, mut reports) = (EventCounter::default(), 0);
@@ -116,8 +116,8 @@ async fn missed_events_are_counted_and_come_with_the_present_report() {
         if let Some(report) = counter.report.take() {
             reports += 1;
             let state = report.check("part").unwrap();
-            assert_eq!(state.status, CheckStatus::Unhealthy);
-            assert_eq!(state.message, format!("burst {burst}"));
+            assert_eq!(state.status(), CheckStatus::Unhealthy);
+            assert_eq!(state.message(), format!("burst {burst}"));
         }
     }
     health.stop().await;
@@ -157,7 +157,7 @@ async fn a_slow_hung_or_panicking_subscriber_delays_nothing() {
     health
         .register(metered("brisk", &meter, || async {}).interval(secs(1)))
         .unwrap();
-    let part = health.reporter(ReporterSpec::new("part")).unwrap();
+    let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     settle().await;
     assert_eq!(brisk.lock().unwrap().events, 0, "not started yet");
     health.start().unwrap();
@@ -180,7 +180,10 @@ async fn a_slow_hung_or_panicking_subscriber_delays_nothing() {
         slow.events
     );
     let report = slow.report.as_ref().expect("it missed events");
-    assert_eq!(report.check("part").unwrap().status, CheckStatus::Unhealthy);
+    assert_eq!(
+        report.check("part").unwrap().status(),
+        CheckStatus::Unhealthy
+    );
     assert!(health.verdict(Probe::Ready).passing);
 }
 

@@ -8,7 +8,9 @@ use crate::support::names;
 fn node() -> (Health, Vec<Reporter>) {
     let health = Health::new();
     let parts = ["a", "b", "c"].map(|name| {
-        let part = health.reporter(ReporterSpec::new(name).critical()).unwrap();
+        let part = health
+            .register_reporter(ReporterSpec::new(name).critical())
+            .unwrap();
         part.set_healthy();
         part
     });
@@ -31,7 +33,7 @@ async fn excluded_checks_count_as_healthy() {
         let case = format!("{aggregation:?} {failing:?} {excluded:?}");
         let (health, parts) = node();
         health
-            .group(Group::listed("all", ["a", "b", "c"]).aggregation(aggregation))
+            .register_group(Group::listed("all", ["a", "b", "c"]).aggregation(aggregation))
             .unwrap();
         health.start().unwrap();
         for part in parts
@@ -58,8 +60,11 @@ async fn excluded_checks_count_as_healthy() {
 #[tokio::test]
 async fn a_check_without_a_result_does_not_fail_liveness() {
     let health = Health::new();
-    let [failing, _silent] =
-        ["failing", "silent"].map(|name| health.reporter(ReporterSpec::new(name).live()).unwrap());
+    let [failing, _silent] = ["failing", "silent"].map(|name| {
+        health
+            .register_reporter(ReporterSpec::new(name).live())
+            .unwrap()
+    });
     health.start().unwrap();
     assert!(health.verdict(Probe::Live).passing);
     failing.set_unhealthy("deadlock");
@@ -70,7 +75,9 @@ async fn a_check_without_a_result_does_not_fail_liveness() {
 #[tokio::test]
 async fn a_failing_check_that_is_not_excluded_fails_liveness() {
     let health = Health::new();
-    let part = health.reporter(ReporterSpec::new("loop").live()).unwrap();
+    let part = health
+        .register_reporter(ReporterSpec::new("loop").live())
+        .unwrap();
     health.start().unwrap();
     part.set_unhealthy("deadlock");
     assert!(!passes_without(&health, Probe::Live, &names(&["other"])));
@@ -83,7 +90,8 @@ async fn a_node_that_is_starting_or_stopping_never_passes() {
     assert!(!passes(Probe::Ready) && passes(Probe::Live) && !passes(Probe::Startup));
     health.start().unwrap();
     assert!(passes(Probe::Ready) && passes(Probe::Startup));
-    health.begin_shutdown_within(std::time::Duration::ZERO);
+    health_core::integration::begin_shutdown_deferring_logs(&health, std::time::Duration::ZERO)
+        .write();
     assert!(!passes(Probe::Ready) && !passes(Probe::Health) && passes(Probe::Startup));
     assert!(!passes(Probe::Live), "past its deadline");
     drop(parts);

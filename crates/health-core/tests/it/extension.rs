@@ -1,7 +1,8 @@
 //! Extensions are redacted, and cannot harm the node.
 
 use async_trait::async_trait;
-use health_core::extension::{Extension, ExtensionState, Metric, Row, Section};
+use health_core::extension::{Extension, Metric, Row, Section};
+use health_core::integration::ExtensionState;
 use health_core::integration::{extension_json, extension_metrics, extension_sections};
 use health_core::model::Budget;
 use health_core::{CheckExt, Error, Health, check_fn};

@@ -31,7 +31,7 @@ async fn a_late_reporter_holds_readiness_until_it_passes() {
         (spec().critical(), [false, false, true, true]),
     ] {
         let health = started();
-        let migration = health.reporter(spec).unwrap();
+        let migration = health.register_reporter(spec).unwrap();
         for _ in 0..20 {
             assert_eq!(passing(&health), waiting);
             let message = health.verdict(Probe::Ready).message;
@@ -49,7 +49,7 @@ async fn a_late_reporter_holds_readiness_until_it_passes() {
 #[tokio::test(start_paused = true)]
 async fn a_startup_reporter_that_is_dropped_or_restarted_has_not_passed() {
     let health = started();
-    let register = || health.reporter(ReporterSpec::new("warm-up").startup());
+    let register = || health.register_reporter(ReporterSpec::new("warm-up").startup());
     drop(register());
     assert!(!is_ready(&health));
     register().unwrap().set_healthy();
@@ -95,7 +95,7 @@ async fn a_replacement_inherits_whether_the_check_has_passed() {
 async fn a_missing_first_result_does_not_fail_liveness() {
     let health = started();
     let spec = ReporterSpec::new("loop").critical().live();
-    let _silent = health.reporter(spec).unwrap();
+    let _silent = health.register_reporter(spec).unwrap();
     sleep(secs(600)).await;
     assert_eq!(passing(&health), [false, false, true, true]);
 }

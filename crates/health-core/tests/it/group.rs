@@ -27,22 +27,24 @@ async fn by_tag_and_by_list() {
     health
         .register(part("db-1", Status::Healthy).tag("db"))
         .unwrap();
-    health.group(Group::tagged("storage", "db")).unwrap();
     health
-        .group(Group::listed("pair", ["cache", "db-1"]))
+        .register_group(Group::tagged("storage", "db"))
+        .unwrap();
+    health
+        .register_group(Group::listed("pair", ["cache", "db-1"]))
         .unwrap();
     assert_eq!(
-        health.group(Group::tagged("storage", "x")),
+        health.register_group(Group::tagged("storage", "x")),
         Err(Error::Taken("storage".into()))
     );
     assert!(matches!(
-        health.group(Group::tagged("not a name", "x")),
+        health.register_group(Group::tagged("not a name", "x")),
         Err(Error::InvalidName(_))
     ));
     health.register(part("cache", Status::Degraded)).unwrap();
     health.register(part("queue", Status::Unhealthy)).unwrap();
     let shard = ReporterSpec::new("shard").critical().tag("db");
-    let shard = health.reporter(shard).unwrap();
+    let shard = health.register_reporter(shard).unwrap();
     health.start().unwrap();
     shard.set_healthy();
     settle().await;
@@ -79,10 +81,10 @@ async fn by_tag_and_by_list() {
     ));
 
     // A group that is added later counts the present results.
-    health.group(Group::tagged("late", "db")).unwrap();
+    health.register_group(Group::tagged("late", "db")).unwrap();
     assert_eq!(verdict(&health, "late"), NodeStatus::Unhealthy);
     assert_eq!(
-        health.group(Group::listed("later", ["unknown"])),
+        health.register_group(Group::listed("later", ["unknown"])),
         Err(Error::UnknownMember {
             group: "later".into(),
             check: "unknown".into()
@@ -108,7 +110,7 @@ async fn aggregations() {
                 health.register(member).unwrap();
             }
             let group = Group::tagged("g", "all").aggregation(aggregation);
-            health.group(group).unwrap();
+            health.register_group(group).unwrap();
             health.start().unwrap();
             settle().await;
             // Without checks a node is healthy, and a group is not.
@@ -138,7 +140,7 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
         Group::tagged("informational", "info"),
         Group::tagged("storage", "db"),
     ] {
-        health.group(group).unwrap();
+        health.register_group(group).unwrap();
     }
     let shown = part("version", Status::Healthy).informational().tag("info");
     health.register(shown).unwrap();
@@ -195,8 +197,8 @@ async fn a_quorum_of_more_checks_than_there_are_is_unhealthy() {
     let health = Health::new();
     let quorum =
         |name: &str, needed| Group::tagged(name, "db").aggregation(Aggregation::Quorum(needed));
-    health.group(quorum("three", 3)).unwrap();
-    health.group(quorum("none", 0)).unwrap();
+    health.register_group(quorum("three", 3)).unwrap();
+    health.register_group(quorum("none", 0)).unwrap();
     for name in ["a", "b"] {
         health
             .register(part(name, Status::Healthy).tag("db"))
@@ -222,7 +224,9 @@ async fn a_quorum_of_more_checks_than_there_are_is_unhealthy() {
 #[tokio::test(start_paused = true)]
 async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
     let health = Health::new();
-    health.group(Group::tagged("storage", "db")).unwrap();
+    health
+        .register_group(Group::tagged("storage", "db"))
+        .unwrap();
     for name in ["a", "b"] {
         health
             .register(part(name, Status::Unhealthy).tag("db"))
@@ -247,7 +251,7 @@ async fn a_score_depends_on_the_history() {
     let flaky = manual.check("flaky").thresholds(1000, 1000).history(4);
     health.register(flaky.critical()).unwrap();
     let scored = Group::listed("scored", ["flaky"]).aggregation(Aggregation::score());
-    health.group(scored).unwrap();
+    health.register_group(scored).unwrap();
     health.start().unwrap();
     settle().await;
     let mut observed = Vec::new();
@@ -274,7 +278,11 @@ async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
     let statuses = || [Probe::Health, Probe::Ready, Probe::Live].map(|p| health.verdict(p).status);
     assert_eq!(statuses(), [U, U, H]);
     health
-        .replace(part("shared", Status::Unhealthy).non_critical().live())
+        .replace(
+            part("shared", Status::Unhealthy)
+                .impact(health_core::Impact::NonCritical)
+                .live(),
+        )
         .unwrap();
     settle().await;
     assert_eq!(

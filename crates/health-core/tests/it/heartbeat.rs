@@ -13,7 +13,7 @@ fn node() -> (Health, Reporter) {
         .heartbeat(3 * SECOND)
         .live()
         .critical();
-    let reporter = health.reporter(spec).unwrap();
+    let reporter = health.register_reporter(spec).unwrap();
     health.start().unwrap();
     (health, reporter)
 }
@@ -26,8 +26,8 @@ async fn a_loop_that_only_beats_is_healthy_until_it_hangs() {
         assert!(health.verdict(Probe::Ready).passing && health.verdict(Probe::Live).passing);
         sleep(4 * SECOND).await;
         assert!(!health.verdict(Probe::Live).passing);
-        let check = health.check("loop").unwrap();
-        assert_eq!(check.status, CheckStatus::Unhealthy);
+        let check = health.check_state("loop").unwrap();
+        assert_eq!(check.status(), CheckStatus::Unhealthy);
         assert_eq!(check.reason(), "no heartbeat within 3s");
     }
 }
@@ -47,7 +47,10 @@ async fn a_suspension_grants_one_more_period() {
     advance(60 * SECOND).await;
     sleep(2 * SECOND).await;
     assert!(health.verdict(Probe::Live).passing);
-    assert_eq!(health.check("loop").unwrap().status, CheckStatus::Unknown);
+    assert_eq!(
+        health.check_state("loop").unwrap().status(),
+        CheckStatus::Unknown
+    );
     sleep(2 * SECOND).await;
     assert!(!health.verdict(Probe::Live).passing);
 }

@@ -16,8 +16,12 @@ async fn two_nodes_are_independent() {
             .unwrap();
     }
     let mut events = two.subscribe();
-    let first = one.reporter(ReporterSpec::new("part").critical()).unwrap();
-    let second = two.reporter(ReporterSpec::new("part").critical()).unwrap();
+    let first = one
+        .register_reporter(ReporterSpec::new("part").critical())
+        .unwrap();
+    let second = two
+        .register_reporter(ReporterSpec::new("part").critical())
+        .unwrap();
     one.start().unwrap();
     first.set_unhealthy("ssn=123");
     settle().await;
@@ -28,8 +32,8 @@ async fn two_nodes_are_independent() {
     assert_eq!((meters[0].runs(), meters[1].runs()), (1, 0));
     two.start().unwrap();
     second.set_degraded("ssn=123");
-    assert_eq!(check(&one, "part").message, "ssn=***");
-    assert_eq!(check(&two, "part").message, "ssn=123");
+    assert_eq!(check(&one, "part").message(), "ssn=***");
+    assert_eq!(check(&two, "part").message(), "ssn=123");
     assert!(!one.verdict(Probe::Ready).passing && two.verdict(Probe::Ready).passing);
     one.unregister("db").unwrap();
     one.begin_shutdown();
@@ -62,8 +66,8 @@ async fn two_nodes_can_share_a_check() {
     sleep(ms(10_500)).await;
     one.stop().await;
     sleep(secs(10)).await;
-    assert_eq!(check(&one, "shared").runs, 11);
-    assert_eq!(check(&two, "shared").runs, 21);
+    assert_eq!(check(&one, "shared").runs(), 11);
+    assert_eq!(check(&two, "shared").runs(), 21);
     assert_eq!(meter.runs(), 32);
 }
 

@@ -75,7 +75,7 @@ async fn no_task_and_no_check_outlives_its_node() {
             // A check that is registered after the stop never runs.
             let health = health.as_ref().unwrap();
             health.register(check_fn("late", |_| async {})).unwrap();
-            let _part = health.reporter(ReporterSpec::new("part"));
+            let _part = health.register_reporter(ReporterSpec::new("part"));
             settle().await;
             assert_eq!(metrics.num_alive_tasks(), before, "after the stop");
         }
@@ -141,8 +141,8 @@ fn in_a_process_of_its_own() {
         runtime.block_on(async {
             let health = busy(&held, &gate);
             crate::support::until_async("it works", || {
-                health.check("quick-4").unwrap().runs > 5
-                    && health.check("stuck-2").unwrap().runs > 5
+                health.check_state("quick-4").unwrap().runs() > 5
+                    && health.check_state("stuck-2").unwrap().runs() > 5
             })
             .await;
             health.stop().await;

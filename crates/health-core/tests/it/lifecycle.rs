@@ -49,7 +49,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
         .register(uncounted.probes(Probes::NONE).timeout(secs(5000)))
         .unwrap();
     let part = health
-        .reporter(ReporterSpec::new("part").critical())
+        .register_reporter(ReporterSpec::new("part").critical())
         .unwrap();
     assert_eq!(passing(&health), STARTING, "not started yet");
     health.start().unwrap();
@@ -155,8 +155,12 @@ async fn a_check_that_runs_at_the_end_keeps_its_last_result() {
     }
     health.stop().await;
     sleep(secs(3)).await;
-    let state = health.check("db").unwrap();
-    assert_eq!((state.runs, state.cause), (1, Cause::Reported), "{state:?}");
+    let state = health.check_state("db").unwrap();
+    assert_eq!(
+        (state.runs(), state.cause()),
+        (1, Cause::Reported),
+        "{state:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +193,10 @@ async fn a_stopping_node_stays_stopping() {
         assert_eq!(health.report().status, NodeStatus::Stopping);
         assert_eq!(health.lifecycle(), Lifecycle::Stopping);
     }
-    assert!(check(&health, "new").runs > 0, "checks run until the stop");
+    assert!(
+        check(&health, "new").runs() > 0,
+        "checks run until the stop"
+    );
     health.stop().await;
     // Streams that are open would keep a server from ending.
     health.streams_closed().await;
@@ -205,9 +212,9 @@ async fn a_stopping_node_stays_stopping() {
 async fn a_shutdown_that_overruns_its_deadline_fails_liveness() {
     let health = Health::new();
     health.start().unwrap();
-    health.begin_shutdown_within(secs(30));
+    health_core::integration::begin_shutdown_deferring_logs(&health, secs(30)).write();
     // A later call can only bring the deadline forward.
-    health.begin_shutdown_within(secs(1000));
+    health_core::integration::begin_shutdown_deferring_logs(&health, secs(1000)).write();
     health.begin_shutdown();
     sleep(ms(29_990)).await;
     assert!(health.verdict(Probe::Live).passing);
@@ -222,7 +229,7 @@ async fn a_shutdown_that_overruns_its_deadline_fails_liveness() {
     let health = Health::new();
     health.start().unwrap();
     health.begin_shutdown();
-    health.begin_shutdown_within(secs(5));
+    health_core::integration::begin_shutdown_deferring_logs(&health, secs(5)).write();
     sleep(secs(6)).await;
     assert!(!health.verdict(Probe::Live).passing);
 }
@@ -250,7 +257,7 @@ fn errors_of_start() {
         .register(check_fn("db", |_| async {}).critical())
         .unwrap();
     health
-        .group(health_core::Group::listed("g", ["db", "unknown"]))
+        .register_group(health_core::Group::listed("g", ["db", "unknown"]))
         .unwrap();
     assert_eq!(health.start(), Err(Error::NoRuntime));
     crate::support::paused_runtime().block_on(async {
@@ -276,16 +283,18 @@ fn reads_need_no_runtime() {
     health
         .register(check_fn("db", |_| async { Outcome::degraded("slow") }).tag("t"))
         .unwrap();
-    health.group(health_core::Group::tagged("g", "t")).unwrap();
+    health
+        .register_group(health_core::Group::tagged("g", "t"))
+        .unwrap();
     let read = |status: NodeStatus, message: &str| {
         let report = health.report();
         assert_eq!((report.status, report.checks.len()), (status, 1));
         assert_eq!((&*report.node_id, &*report.version), ("node-1", "1.4.2"));
-        assert_eq!(check(&health, "db").message, message);
+        assert_eq!(check(&health, "db").message(), message);
         assert_eq!(health.report().checks.len(), 1);
         assert_eq!(health.group_report("g").unwrap().status, status);
         assert!(!health.verdict(Probe::Ready).passing);
-        assert!(health.check("unknown").is_none() && health.history("unknown").is_none());
+        assert!(health.check_state("unknown").is_none() && health.history("unknown").is_none());
         assert!(health.group_verdict("unknown").is_none());
     };
     read(NodeStatus::Starting, "");

@@ -29,7 +29,9 @@ fn follow(log: &Log) -> impl FnMut() -> Vec<String> + use<'_> {
 /// A ready node with the critical reporter `db`.
 fn node() -> (Health, Reporter) {
     let health = Health::new();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_healthy();
     health.start().unwrap();
     (health, db)
@@ -112,12 +114,12 @@ async fn a_pending_first_result_is_logged_only_if_it_is_late_or_ends_readiness()
     sleep(secs(60)).await;
     assert_eq!(lines(), ["became ready"]);
 
-    let _mute = health.reporter(ReporterSpec::new("mute")).unwrap();
+    let _mute = health.register_reporter(ReporterSpec::new("mute")).unwrap();
     sleep(secs(6)).await;
     let degraded = "the node is degraded reason=1 of 2 checks not healthy: mute";
     assert_eq!(lines(), [degraded]);
 
-    let _late = health.reporter(ReporterSpec::new("late").critical());
+    let _late = health.register_reporter(ReporterSpec::new("late").critical());
     let unready = "no longer ready reason=starting: waiting for late";
     assert_eq!(lines(), [unready]);
 }
@@ -128,7 +130,7 @@ async fn a_missed_heartbeat_is_logged_without_a_reader() {
     let (_capture, mut lines) = (log.capture(), follow(&log));
     let health = Health::new();
     let db = ReporterSpec::new("db").heartbeat(secs(60)).critical();
-    let db = health.reporter(db).unwrap();
+    let db = health.register_reporter(db).unwrap();
     health.start().unwrap();
     db.set_healthy();
     sleep(secs(600)).await;

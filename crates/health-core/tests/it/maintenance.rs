@@ -12,7 +12,9 @@ use crate::support::names;
 #[tokio::test(start_paused = true)]
 async fn neither_a_budget_nor_an_exclusion_overrides_maintenance() {
     let health = Health::new();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     health.start().unwrap();
     db.set_unhealthy("down");
     keep_ready(&health, "db", Some(KeptReady::Isolated));

@@ -99,12 +99,12 @@ async fn the_latest_result_shows_while_a_threshold_holds_the_status() {
         let state = health.run_now("db").await.unwrap();
         let expected = (CheckStatus::from(Some(status)), problem);
         let shown = state.problem();
-        assert_eq!((state.status, shown.as_deref()), expected);
-        assert_eq!(state.at, health.report().check("db").unwrap().at);
+        assert_eq!((state.status(), shown.as_deref()), expected);
+        assert_eq!(state.at(), health.report().check("db").unwrap().at());
         let history = health.history("db").unwrap();
         let last = history.entries.back().unwrap();
-        assert_eq!(*last.message, *state.message);
-        assert_eq!(Some(last.at), state.at);
+        assert_eq!(*last.message, *state.message());
+        assert_eq!(Some(last.at), state.at());
     }
 }
 
@@ -133,7 +133,7 @@ async fn runs(
 async fn only_a_result_that_disagrees_is_confirmed_soon() {
     use Status::{Degraded as D, Healthy as H, Unhealthy as U};
     type Register = fn(Registration) -> Registration;
-    let same: Register = |it| it;
+    let same: Register = |check| check;
     let regular = 11..=12;
     for (what, results, register, expected) in [
         ("healthy", &[H][..], same, regular.clone()),
@@ -146,7 +146,7 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
         (
             "the least interval holds for retries",
             &[U],
-            |it| it.min_interval(secs(60)),
+            |check| check.min_interval(secs(60)),
             regular.clone(),
         ),
         ("every second result fails", &[H, U], same, 20..=23),
@@ -159,25 +159,25 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
         (
             "liveness has time to recover",
             &[H, U],
-            |it| it.live(),
+            |check| check.live(),
             regular.clone(),
         ),
         (
             "with an explicit interval",
             &[H, U],
-            |it| it.live().confirm_interval(secs(5)),
+            |check| check.live().confirm_interval(secs(5)),
             20..=23,
         ),
         (
             "the least interval holds",
             &[H, U],
-            |it| it.min_interval(secs(60)),
+            |check| check.min_interval(secs(60)),
             regular.clone(),
         ),
         (
             "as long as the interval",
             &[H, U],
-            |it| it.confirm_interval(secs(60)),
+            |check| check.confirm_interval(secs(60)),
             regular.clone(),
         ),
     ] {
@@ -217,10 +217,10 @@ async fn evidence_lasts_while_a_result_is_confirmed() {
     health.start().unwrap();
     settle().await;
     manual.set(|| false.into());
-    let mut observed = vec![check(&health, "db").status];
+    let mut observed = vec![check(&health, "db").status()];
     for _ in 0..2_000 {
         sleep(ms(50)).await;
-        let status = check(&health, "db").status;
+        let status = check(&health, "db").status();
         if observed.last() != Some(&status) {
             observed.push(status);
         }

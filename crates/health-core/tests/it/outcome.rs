@@ -25,13 +25,13 @@ async fn message_and_details_of_a_failing_check_are_kept() {
         .unwrap();
     health.start().unwrap();
     let state = health.run_now("db").await.unwrap();
-    assert_eq!(state.message, "lag 90 s, limit 30 s");
+    assert_eq!(state.message(), "lag 90 s, limit 30 s");
     assert_eq!(state.reason(), "lag 90 s, limit 30 s");
-    assert_eq!(json!(state.details.as_deref()), json!({"lag_s": 90}));
-    assert_eq!(state.cause, Cause::Reported);
+    assert_eq!(json!(state.details()), json!({"lag_s": 90}));
+    assert_eq!(state.cause(), Cause::Reported);
     // A result without details removes those of the last one.
     manual.set(Outcome::healthy);
-    assert_eq!(health.run_now("db").await.unwrap().details, None);
+    assert_eq!(health.run_now("db").await.unwrap().details(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,15 +57,15 @@ async fn timeouts_and_panics_keep_the_last_details() {
     let first = check(&health, "db");
     for cause in [Cause::Timeout, Cause::Panic] {
         let state = health.run_now("db").await.unwrap();
-        assert_eq!((state.cause, state.status), (cause, CheckStatus::Unhealthy));
-        assert_eq!(json!(state.details.as_deref()), json!({"rows": 7}));
-        assert_eq!(state.last_success, first.at);
+        assert_eq!(
+            (state.cause(), state.status()),
+            (cause, CheckStatus::Unhealthy)
+        );
+        assert_eq!(json!(state.details()), json!({"rows": 7}));
+        assert_eq!(state.last_success(), first.at());
     }
     let state = health.run_now("db").await.unwrap();
-    assert_eq!(
-        (state.details.clone(), state.consecutive_failures),
-        (None, 0)
-    );
+    assert_eq!((state.details(), state.consecutive_failures()), (None, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,13 +91,13 @@ async fn raw_and_effective_status_are_both_visible() {
         let state = health.run_now("db").await.unwrap();
         let history = health.history("db").unwrap();
         assert_eq!(history.entries.back().unwrap().status, raw, "step {step}");
-        assert_eq!(state.status, CheckStatus::from(Some(effective)));
+        assert_eq!(state.status(), CheckStatus::from(Some(effective)));
         assert_eq!(health.verdict(Probe::Ready).passing, effective == up);
     }
     let history = health.history("db").unwrap();
     assert_eq!(history.entries.len(), 8);
     assert_eq!(history.success_rate(), Some(0.5));
-    assert!((check(&health, "db").score - 0.5).abs() < 1e-6);
+    assert!((check(&health, "db").score() - 0.5).abs() < 1e-6);
 }
 
 #[tokio::test(start_paused = true)]
@@ -121,14 +121,15 @@ async fn messages_details_and_histories_are_limited() {
     health.start().unwrap();
     sleep(secs(20)).await;
     let state = check(&health, "flood");
-    assert!(state.message.len() <= MAX_MESSAGE);
-    let details = state.details.as_deref().unwrap();
+    assert!(state.message().len() <= MAX_MESSAGE);
+    let details = state.details().unwrap();
     assert!(json!(details).to_string().len() <= MAX_DETAILS);
-    assert_eq!(state.details_dropped as usize, 200 - details.len());
+    assert_eq!(state.details_dropped() as usize, 200 - details.len());
     let history = health.history("flood").unwrap();
     assert_eq!(history.entries.len(), 5);
-    assert_eq!(history.dropped + 5, state.runs);
-    let nested = check(&health, "nested").details.clone().unwrap();
+    assert_eq!(history.dropped + 5, state.runs());
+    let nested = check(&health, "nested");
+    let nested = nested.details().unwrap();
     assert_eq!(
         (&nested["nan"], &nested["infinite"]),
         (&json!(null), &json!(null))
@@ -171,6 +172,6 @@ async fn a_slow_run_is_judged_by_the_latency_limits() {
             .unwrap();
         health.start().unwrap();
         let state = health.run_now("slow").await.unwrap();
-        assert_eq!((state.status, &*state.message), (status, message));
+        assert_eq!((state.status(), &*state.message()), (status, message));
     }
 }

@@ -114,7 +114,7 @@ async fn a_panic_is_reported_and_other_checks_go_on() {
     let checks = panicking();
     let names: Vec<_> = checks
         .iter()
-        .map(|check| check.spec().name.clone())
+        .map(|check| check.spec().name().to_owned())
         .collect();
     for check in checks {
         let check = check.interval(secs(2)).timeout(secs(1));
@@ -129,11 +129,11 @@ async fn a_panic_is_reported_and_other_checks_go_on() {
     for name in &names {
         let state = check(&health, name);
         assert_eq!(
-            (state.status, state.cause),
+            (state.status(), state.cause()),
             (CheckStatus::Unhealthy, Cause::Panic),
             "{name}"
         );
-        assert!(state.runs >= 28, "{name} ran {} times", state.runs);
+        assert!(state.runs() >= 28, "{name} ran {} times", state.runs());
         assert_eq!(state.reason(), "check panicked", "{name}");
     }
     meter.assert_cadence("brisk", secs(1), 57);
@@ -153,13 +153,13 @@ async fn an_error_that_panics_does_no_harm() {
     sleep(secs(30)).await;
     for name in ["display", "drop"] {
         let state = check(&health, name);
-        assert_eq!(state.status, CheckStatus::Unhealthy, "{name}");
-        assert!(state.runs >= 28, "{name} ran {} times", state.runs);
+        assert_eq!(state.status(), CheckStatus::Unhealthy, "{name}");
+        assert!(state.runs() >= 28, "{name} ran {} times", state.runs());
     }
     let reporter = health
-        .reporter(health_core::ReporterSpec::new("pushed"))
+        .register_reporter(health_core::ReporterSpec::new("pushed"))
         .unwrap();
     reporter.report(Outcome::degraded("slow").with_error(Unprintable));
     reporter.report(Outcome::degraded("slow").with_error(Heavy(Mine)));
-    assert_eq!(check(&health, "pushed").status, CheckStatus::Degraded);
+    assert_eq!(check(&health, "pushed").status(), CheckStatus::Degraded);
 }

@@ -43,7 +43,7 @@ fn a_refused_registration_changes_nothing() {
         );
     }
     assert!(matches!(
-        health.reporter(ReporterSpec::new("c").heartbeat(secs(0))),
+        health.register_reporter(ReporterSpec::new("c").heartbeat(secs(0))),
         Err(Error::InvalidOption { .. })
     ));
     let unknown = Error::UnknownCheck("unknown".into());
@@ -66,7 +66,7 @@ async fn a_disabled_check_is_shown_but_does_not_run_or_count() {
     sleep(secs(100)).await;
     let state = check(&health, "bad");
     assert_eq!(
-        (state.status, state.cause, state.enabled),
+        (state.status(), state.cause(), state.is_enabled()),
         (CheckStatus::Unknown, Cause::Disabled, false)
     );
     assert_eq!(meter.runs(), 0);
@@ -102,8 +102,8 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
     settle().await;
     assert_eq!(old.inside(), 0, "the run is dropped");
     let state = check(&health, "db");
-    assert_eq!((state.cause, state.runs), (Cause::Pending, 0));
-    assert!(state.details.is_none() && health.history("db").unwrap().entries.is_empty());
+    assert_eq!((state.cause(), state.runs()), (Cause::Pending, 0));
+    assert!(state.details().is_none() && health.history("db").unwrap().entries.is_empty());
     sleep(secs(60)).await;
     assert_eq!(old.runs(), 2);
     new.assert_cadence("db", secs(1), 57);
@@ -122,7 +122,7 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
     health
         .register(check_fn("db", |_| async { false }).critical())
         .unwrap();
-    let part = || health.reporter(ReporterSpec::new("part").critical());
+    let part = || health.register_reporter(ReporterSpec::new("part").critical());
     part().unwrap().set_healthy();
     health.start().unwrap();
     sleep(secs(20)).await;
@@ -186,7 +186,7 @@ async fn a_report_is_sorted_and_made_once_per_change() {
     let next = health.report();
     assert!(!Arc::ptr_eq(&report, &next) && next.revision > report.revision);
     assert!(Arc::ptr_eq(&unchanged, next.check("mid.2").unwrap()));
-    assert_eq!(report.check("zeta").unwrap().runs, 1, "a snapshot stays");
+    assert_eq!(report.check("zeta").unwrap().runs(), 1, "a snapshot stays");
 }
 
 #[tokio::test(start_paused = true)]
@@ -232,6 +232,15 @@ async fn a_check_may_unregister_another_one_when_it_is_dropped() {
             "replace" => health.replace(check_fn("owner", |_| async {})).unwrap(),
             _ => health.stop().await,
         }
-        assert!(health.check("other").is_none(), "{removal}");
+        assert!(health.check_state("other").is_none(), "{removal}");
     }
+}
+
+#[test]
+fn register_reports_the_first_problem_as_a_sentence_also_with_debug() {
+    let check = check_fn("db", |_| async {})
+        .invalid("no host")
+        .invalid("no port");
+    let error = Health::new().register(check.interval(secs(0))).unwrap_err();
+    assert_eq!(format!("{error:?}"), "check `db`: no host");
 }

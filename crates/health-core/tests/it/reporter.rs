@@ -16,17 +16,17 @@ use crate::support::{check, ms, secs, settle};
 fn shown(health: &Health, name: &str) -> (CheckStatus, Cause) {
     let state = check(health, name);
     assert_eq!(
-        health.report().check(name).unwrap().status,
-        state.status,
+        health.report().check(name).unwrap().status(),
+        state.status(),
         "the report says the same"
     );
-    (state.status, state.cause)
+    (state.status(), state.cause())
 }
 
 /// A running node with one critical reporter that is ready.
 fn node(spec: ReporterSpec) -> (Health, Reporter) {
     let health = Health::new();
-    let part = health.reporter(spec.critical()).unwrap();
+    let part = health.register_reporter(spec.critical()).unwrap();
     health.start().unwrap();
     part.set_healthy();
     assert_eq!(health.lifecycle(), Lifecycle::Running);
@@ -66,12 +66,12 @@ async fn reports_change_the_status() {
     part.report(Outcome::degraded("queue").detail("depth", 83));
     part.set_healthy();
     let state = check(&health, "part");
-    assert_eq!(json!(state.details.as_deref()), json!({"depth": 83}));
+    assert_eq!(json!(state.details()), json!({"depth": 83}));
     assert_eq!(health.history("part").unwrap().entries.len(), 3);
-    assert!(state.reporter && !state.spec.name.is_empty());
+    assert!(state.is_reporter() && !state.spec().name().is_empty());
     // It needs no heartbeat, and `run_now` returns the latest state.
     sleep(secs(100_000)).await;
-    assert_eq!(health.run_now("part").await.unwrap().runs, state.runs);
+    assert_eq!(health.run_now("part").await.unwrap().runs(), state.runs());
     assert!(check(&health, "part").healthy());
 }
 
@@ -137,7 +137,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
         assert!(check(&health, "part").healthy());
         assert!(health.verdict(Probe::Ready).passing);
     }
-    let runs = check(&health, "part").runs;
+    let runs = check(&health, "part").runs();
     sleep(secs(10) + ms(5)).await;
     assert_eq!(
         shown(&health, "part"),
@@ -150,7 +150,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
         (CheckStatus::Healthy, Cause::Reported)
     );
     assert!(health.verdict(Probe::Ready).passing);
-    assert_eq!(check(&health, "part").runs, runs, "a beat is no report");
+    assert_eq!(check(&health, "part").runs(), runs, "a beat is no report");
     sleep(secs(9)).await;
     part.set_degraded("slow");
     sleep(secs(9)).await;
@@ -162,7 +162,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
 async fn a_late_heartbeat_changes_the_report() {
     let health = Health::new();
     let spec = ReporterSpec::new("part").heartbeat(secs(10));
-    let part = health.reporter(spec.informational()).unwrap();
+    let part = health.register_reporter(spec.informational()).unwrap();
     health.start().unwrap();
     part.set_healthy();
     settle().await;
@@ -173,7 +173,7 @@ async fn a_late_heartbeat_changes_the_report() {
         std::task::Poll::Ready(advance.as_mut().poll(cx).is_ready())
     })
     .await;
-    assert_eq!(health.report().check("part").unwrap().cause, Cause::Stale);
+    assert_eq!(health.report().check("part").unwrap().cause(), Cause::Stale);
     part.beat();
     assert!(check(&health, "part").healthy());
     assert!(health.report().check("part").unwrap().healthy());
@@ -185,7 +185,7 @@ async fn a_late_heartbeat_changes_the_report() {
 async fn a_heartbeat_does_not_revive_a_stopping_reporter() {
     let health = Health::new();
     let spec = ReporterSpec::new("part").heartbeat(secs(10)).critical();
-    let part = health.reporter(spec).unwrap();
+    let part = health.register_reporter(spec).unwrap();
     health.start().unwrap();
     part.set_stopping("bye");
     part.beat();
@@ -197,7 +197,7 @@ async fn a_heartbeat_does_not_revive_a_stopping_reporter() {
 async fn a_name_is_free_after_its_handle_was_dropped() {
     let (health, part) = node(ReporterSpec::new("part"));
     let taken = || Some(Error::Taken("part".to_owned()));
-    let reporter = || health.reporter(ReporterSpec::new("part").critical());
+    let reporter = || health.register_reporter(ReporterSpec::new("part").critical());
     let check_of_it = || health.register(check_fn("part", |_| async {}));
     assert_eq!(reporter().err(), taken());
     assert_eq!(check_of_it().err(), taken());
@@ -220,7 +220,7 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
         "the last reporter has stopped"
     );
     again.set_healthy();
-    assert_eq!(check(&health, "part").runs, 1);
+    assert_eq!(check(&health, "part").runs(), 1);
     assert!(health.verdict(Probe::Ready).passing);
     assert_eq!(health.report().checks.len(), 1);
 
@@ -238,7 +238,7 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
 #[tokio::test(start_paused = true)]
 async fn a_reporter_without_a_report_counts_after_its_grace_period() {
     let (health, _part) = node(ReporterSpec::new("part"));
-    let _silent = health.reporter(ReporterSpec::new("silent"));
+    let _silent = health.register_reporter(ReporterSpec::new("silent"));
     assert_eq!(health.report().status, NodeStatus::Healthy);
     sleep(secs(6)).await;
     assert_eq!(health.report().status, NodeStatus::Degraded);
@@ -259,7 +259,7 @@ async fn a_frozen_reporter_keeps_its_last_report() {
 
     // Freezing a stale reporter restores its last report.
     let spec = ReporterSpec::new("slow").heartbeat(secs(1));
-    let part = health.reporter(spec).unwrap();
+    let part = health.register_reporter(spec).unwrap();
     part.set_degraded("late");
     sleep(secs(2)).await;
     assert_eq!(shown(&health, "slow").1, Cause::Stale);
@@ -270,7 +270,7 @@ async fn a_frozen_reporter_keeps_its_last_report() {
 #[test]
 fn reports_need_no_runtime_and_come_from_any_thread() {
     let health = Health::new();
-    let part = Arc::new(health.reporter(ReporterSpec::new("part")).unwrap());
+    let part = Arc::new(health.register_reporter(ReporterSpec::new("part")).unwrap());
     std::thread::scope(|scope| {
         for i in 0..8 {
             let part = Arc::clone(&part);
@@ -284,9 +284,9 @@ fn reports_need_no_runtime_and_come_from_any_thread() {
         }
     });
     let state = check(&health, "part");
-    assert!(state.runs == 8 * 1001 && state.healthy());
+    assert!(state.runs() == 8 * 1001 && state.healthy());
     drop(part);
-    assert_eq!(check(&health, "part").status, CheckStatus::Stopped);
+    assert_eq!(check(&health, "part").status(), CheckStatus::Stopped);
 }
 
 #[tokio::test(start_paused = true)]
@@ -294,19 +294,19 @@ async fn a_report_without_expiry_survives_disabling() {
     let health = Health::new();
     health.start().unwrap();
     let part = health
-        .reporter(ReporterSpec::new("part").critical())
+        .register_reporter(ReporterSpec::new("part").critical())
         .unwrap();
     part.set_healthy();
     let done = health
-        .reporter(ReporterSpec::new("done").critical())
+        .register_reporter(ReporterSpec::new("done").critical())
         .unwrap();
     done.set_healthy();
     done.freeze();
     for name in ["part", "done"] {
         health.disable(name).unwrap();
-        assert_eq!(health.check(name).unwrap().cause, Cause::Disabled);
+        assert_eq!(health.check_state(name).unwrap().cause(), Cause::Disabled);
         health.enable(name).unwrap();
-        assert!(health.check(name).unwrap().healthy(), "{name}");
+        assert!(health.check_state(name).unwrap().healthy(), "{name}");
     }
     assert!(health.verdict(Probe::Ready).passing);
     drop(part);

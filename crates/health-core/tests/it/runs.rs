@@ -22,24 +22,28 @@ async fn a_hung_check_times_out_and_its_runs_do_not_overlap() {
     health.start().unwrap();
 
     sleep(ms(2995)).await;
-    assert_eq!(check(&health, "hung").cause, Cause::Pending);
+    assert_eq!(check(&health, "hung").cause(), Cause::Pending);
     assert_eq!((meter.runs(), meter.inside()), (1, 1));
 
     sleep(ms(10)).await;
     let state = check(&health, "hung");
     assert_eq!(
-        (state.status, state.cause),
+        (state.status(), state.cause()),
         (CheckStatus::Unhealthy, Cause::Timeout)
     );
-    assert_eq!((state.runs, state.consecutive_failures), (1, 1));
-    assert!(state.latency.unwrap() >= timeout && state.latency.unwrap() < timeout + ms(5));
+    assert_eq!((state.runs(), state.consecutive_failures()), (1, 1));
+    assert!(state.latency().unwrap() >= timeout && state.latency().unwrap() < timeout + ms(5));
     assert_eq!(meter.inside(), 0, "the hung run is dropped");
     assert!(!health.verdict(Probe::Ready).passing);
 
     sleep(secs(120)).await;
     assert_eq!(meter.most_at_once(), 1);
     assert!((30..=40).contains(&meter.runs()), "{}", meter.runs());
-    assert_eq!(check(&health, "hung").cause, Cause::Timeout, "never stale");
+    assert_eq!(
+        check(&health, "hung").cause(),
+        Cause::Timeout,
+        "never stale"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,7 +67,9 @@ async fn jitter_and_initial_delay() {
     health.start().unwrap();
     sleep(ms(29_990)).await;
     assert_eq!(late.runs(), 0);
-    assert!(!check(&health, "late").enabled || check(&health, "late").cause == Cause::Pending);
+    assert!(
+        !check(&health, "late").is_enabled() || check(&health, "late").cause() == Cause::Pending
+    );
     sleep(secs(971)).await;
     late.assert_cadence("late", secs(1), 960);
     let gaps = jittered.gaps();
@@ -111,7 +117,7 @@ async fn callers_of_run_now_share_one_run() {
         callers.spawn(async move { health.run_now("db").await.unwrap() });
     }
     while let Some(state) = callers.join_next().await {
-        assert_eq!(state.unwrap().runs, 2);
+        assert_eq!(state.unwrap().runs(), 2);
     }
     settle().await;
     assert_eq!((meter.runs(), meter.most_at_once()), (2, 1));
@@ -127,7 +133,7 @@ async fn errors_of_run_now() {
         .register(check_fn("hung", |_| pending::<()>()).timeout(secs(5)))
         .unwrap();
     let named = |error: fn(String) -> Error, name: &str| Err(error(name.to_owned()));
-    let request = async |name: &str| health.run_now(name).await.map(|state| state.cause);
+    let request = async |name: &str| health.run_now(name).await.map(|state| state.cause());
     assert_eq!(request("hung").await, named(Error::NotRunning, "hung"));
     health.start().unwrap();
     assert_eq!(
@@ -145,7 +151,7 @@ async fn errors_of_run_now() {
             .register(check_fn("gone", |_| pending::<()>()).timeout(secs(50)))
             .unwrap();
         let (caller, mut waiting) = (health.clone(), JoinSet::new());
-        waiting.spawn(async move { caller.run_now("gone").await.map(|state| state.cause) });
+        waiting.spawn(async move { caller.run_now("gone").await.map(|state| state.cause()) });
         settle().await;
         let start = Instant::now();
         match end {
@@ -180,12 +186,16 @@ async fn a_check_that_is_disabled_and_enabled_during_a_run_runs_again_at_once() 
     sleep(secs(1)).await;
     health.disable("slow").unwrap();
     health.enable("slow").unwrap();
-    assert_eq!(check(&health, "slow").cause, Cause::Pending);
+    assert_eq!(check(&health, "slow").cause(), Cause::Pending);
     sleep(ms(9100)).await;
     assert_eq!(meter.most_at_once(), 1);
     let state = check(&health, "slow");
-    assert_eq!(state.status, CheckStatus::Healthy);
-    assert_eq!(state.runs, 2, "the result of the abandoned run is dropped");
+    assert_eq!(state.status(), CheckStatus::Healthy);
+    assert_eq!(
+        state.runs(),
+        2,
+        "the result of the abandoned run is dropped"
+    );
     assert_eq!(health.report().status, NodeStatus::Healthy);
 
     // `run_now` returns the result of the next run, not of the abandoned one.
@@ -194,7 +204,7 @@ async fn a_check_that_is_disabled_and_enabled_during_a_run_runs_again_at_once() 
     health.disable("slow").unwrap();
     health.enable("slow").unwrap();
     let state = health.run_now("slow").await.unwrap();
-    assert_eq!((state.runs, state.status), (3, CheckStatus::Healthy));
+    assert_eq!((state.runs(), state.status()), (3, CheckStatus::Healthy));
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,7 +33,7 @@ async fn a_thousand_checks() {
     assert!(Arc::ptr_eq(&report, &health.report()));
     sleep(secs(60)).await;
     let report = health.report();
-    assert!(report.checks.iter().all(|check| check.runs >= 6));
+    assert!(report.checks.iter().all(|check| check.runs() >= 6));
     for i in 0..MANY {
         health.unregister(&format!("check-{i}")).unwrap();
     }
@@ -73,7 +73,7 @@ async fn bad_checks_do_not_delay_the_others() {
         if i % 3 == 0 {
             let faulty = bad_check(i / 3, &gate, &held);
             let faulty = faulty.interval(secs(20)).timeout(secs(5)).history(2);
-            bad.push(faulty.spec().name.clone());
+            bad.push(faulty.spec().name().to_owned());
             health.register(faulty).unwrap();
         } else {
             let (name, meter) = (format!("good-{i}"), Meter::default());
@@ -98,8 +98,8 @@ async fn bad_checks_do_not_delay_the_others() {
             "floods" => Cause::Reported,
             _ => Cause::Timeout,
         };
-        assert_eq!(state.cause, expected, "{name}");
-        assert!(state.runs >= 3, "{name}: {}", state.runs);
+        assert_eq!(state.cause(), expected, "{name}");
+        assert!(state.runs() >= 3, "{name}: {}", state.runs());
         running += usize::from(state.reason().starts_with("still running"));
     }
     let blocks = bad.iter().filter(|name| name.starts_with("blocks")).count();

@@ -36,7 +36,9 @@ fn all_reads_show_that_a_result_is_stale() {
         let db = check_fn("db", |_| async { Outcome::healthy().detail("n", 1) });
         let db = db.interval(secs(10)).timeout(secs(1)).critical().live();
         health.register(db.tag("storage")).unwrap();
-        health.group(Group::tagged("storage", "storage")).unwrap();
+        health
+            .register_group(Group::tagged("storage", "storage"))
+            .unwrap();
     });
     // The last run was at 10 s or later, and its result is valid for 31 s.
     later(20, || {
@@ -64,16 +66,16 @@ fn all_reads_show_that_a_result_is_stale() {
 
         let state = check(&health, "db");
         assert_eq!(
-            (state.status, state.cause),
+            (state.status(), state.cause()),
             (CheckStatus::Unknown, Cause::Stale)
         );
-        assert_eq!(state.status, CheckStatus::Unknown);
+        assert_eq!(state.status(), CheckStatus::Unknown);
         assert!(state.reason().contains("max age"), "{}", state.reason());
-        assert!(state.details.is_some(), "the last details stay visible");
+        assert!(state.details().is_some(), "the last details stay visible");
         let report = health.report();
         assert!(report.revision > fresh.revision);
         assert_eq!(report.status, NodeStatus::Unhealthy);
-        assert_eq!(report.check("db").unwrap().cause, Cause::Stale);
+        assert_eq!(report.check("db").unwrap().cause(), Cause::Stale);
         assert!(Arc::ptr_eq(&report, &health.report()));
         assert!(!health.group_verdict("storage").unwrap().passing);
         let group = health.group_report("storage").unwrap();
@@ -86,7 +88,7 @@ fn the_effect_of_a_stale_result_depends_on_the_impact() {
     type Setup = fn(health_core::Registration) -> health_core::Registration;
     for (setup, expected) in [
         ((|c| c.critical()) as Setup, NodeStatus::Unhealthy),
-        (|c| c.non_critical(), NodeStatus::Degraded),
+        (|c| c, NodeStatus::Degraded),
         (|c| c.informational(), NodeStatus::Healthy),
         (|c| c.critical().disabled(), NodeStatus::Healthy),
     ] {
@@ -115,7 +117,7 @@ fn stale_results_count_in_each_aggregation() {
             let only = check_fn("only", |_| async {}).interval(secs(1));
             health.register(only.critical()).unwrap();
             health
-                .group(Group::listed("all", ["only"]).aggregation(aggregation))
+                .register_group(Group::listed("all", ["only"]).aggregation(aggregation))
                 .unwrap();
             health.start().unwrap();
             sleep(secs(5)).await;
@@ -142,7 +144,7 @@ fn a_critical_group_expires_with_its_members() {
         let health = Health::new();
         health.register(check_fn("east", |_| async {})).unwrap();
         health
-            .group(Group::listed("dns", ["east"]).critical())
+            .register_group(Group::listed("dns", ["east"]).critical())
             .unwrap();
         health.start().unwrap();
         sleep(secs(5)).await;
@@ -163,21 +165,21 @@ fn a_missing_first_result_counts_without_a_scheduler() {
     let late = check_fn("late", |_| async {}).timeout(secs(10));
     health.register(late).unwrap();
     let reporter = ReporterSpec::new("mute");
-    let _mute = health.reporter(reporter).unwrap();
+    let _mute = health.register_reporter(reporter).unwrap();
     later(4, || {
         assert_eq!(
             health.verdict(Probe::Ready).status,
             NodeStatus::Healthy,
             "still pending"
         );
-        assert_eq!(check(&health, "late").cause, Cause::Pending);
+        assert_eq!(check(&health, "late").cause(), Cause::Pending);
     });
     later(30, || {
         assert_eq!(health.verdict(Probe::Ready).status, NodeStatus::Degraded);
         assert_eq!(health.report().status, NodeStatus::Degraded);
-        assert_eq!(check(&health, "late").cause, Cause::Pending);
-        assert_eq!(check(&health, "late").status, CheckStatus::Unknown);
-        assert_eq!(check(&health, "mute").status, CheckStatus::Starting);
+        assert_eq!(check(&health, "late").cause(), Cause::Pending);
+        assert_eq!(check(&health, "late").status(), CheckStatus::Unknown);
+        assert_eq!(check(&health, "mute").status(), CheckStatus::Starting);
         assert!(health.verdict(Probe::Live).passing);
     });
 }
@@ -186,12 +188,12 @@ fn a_missing_first_result_counts_without_a_scheduler() {
 async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
     let health = Health::new();
     let part = ReporterSpec::new("part").heartbeat(secs(30)).critical();
-    let part = health.reporter(part).unwrap();
+    let part = health.register_reporter(part).unwrap();
     health.start().unwrap();
     part.set_healthy();
     let mut events = health.subscribe();
     sleep(secs(31)).await;
-    assert_eq!(check(&health, "part").cause, Cause::Stale);
+    assert_eq!(check(&health, "part").cause(), Cause::Stale);
     let ready = health.verdict(Probe::Ready);
     assert!(!ready.passing);
     assert!(
@@ -204,8 +206,8 @@ async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
     let mut transitions = Vec::new();
     while transitions.len() < 2 {
         let event = events.next().await.unwrap();
-        if let health_core::EventKind::Transition { check, from } = &event.kind {
-            transitions.push((*from, check.status));
+        if let health_core::EventKind::Transition { check, from, .. } = &event.kind {
+            transitions.push((*from, check.status()));
         }
     }
     assert_eq!(
@@ -222,7 +224,7 @@ async fn a_reporter_with_timely_heartbeats_is_never_stale() {
     for (ttl, beat) in [(1000, 900), (1000, 400), (200, 150), (3000, 2700)] {
         let health = Health::new();
         let spec = ReporterSpec::new("part").heartbeat(ms(ttl)).critical();
-        let part = health.reporter(spec).unwrap();
+        let part = health.register_reporter(spec).unwrap();
         let gone = check_fn("gone", |_| async {}).interval(ms(ttl)).critical();
         health.register(gone.timeout(ms(ttl))).unwrap();
         health.start().unwrap();

@@ -51,14 +51,15 @@ fn assert_consistent(report: &Report) {
         _ => return,
     };
     let worst = |with_pending: bool| {
-        let counts =
-            |check: &CheckState| check.enabled && (with_pending || check.cause != Cause::Pending);
+        let counts = |check: &CheckState| {
+            check.is_enabled() && (with_pending || check.cause() != Cause::Pending)
+        };
         let statuses = report
             .checks
             .iter()
             .filter(|check| counts(check))
             .map(|check| {
-                check.spec.impact.node_status(match check.status {
+                check.spec().impact().node_status(match check.status() {
                     CheckStatus::Healthy => Some(Status::Healthy),
                     CheckStatus::Degraded => Some(Status::Degraded),
                     _ => None,
@@ -78,7 +79,10 @@ fn read(health: &Health, done: &AtomicBool, reads: &AtomicU64) {
         last = report.revision;
         assert_consistent(&report);
         for state in &report.checks {
-            let _ = (health.check(state.name()), health.history(state.name()));
+            let _ = (
+                health.check_state(state.name()),
+                health.history(state.name()),
+            );
         }
         for probe in Probe::ALL {
             let _ = health.verdict(*probe);
@@ -121,7 +125,7 @@ async fn follow(mut events: health_core::Subscription, slowly: bool) -> (u64, u6
     let (mut last, mut received, mut missed) = (None, 0, 0);
     while let Some(event) = events.next().await {
         let mut step = 1;
-        if let EventKind::Missed { count, report } = &event.kind {
+        if let EventKind::Missed { count, report, .. } = &event.kind {
             assert_consistent(report);
             step = *count;
             missed += count;
@@ -141,14 +145,14 @@ async fn follow(mut events: health_core::Subscription, slowly: bool) -> (u64, u6
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_changes_and_reads() {
     let health = Health::new();
-    health.group(Group::tagged("all", "all")).unwrap();
+    health.register_group(Group::tagged("all", "all")).unwrap();
     health.start().unwrap();
     let mut followers = JoinSet::new();
     for slowly in [false, true] {
         followers.spawn(follow(health.subscribe(), slowly));
     }
     let (done, reads) = (AtomicBool::new(false), AtomicU64::new(0));
-    let part = health.reporter(ReporterSpec::new("part")).unwrap();
+    let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     tokio::task::block_in_place(|| {
         std::thread::scope(|scope| {
             for _ in 0..READERS {
@@ -194,14 +198,14 @@ async fn concurrent_changes_and_reads() {
     }
     health.disable("end-2").unwrap();
     for name in ["end-0", "end-1"] {
-        until_async(name, || check(&health, name).runs > 0).await;
+        until_async(name, || check(&health, name).runs() > 0).await;
     }
     let report = health.report();
     assert_consistent(&report);
     let names: Vec<_> = report.checks.iter().map(|check| check.name()).collect();
     assert_eq!(names, ["end-0", "end-1", "end-2", "part"]);
     assert_eq!(report.status, NodeStatus::Degraded);
-    assert_eq!(check(&health, "part").status, CheckStatus::Healthy);
+    assert_eq!(check(&health, "part").status(), CheckStatus::Healthy);
     assert_eq!(health.verdict(Probe::Live).status, NodeStatus::Healthy);
     assert!(report.message.contains("of 3 checks"), "{report:?}");
     until_async("so does readiness", || {

@@ -46,7 +46,7 @@ pub(crate) fn paused_runtime() -> tokio::runtime::Runtime {
 }
 
 pub(crate) fn check(health: &Health, name: &str) -> Arc<CheckState> {
-    health.check(name).unwrap()
+    health.check_state(name).unwrap()
 }
 
 /// Runs a check now, and does not wait for its result.

@@ -32,7 +32,7 @@ async fn a_member_of_a_quorum_is_healthy() {
     wait_for_leader(&server).await;
     for check in [connect(&server), EtcdCheck::new(client(&server).await)] {
         let state = result(check).await;
-        assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+        assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
         assert!(detail(&state, "latency_ms").parse::<f64>().unwrap() > 0.0);
         assert!(detail(&state, "db_size_bytes").parse::<u64>().unwrap() > 0);
         assert!(detail(&state, "db_used_bytes").parse::<u64>().unwrap() > 0);
@@ -69,7 +69,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
             }),
         ] {
             let state = result(EtcdCheck::new(source.unwrap())).await;
-            assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+            assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
         }
     }
     assert_run_unhealthy(with_secret(&endpoint), "authentication failed").await;
@@ -134,7 +134,7 @@ async fn a_member_without_a_quorum_is_unhealthy() {
     two.kill();
     monitored
         .run_until("the loss of the leader", |state| {
-            state.message.contains("no leader")
+            state.message().contains("no leader")
         })
         .await;
     two.restart();

@@ -48,7 +48,7 @@ async fn assert_no_run_fails(checks: &[Monitored]) {
         for state in join_all(checks.iter().map(Monitored::run_now)).await {
             // A slow round trip degrades the key-value check.
             assert!(
-                matches!(state.status, CheckStatus::Healthy | CheckStatus::Degraded),
+                matches!(state.status(), CheckStatus::Healthy | CheckStatus::Degraded),
                 "{state:?}"
             );
         }

@@ -47,9 +47,11 @@ fn serve(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_and_list_report_probes_and_groups() {
     let health = Health::new();
-    health.group(Group::tagged("shop.v1.Orders", "db")).unwrap();
+    health
+        .register_group(Group::tagged("shop.v1.Orders", "db"))
+        .unwrap();
     let db = ReporterSpec::new("db").critical().tag("db");
-    let db = health.reporter(db).unwrap();
+    let db = health.register_reporter(db).unwrap();
     db.set_unhealthy("down");
     health.start().unwrap();
     let (address, _stop, _) = serve(&health, &Orders::default());
@@ -76,8 +78,12 @@ async fn watch_follows_a_service_that_is_unknown_at_first() {
     let (address, _stop, _) = serve(&health, &Orders::default());
     let mut watch = Client::start(address, "watch", &["shop.v1.Orders"]);
     assert_eq!(watch.next().unwrap(), "SERVICE_UNKNOWN");
-    let db = health.reporter(ReporterSpec::new("db").tag("db")).unwrap();
-    health.group(Group::tagged("shop.v1.Orders", "db")).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").tag("db"))
+        .unwrap();
+    health
+        .register_group(Group::tagged("shop.v1.Orders", "db"))
+        .unwrap();
     assert_eq!(watch.next().unwrap(), "NOT_SERVING", "the node is starting");
     db.set_healthy();
     health.start().unwrap();
@@ -88,7 +94,7 @@ async fn watch_follows_a_service_that_is_unknown_at_first() {
 async fn a_shutdown_under_load_loses_no_call_and_waits_for_no_watch() {
     let health = Health::new();
     let queue = health
-        .reporter(ReporterSpec::new("queue").critical())
+        .register_reporter(ReporterSpec::new("queue").critical())
         .unwrap();
     queue.set_healthy();
     health.start().unwrap();

@@ -45,14 +45,14 @@ struct Indicator<'a> {
 impl<'a> Indicator<'a> {
     fn new(check: &'a CheckState) -> Self {
         Self {
-            status: match check.status {
+            status: match check.status() {
                 CheckStatus::Healthy | CheckStatus::Degraded => "UP",
                 CheckStatus::Unhealthy | CheckStatus::Stopped | CheckStatus::Panicked => "DOWN",
                 CheckStatus::Starting | CheckStatus::Stopping => "OUT_OF_SERVICE",
-                CheckStatus::Unknown => "UNKNOWN",
+                _ => "UNKNOWN",
             },
             description: check.problem(),
-            details: check.details.as_deref().filter(|map| !map.is_empty()),
+            details: check.details().filter(|map| !map.is_empty()),
         }
     }
 }

@@ -46,19 +46,19 @@ impl<'a> Component<'a> {
         Self {
             status: status(check),
             message: check.problem(),
-            details: check.details.as_deref(),
+            details: check.details(),
         }
     }
 }
 
 fn status(check: &CheckState) -> &'static str {
-    match (check.status, check.cause) {
+    match (check.status(), check.cause()) {
         (CheckStatus::Healthy, _) => "ready",
         (CheckStatus::Degraded, _) => "affected",
         (CheckStatus::Panicked, _) | (CheckStatus::Unhealthy, Cause::Panic) => "panicked",
         (CheckStatus::Stopping, _) => "shutting_down",
         (CheckStatus::Stopped, _) => "shut_down",
-        (CheckStatus::Unhealthy | CheckStatus::Unknown | CheckStatus::Starting, _) => "not_ready",
+        _ => "not_ready",
     }
 }
 
@@ -72,9 +72,9 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
             NodeStatus::Degraded => "affected",
             // A node that is starting passes liveness.
             NodeStatus::Starting if subject.passing => "ready",
-            NodeStatus::Unhealthy | NodeStatus::Starting | NodeStatus::Maintenance => "not_ready",
             NodeStatus::Stopping if stopped => "shut_down",
             NodeStatus::Stopping => "shutting_down",
+            _ => "not_ready",
         },
         message: subject.maintenance_message(),
         components: check_map(subject.checks(), Component::new),

@@ -57,19 +57,19 @@ struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     fn new(check: &'a CheckState) -> Self {
-        let (observed_value, observed_unit) = if check.reporter {
-            (Value::from(check.status.as_str()), "text")
+        let (observed_value, observed_unit) = if check.is_reporter() {
+            (Value::from(check.status().as_str()), "text")
         } else {
-            let millis = check.latency.map(millis);
+            let millis = check.latency().map(millis);
             (millis.map_or(Value::Null, Value::from), "ms")
         };
         Self {
             component_id: check.name(),
-            component_type: component_type(&check.spec.tags),
+            component_type: component_type(check.spec().tags()),
             observed_value,
             observed_unit,
-            status: status(check.status),
-            time: check.at.map(Timestamp),
+            status: status(check.status()),
+            time: check.at().map(Timestamp),
             output: check.problem(),
         }
     }
@@ -101,7 +101,7 @@ fn status(status: CheckStatus) -> &'static str {
 
 fn key(check: &CheckState) -> String {
     let name = check.name().replace(':', "%3A");
-    let measurement = if check.reporter {
+    let measurement = if check.is_reporter() {
         "state"
     } else {
         "responseTime"

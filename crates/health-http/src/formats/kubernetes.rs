@@ -46,7 +46,7 @@ fn push_lines(text: &mut String, subject: &Subject<'_>) {
     let mut unknown: Vec<&String> = subject.excluded.iter().collect();
     for check in subject.checks() {
         let counts = match subject.scope {
-            Scope::Probe(probe) => check.spec.impact_for(probe).is_some(),
+            Scope::Probe(probe) => check.spec().impact_for(probe).is_some(),
             Scope::Node { .. } | Scope::Group(_) => true,
         };
         if !counts {
@@ -54,7 +54,7 @@ fn push_lines(text: &mut String, subject: &Subject<'_>) {
         }
         let name = check.name();
         unknown.retain(|excluded| *excluded != name);
-        let is_excluded = subject.excluded.contains(name) || !check.enabled;
+        let is_excluded = subject.excluded.contains(name) || !check.is_enabled();
         let _ = match is_ok(check) {
             _ if is_excluded => writeln!(text, "[+]{name} excluded: ok"),
             true => writeln!(text, "[+]{name} ok"),
@@ -91,7 +91,7 @@ fn reason(subject: &Subject<'_>) -> Option<&'static str> {
 }
 
 fn is_ok(check: &CheckState) -> bool {
-    matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded)
+    matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded)
 }
 
 fn render_check(check: &CheckState) -> String {

@@ -35,9 +35,9 @@ struct Procedure<'a> {
 
 impl<'a> Procedure<'a> {
     fn new(check: &'a CheckState) -> Self {
-        let problem = check.problem().map(|it| problem(&it, check.cause));
+        let problem = check.problem().map(|it| problem(&it, check.cause()));
         let mut data = problem.unwrap_or_default();
-        let details = check.details.as_deref().into_iter().flatten();
+        let details = check.details().into_iter().flatten();
         data.extend(details.filter_map(|(key, value)| Some((key.clone(), scalar(value)?))));
         Self {
             name: check.name(),
@@ -62,7 +62,7 @@ fn scalar(value: &Value) -> Option<Value> {
 }
 
 fn is_up(check: &CheckState) -> bool {
-    matches!(check.status, CheckStatus::Healthy | CheckStatus::Degraded)
+    matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded)
 }
 
 fn up(is_up: bool) -> &'static str {

@@ -2,16 +2,14 @@
 //!
 //! Durations are whole nanoseconds, times are RFC 3339 in UTC, names are sorted.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use health_core::integration::raw_status;
+use health_core::integration::json::{CheckJson, ReportJson};
 use health_core::{
-    CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
-    model::{Cause, Confirmation, History, HistoryEntry, Kind, ReadinessOverride},
+    CheckState, CheckStatus, NodeStatus, Probe, Report, Status,
+    model::{Cause, History, HistoryEntry, ReadinessOverride},
 };
 use serde::Serialize;
-use serde_json::{Map, Value};
 
 use super::time::{Timestamp, Uptime, nanos};
 use super::{Definition, Scope, Subject, check_map, json};
@@ -30,38 +28,6 @@ struct StatusJson {
     status: NodeStatus,
 }
 
-#[derive(Serialize)]
-struct ReportJson<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<&'a str>,
-    status: NodeStatus,
-    message: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    readiness_override: Option<OverrideJson>,
-    timestamp: Timestamp,
-    uptime: i64,
-    start_time: Timestamp,
-    last_update: Timestamp,
-    version: &'a str,
-    node_id: &'a str,
-    checks: BTreeMap<&'a str, CheckJson<'a>>,
-}
-
-#[derive(Serialize)]
-pub(crate) struct OverrideJson {
-    kind: &'static str,
-    message: String,
-}
-
-impl From<&ReadinessOverride> for OverrideJson {
-    fn from(reason: &ReadinessOverride) -> Self {
-        Self {
-            kind: reason.as_str(),
-            message: reason.to_string(),
-        }
-    }
-}
-
 fn render(subject: &Subject<'_>) -> Vec<u8> {
     let group = match subject.scope {
         Scope::Node { .. } => None,
@@ -72,19 +38,11 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
     let Some(report) = subject.report else {
         return json(&StatusJson { status });
     };
-    json(&ReportJson {
-        group,
-        status,
-        message: subject.message.unwrap_or_default(),
-        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
-        timestamp: Timestamp(clock::wall()),
-        uptime: nanos(subject.uptime),
-        start_time: Timestamp(report.start_time),
-        last_update: Timestamp(report.last_update),
-        version: &report.version,
-        node_id: &report.node_id,
-        checks: check_map(&report.checks, CheckJson::new),
-    })
+    let mut report = ReportJson::from(report);
+    report.group = group;
+    report.timestamp = Timestamp(clock::wall());
+    report.uptime = nanos(subject.uptime);
+    json(&report)
 }
 
 /// A probe: `{"ready":true,"status":…}`, with `live` or `started` for the other probes.
@@ -123,99 +81,10 @@ fn render_probe(probe: Probe, subject: &Subject<'_>) -> Vec<u8> {
     })
 }
 
-/// The order of the fields is that on the wire.
-#[derive(Serialize)]
-struct CheckJson<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<&'a str>,
-    status: CheckStatus,
-    healthy: bool,
-    message: Cow<'a, str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<Cow<'a, str>>,
-    details: Cow<'a, Map<String, Value>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    details_dropped: Option<u32>,
-    impact: Impact,
-    cause: Cause,
-    raw_status: Option<Status>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    confirmation: Option<Confirmation>,
-    since: Timestamp,
-    score: f64,
-    consecutive_failures: u64,
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    spec: Option<SpecJson<'a>>,
-    latency: i64,
-    timestamp: Option<Timestamp>,
-}
-
-#[derive(Serialize)]
-struct SpecJson<'a> {
-    enabled: bool,
-    description: &'a str,
-    kind: Kind,
-    reporter: bool,
-    schedule: &'static str,
-    interval: i64,
-    timeout: i64,
-    tags: &'a [String],
-}
-
-impl<'a> CheckJson<'a> {
-    fn new(check: &'a CheckState) -> Self {
-        Self {
-            name: None,
-            status: check.status,
-            healthy: check.healthy(),
-            // While a threshold holds the status, the latest message alone would contradict it.
-            message: match check.confirmation {
-                Some(_) => check.reason(),
-                None => Cow::Borrowed(&check.message),
-            },
-            reason: check.problem(),
-            details: check
-                .details
-                .as_deref()
-                .map(Cow::Borrowed)
-                .unwrap_or_default(),
-            details_dropped: Some(check.details_dropped).filter(|dropped| *dropped > 0),
-            impact: check.spec.impact,
-            cause: check.cause,
-            raw_status: raw_status(check),
-            confirmation: check.confirmation,
-            since: Timestamp(check.since),
-            score: check.score,
-            consecutive_failures: check.consecutive_failures,
-            spec: None,
-            latency: check.latency.map_or(0, nanos),
-            timestamp: check.at.map(Timestamp),
-        }
-    }
-
-    fn with_spec(check: &'a CheckState) -> Self {
-        let spec = &check.spec;
-        Self {
-            spec: Some(SpecJson {
-                enabled: check.enabled,
-                description: &spec.description,
-                kind: spec.kind,
-                reporter: check.reporter,
-                schedule: if check.reporter { "pushed" } else { "interval" },
-                interval: nanos(spec.interval),
-                timeout: nanos(spec.timeout),
-                tags: &spec.tags,
-            }),
-            ..Self::new(check)
-        }
-    }
-}
-
 fn render_check(check: &CheckState) -> Vec<u8> {
-    json(&CheckJson {
-        name: Some(check.name()),
-        ..CheckJson::with_spec(check)
-    })
+    let mut named = CheckJson::with_spec(check);
+    named.name = Some(check.name());
+    json(&named)
 }
 
 #[derive(Serialize)]
@@ -238,7 +107,7 @@ pub(crate) fn checks(report: &Report) -> Vec<u8> {
 struct SummaryJson<'a> {
     status: NodeStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
-    readiness_override: Option<OverrideJson>,
+    readiness_override: Option<&'a ReadinessOverride>,
     overall_score: f64,
     score_status: Status,
     /// The end of the last round in which every check gave a result; `null` before the first.
@@ -262,35 +131,35 @@ struct KeyMetricsJson {
 
 /// `/health/summary`: the node in a few figures.
 pub(crate) fn summary(report: &Report) -> Vec<u8> {
-    let enabled = || report.checks.iter().filter(|check| check.enabled);
-    let counted = || enabled().filter(|check| check.counted);
+    let enabled = || report.checks.iter().filter(|check| check.is_enabled());
+    let counted = || enabled().filter(|check| check.is_counted());
     let count = |statuses: &[CheckStatus]| {
-        let matching = counted().filter(|check| statuses.contains(&check.status));
+        let matching = counted().filter(|check| statuses.contains(&check.status()));
         matching.count()
     };
     let healthy = count(&[CheckStatus::Healthy]);
     let degraded = count(&[CheckStatus::Degraded]);
     let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
     let unhealthy = counted().count() - healthy - degraded - unknown;
-    let slowest = enabled().filter_map(|check| check.latency).max();
+    let slowest = enabled().filter_map(|check| check.latency()).max();
     json(&SummaryJson {
         status: report.status,
-        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
+        readiness_override: report.readiness_override.as_ref(),
         overall_score: report.score,
         score_status: report.score_status(),
         last_check: enabled()
-            .map(|check| check.at)
+            .map(|check| check.at())
             .min()
             .flatten()
             .map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
-        check_scores: check_map(&report.checks, |check| check.score),
+        check_scores: check_map(&report.checks, |check| check.score()),
         key_metrics: KeyMetricsJson {
             degraded_checks: degraded,
             disabled_checks: report.checks.len() - enabled().count(),
             healthy_checks: healthy,
-            runs_total: report.checks.iter().map(|check| check.runs).sum(),
+            runs_total: report.checks.iter().map(|check| check.runs()).sum(),
             slowest_check_ms: slowest.unwrap_or_default().as_millis(),
             unhealthy_checks: unhealthy,
             unknown_checks: unknown,
@@ -350,9 +219,9 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
         total: history.entries.len(),
         dropped: history.dropped,
         success_rate: history.success_rate(),
-        score: check.score,
-        consecutive_failures: check.consecutive_failures,
-        last_success: check.last_success.map(Timestamp),
+        score: check.score(),
+        consecutive_failures: check.consecutive_failures(),
+        last_success: check.last_success().map(Timestamp),
         latency: LatencyJson {
             p50: quantile(0.5),
             p90: quantile(0.9),
@@ -365,8 +234,10 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use health_core::CheckExt;
-    use health_core::{Health, ReporterSpec, check_fn};
+    use std::borrow::Cow;
+
+    use health_core::{CheckExt, Health, Impact, ReporterSpec, check_fn};
+    use serde_json::Value;
 
     use super::*;
 
@@ -407,7 +278,8 @@ mod tests {
     #[test]
     fn the_summary_counts_checks_by_status() {
         let health = Health::new();
-        let parts = ["a", "b", "c"].map(|name| health.reporter(ReporterSpec::new(name)).unwrap());
+        let parts =
+            ["a", "b", "c"].map(|name| health.register_reporter(ReporterSpec::new(name)).unwrap());
         let off = check_fn("off", |_| async {}).disabled();
         health.register(off).unwrap();
         let summary = || -> Value {

@@ -1,29 +1,11 @@
 //! Times and durations as the formats write them: RFC 3339, whole nanoseconds, `24h0m0s`.
 
 use std::fmt;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
+#[cfg(any(feature = "ui", test))]
+use std::time::SystemTime;
 
-use serde::{Serialize, Serializer};
-
-/// 9999-12-31T23:59:59Z, the last second of RFC 3339 (section 1: years up to 9999).
-const LAST: Duration = Duration::from_secs(253_402_300_799);
-
-/// A wall time, written as RFC 3339 in UTC with milliseconds.
-///
-/// A time before 1970 or after 9999 is written as the nearest one within, so that it can be written.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Timestamp(pub(crate) SystemTime);
-
-impl fmt::Display for Timestamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let since = self
-            .0
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        let time = SystemTime::UNIX_EPOCH + since.min(LAST);
-        humantime::format_rfc3339_millis(time).fmt(f)
-    }
-}
+pub(crate) use health_core::integration::json::{Timestamp, nanos};
 
 /// Milliseconds since 1970; 0 for a time before.
 #[cfg(feature = "ui")]
@@ -32,18 +14,6 @@ pub(crate) fn unix_millis(time: SystemTime) -> u64 {
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
-impl Serialize for Timestamp {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-/// A duration as a whole number of nanoseconds, at most 2^63 - 1 (292 years),
-/// which every JSON reader with 64-bit integers can hold.
-pub(crate) fn nanos(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
 /// An uptime, written in whole seconds: `24h0m0s`, `1m5s`, `7s`.

@@ -84,7 +84,7 @@ impl Publisher {
             let Metric { name, kind, .. } = metric;
             match kind {
                 MetricKind::Counter => describe_counter!(name, metric.help),
-                MetricKind::Gauge => describe_gauge!(name, metric.help),
+                _ => describe_gauge!(name, metric.help),
             }
             for sample in metric.samples {
                 let labels = sample.labels.iter().map(Label::from);

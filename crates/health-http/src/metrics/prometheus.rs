@@ -79,17 +79,14 @@ fn family(metric: Metric) -> MetricFamily {
             pair
         });
         series.set_label(pairs.collect());
-        match metric.kind {
-            MetricKind::Counter => {
-                let mut counter = Counter::default();
-                counter.set_value(sample.value);
-                series.set_counter(counter);
-            }
-            MetricKind::Gauge => {
-                let mut gauge = Gauge::default();
-                gauge.set_value(sample.value);
-                series.set_gauge(gauge);
-            }
+        if metric.kind == MetricKind::Counter {
+            let mut counter = Counter::default();
+            counter.set_value(sample.value);
+            series.set_counter(counter);
+        } else {
+            let mut gauge = Gauge::default();
+            gauge.set_value(sample.value);
+            series.set_gauge(gauge);
         }
         series
     };
@@ -98,7 +95,7 @@ fn family(metric: Metric) -> MetricFamily {
     family.set_help(metric.help.to_owned());
     family.set_field_type(match metric.kind {
         MetricKind::Counter => MetricType::COUNTER,
-        MetricKind::Gauge => MetricType::GAUGE,
+        _ => MetricType::GAUGE,
     });
     family.set_metric(metric.samples.into_iter().map(series).collect());
     family

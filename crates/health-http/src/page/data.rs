@@ -10,13 +10,12 @@ use health_core::{
     CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
     extension::{Row, Section},
     integration::{Change, Subject, Timeline},
-    model::{Cause, History},
+    model::{Cause, History, ReadinessOverride},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::formats::json;
-use crate::formats::native::OverrideJson;
 use crate::formats::time::unix_millis;
 
 /// How many past runs of a check are shown.
@@ -40,7 +39,7 @@ struct StateJson<'a> {
     version: &'a str,
     status: NodeStatus,
     message: &'a str,
-    readiness_override: Option<OverrideJson>,
+    readiness_override: Option<&'a ReadinessOverride>,
     since: Option<u64>,
     start_time: u64,
     score: f64,
@@ -108,7 +107,7 @@ pub(super) fn render(
         version: &report.version,
         status: report.status,
         message: &report.message,
-        readiness_override: report.readiness_override.as_ref().map(OverrideJson::from),
+        readiness_override: report.readiness_override.as_ref(),
         since: view.timeline.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: report.score,
@@ -173,53 +172,53 @@ fn transition(change: &Change) -> Transition<'_> {
 /// one.
 fn changed(check: &CheckState, after: u64) -> bool {
     let after = after.saturating_sub(OVERLAP);
-    matches!(check.status, CheckStatus::Unknown | CheckStatus::Starting)
-        || unix_millis(check.since) >= after
-        || check.at.is_some_and(|at| unix_millis(at) >= after)
+    matches!(check.status(), CheckStatus::Unknown | CheckStatus::Starting)
+        || unix_millis(check.since()) >= after
+        || check.at().is_some_and(|at| unix_millis(at) >= after)
 }
 
 fn registry(checks: &[Arc<CheckState>]) -> String {
     let mut hasher = DefaultHasher::new();
     for check in checks {
-        (check.name(), check.enabled).hash(&mut hasher);
+        (check.name(), check.is_enabled()).hash(&mut hasher);
     }
     format!("{:016x}", hasher.finish())
 }
 
 impl<'a> PageCheckJson<'a> {
     fn new(check: &'a CheckState, history: Option<History>) -> Self {
-        let message = check.problem().unwrap_or(Cow::Borrowed(&check.message));
+        let message = check.problem().unwrap_or(Cow::Borrowed(check.message()));
         Self {
             name: check.name(),
-            status: check.status,
-            cause: check.cause,
-            enabled: check.enabled,
-            impact: check.spec.impact,
+            status: check.status(),
+            cause: check.cause(),
+            enabled: check.is_enabled(),
+            impact: check.spec().impact(),
             message,
-            description: &check.spec.description,
-            tags: &check.spec.tags,
+            description: check.spec().description(),
+            tags: check.spec().tags(),
             schedule: schedule(check),
-            since: unix_millis(check.since),
-            at: check.at.map(unix_millis),
-            latency_ms: check.latency.map(millis),
-            score: check.score,
-            failures: check.consecutive_failures,
-            details: check.details.as_deref(),
+            since: unix_millis(check.since()),
+            at: check.at().map(unix_millis),
+            latency_ms: check.latency().map(millis),
+            score: check.score(),
+            failures: check.consecutive_failures(),
+            details: check.details(),
             runs: history.map_or_else(Runs::default, |history| Runs::of(&history)),
         }
     }
 }
 
 fn schedule(check: &CheckState) -> String {
-    let spec = &check.spec;
+    let spec = check.spec();
     let time = humantime::format_duration;
-    if check.reporter {
+    if check.is_reporter() {
         "when the service reports".to_owned()
     } else {
         format!(
             "every {}, timeout {}",
-            time(spec.interval),
-            time(spec.timeout)
+            time(spec.interval()),
+            time(spec.timeout())
         )
     }
 }

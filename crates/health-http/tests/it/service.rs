@@ -98,8 +98,12 @@ fn node() -> (Health, HealthService) {
 #[tokio::test(start_paused = true)]
 async fn codes_follow_the_lifecycle_of_a_node() {
     let (health, service) = node();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
-    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
+    let cache = health
+        .register_reporter(ReporterSpec::new("cache"))
+        .unwrap();
     let codes = async || {
         let mut codes = Vec::new();
         for path in ["/health", "/ready", "/live", "/startup"] {
@@ -118,7 +122,8 @@ async fn codes_follow_the_lifecycle_of_a_node() {
     db.set_unhealthy("gone");
     assert_eq!(codes().await, [503, 503, 200, 200], "unhealthy");
     db.set_healthy();
-    health.begin_shutdown_within(Duration::from_secs(25));
+    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::from_secs(25))
+        .write();
     assert_eq!(codes().await, [503, 503, 200, 200], "stopping, draining");
     assert_eq!(get(&service, "/live").await.json()["status"], "stopping");
     tokio::time::advance(Duration::from_secs(26)).await;

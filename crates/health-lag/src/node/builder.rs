@@ -50,7 +50,7 @@ impl LagMonitor {
     /// // The node is not ready while the check is unhealthy.
     /// let health = Health::new();
     /// let lag = LagMonitor::with_check(&health, LagOptions::default(), |check| check.critical())?;
-    /// assert!(health.check("lag").is_some());
+    /// assert!(health.check_state("lag").is_some());
     /// # Ok::<(), health_lag::LagError>(())
     /// ```
     pub fn with_check(

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use health_core::extension::{Extension, ExtensionState, Metric, Section};
+use health_core::extension::{Extension, Metric, Section};
+use health_core::integration::ExtensionState;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::monitor::LagMonitor;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use health_core::CheckStatus;
-use health_core::extension::{Field, MAX_ROWS, Row, Section, Series};
+use health_core::extension::{Field, Row, Section, Series};
+use health_core::integration::MAX_ROWS;
 
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
@@ -95,7 +96,7 @@ fn point(forecast: &Forecast, age: Duration) -> [f64; 4] {
 
 #[cfg(test)]
 mod tests {
-    use health_core::extension::MAX_POINTS;
+    use health_core::integration::MAX_POINTS;
 
     use super::*;
     use crate::measure::sample::Sample;

@@ -316,7 +316,10 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
         let result = monitor.get("a").unwrap().wait_for(100, MOMENT).await;
         assert_eq!(result.is_ok(), has_write, "{sample:?}");
         assert_eq!(alert_log(&monitor), [""; 0]);
-        assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+        assert_eq!(
+            health.check_state("lag").unwrap().status(),
+            CheckStatus::Healthy
+        );
     }
 }
 
@@ -444,7 +447,10 @@ async fn a_follower_that_leaves_while_the_number_is_met_is_a_log_line() {
     ] {
         source.lead(0, followers);
         sleep(LIMIT).await;
-        assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+        assert_eq!(
+            health.check_state("lag").unwrap().status(),
+            CheckStatus::Healthy
+        );
         write(&mut throttle, 10).await;
     }
     sleep(secs(60)).await;
@@ -461,7 +467,7 @@ async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
     let message = "db: too few followers: 0 of 2 required; a, b left";
     assert_eq!(alert_log(&monitor), ["db too_few_followers:firing"]);
     assert_eq!(monitor.alerts()[0].message, message);
-    assert_eq!(health.run_now("lag").await.unwrap().message, message);
+    assert_eq!(health.run_now("lag").await.unwrap().message(), message);
     let metrics = scrape(&health);
     assert!(metrics.contains("health_lag_followers_missing{leader=\"db\"} 2"));
     assert!(!metrics.contains("health_lag_max_seconds"), "{metrics}");
@@ -481,7 +487,10 @@ async fn a_short_failover_holds_the_throttle_raises_no_alert_and_keeps_handles_w
     source.lead(1, &[]);
     sleep(LIMIT).await;
     assert_timeout(throttle.ready().await, "0 of 2 required");
-    assert_eq!(health.check("lag").unwrap().status, CheckStatus::Degraded);
+    assert_eq!(
+        health.check_state("lag").unwrap().status(),
+        CheckStatus::Degraded
+    );
     source.lead(1, &["b", "c"]);
     write(&mut throttle, 10).await;
     let position = Position::new(100, 1);
@@ -500,7 +509,10 @@ async fn a_source_for_a_single_replica_expects_it_unless_it_is_promoted() {
     assert_eq!(alert_log(&monitor), ["a no_data:firing"]);
     *source.0.lock().unwrap() = Some(Ok(Readings::inactive()));
     sleep(secs(20)).await;
-    assert_eq!(health.check("lag").unwrap().status, CheckStatus::Healthy);
+    assert_eq!(
+        health.check_state("lag").unwrap().status(),
+        CheckStatus::Healthy
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -55,7 +55,7 @@ async fn clearing_the_list_hides_nothing_from_the_check_the_log_or_a_subscriber(
     assert_eq!(alerts.try_recv().unwrap().event, AlertEvent::Firing);
     assert_eq!(log.lines_with("lag is critical").len(), 1);
     let check = health.run_now("lag").await.unwrap();
-    assert_eq!(check.status, CheckStatus::Unhealthy);
+    assert_eq!(check.status(), CheckStatus::Unhealthy);
     assert!(scrape(&health).contains(r#"{event="firing",kind="lag"} 1"#));
     monitor.followers()[0].unregister();
     assert_eq!(alert_log(&monitor), ["node-00000 lag:resolved"]);
@@ -98,7 +98,7 @@ async fn a_pause_is_no_worse_than_the_lag_that_it_causes() {
         }
         let check = health.run_now("lag").await.unwrap();
         let level = monitor.alerts().iter().map(|it| it.level).max();
-        assert_eq!((check.status, level), (expected_status, expected_level));
+        assert_eq!((check.status(), level), (expected_status, expected_level));
         let status = follower.status().unwrap();
         assert!(status.predicted.unwrap().lag > status.critical, "{status}");
         assert_eq!(status.breach_predicted, expected_status == Degraded);

@@ -51,7 +51,7 @@ async fn all_texts_pass_the_redaction_of_the_node() {
     for text in [
         log.text(),
         scrape(&health),
-        format!("{:?}", health.check("lag")),
+        format!("{:?}", health.check_state("lag")),
         format!("{:?}", extension_sections(&health)),
         format!("{:?}", monitor.alerts()),
         format!("{:?}", pollings.map(|it| it.state())),
@@ -89,7 +89,7 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
             .start()
             .unwrap()
     };
-    let status = async || health.run_now("lag").await.unwrap().status;
+    let status = async || health.run_now("lag").await.unwrap().status();
     let first = poll("db1");
     assert_eq!(status().await, CheckStatus::Healthy, "waits for the poll");
     poll("db2");

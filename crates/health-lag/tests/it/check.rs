@@ -25,17 +25,17 @@ async fn the_health_of_a_node_follows_the_lag() {
         sleep(Duration::from_secs(1)).await;
     }
     let state = health.run_now("lag").await.unwrap();
-    assert_eq!(state.message, "standby-1: caught up");
-    assert_eq!(state.details.as_ref().unwrap()["samples"], 30);
+    assert_eq!(state.message(), "standby-1: caught up");
+    assert_eq!(state.details().unwrap()["samples"], 30);
     assert!(health.verdict(Probe::Ready).passing);
 
     sleep(Duration::from_secs(20)).await;
     assert_eq!(status(&health), NodeStatus::Unhealthy);
     let state = health.run_now("lag").await.unwrap();
     assert!(
-        state.message.starts_with("standby-1: no sample for 2"),
+        state.message().starts_with("standby-1: no sample for 2"),
         "{}",
-        state.message
+        state.message()
     );
 
     follower.push(Sample::new(40, 40)).unwrap();
@@ -44,14 +44,14 @@ async fn the_health_of_a_node_follows_the_lag() {
 
     follower.unregister();
     let state = health.run_now("lag").await.unwrap();
-    assert_eq!(state.message, "no followers");
+    assert_eq!(state.message(), "no followers");
     health.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_check_says_why_there_is_no_data() {
     let (health, monitor) = started();
-    let message = async || health.run_now("lag").await.unwrap().message.clone();
+    let message = async || health.run_now("lag").await.unwrap().message().to_owned();
     let follower = monitor.follower("p").unwrap();
     follower.failed(&SourceError::new("no link").with_error("as alice"));
     sleep(Duration::from_secs(42)).await;

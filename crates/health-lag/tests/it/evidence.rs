@@ -28,7 +28,7 @@ async fn the_check_follows_the_evidence_from_the_first_sample_on() {
         let follower = monitor.follower("b").unwrap();
         follower.push(sample).unwrap();
         let check = health.run_now("lag").await.unwrap();
-        assert_eq!((check.status, &*check.message), (expected, message));
+        assert_eq!((check.status(), &*check.message()), (expected, message));
         assert_eq!(follower.status().unwrap().is_proven(), sample == idle);
         follower.failed(&SourceError::new("no link"));
         assert!(!follower.status().unwrap().is_proven());

@@ -256,7 +256,10 @@ async fn a_source_that_is_stopped_before_the_start_is_never_polled() {
     let poller = LagMonitor::new(&health).unwrap().poll("db", script.clone());
     poller.expect("a").start().unwrap().stop().await;
     health.start().unwrap();
-    assert_eq!(health.run_now("lag").await.unwrap().message, "no followers");
+    assert_eq!(
+        health.run_now("lag").await.unwrap().message(),
+        "no followers"
+    );
     assert!(script.begun.lock().unwrap().is_empty());
 }
 

@@ -44,8 +44,8 @@ async fn the_check_shows_the_prediction() {
     }
     let check = health.run_now("lag").await.unwrap();
     let words = "b: lag 15 s, growing 0.30 s/s, predicted 33 s in 60 s, reaches 30 s in 50 s";
-    assert!(check.message.starts_with(words), "{}", check.message);
-    let predicted = &check.details.as_ref().unwrap()["predicted"];
+    assert!(check.message().starts_with(words), "{}", check.message());
+    let predicted = &check.details().unwrap()["predicted"];
     assert_eq!(predicted["horizon_seconds"], 60.0);
     assert!((predicted["lag_seconds"].as_f64().unwrap() - 33.0).abs() < 0.01);
 }

@@ -68,7 +68,11 @@ async fn a_healthy_consumer_raises_no_alarm_and_is_no_fresher_for_routing() {
                 "seed {seed}"
             );
             let check = health.run_now("lag").await.unwrap();
-            assert_eq!(check.status, CheckStatus::Healthy, "seed {seed}: {status}");
+            assert_eq!(
+                check.status(),
+                CheckStatus::Healthy,
+                "seed {seed}: {status}"
+            );
         }
     }
 }

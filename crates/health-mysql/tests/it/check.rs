@@ -81,8 +81,8 @@ async fn through_each_connection(server: &Server) {
     for check in pooled(&address("app", port), 1).into_iter().chain(own) {
         let state = result(check).await;
         assert!(state.healthy(), "{state:?}");
-        assert_eq!(state.message, "mysql answers");
-        let details = state.details.as_ref().unwrap();
+        assert_eq!(state.message(), "mysql answers");
+        let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
     }
 }
@@ -121,7 +121,7 @@ async fn refused_logins(server: &Server) {
     ] {
         let state = result(MysqlCheck::connect(&address).unwrap()).await;
         assert_failed_with(&state, words);
-        assert_eq!(state.cause, Cause::Reported);
+        assert_eq!(state.cause(), Cause::Reported);
         for check in pooled(&address, 1) {
             let state = result(check).await;
             assert_failed_with(&state, words);
@@ -133,7 +133,7 @@ async fn read_only(server: &Server) {
     let mut admin = mysql::admin(server.port).await;
     let monitored = Monitored::start(connect(server.port).expect_writable());
     let state = monitored.run_now().await;
-    assert_eq!(state.message, "mysql answers, takes writes");
+    assert_eq!(state.message(), "mysql answers, takes writes");
     for (value, writable) in [("on", false), ("off", true)] {
         let set = format!("SET GLOBAL read_only = {value}");
         admin.query_drop(set).await.unwrap();
@@ -155,7 +155,7 @@ async fn connections_run_out(server: &Server) {
     let state = monitored
         .run_until("earlier connections to close", CheckState::healthy)
         .await;
-    assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 10);
+    assert_eq!(state.details().unwrap()["connections_limit"], 10);
 
     let mut taken = Vec::new();
     let opts = Opts::from_url(&(address("app", port) + "?prefer_socket=false")).unwrap();
@@ -175,12 +175,12 @@ async fn connections_run_out(server: &Server) {
             failed_with(state, "connections in use")
         })
         .await;
-    assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
 
     taken.truncate(5);
     let state = monitored
         .run_until("few free connections", |state| {
-            state.status == CheckStatus::Degraded
+            state.status() == CheckStatus::Degraded
         })
         .await;
     assert_failed_with(&state, "connections in use");
@@ -197,7 +197,7 @@ async fn details_through_each_pool(server: &Server) {
         let check = check.expect_writable().expect_role(DatabaseRole::Primary);
         let state = result(check.connections()).await;
         assert!(state.healthy(), "{state:?}");
-        let details = state.details.as_ref().unwrap();
+        let details = state.details().unwrap();
         assert_eq!(details["writable"], true);
         assert_eq!(details["role"], "primary");
         assert_eq!(details["connections_limit"], 10);
@@ -217,7 +217,7 @@ async fn roles(primary: &Server) {
         for expected in [DatabaseRole::Primary, DatabaseRole::Replica] {
             let state = result(watch(server, expected)).await;
             assert_eq!(state.healthy(), expected == role, "{state:?}");
-            assert_eq!(state.details.as_ref().unwrap()["role"], role.to_string());
+            assert_eq!(state.details().unwrap()["role"], role.to_string());
         }
     }
     let state = result(connect(replica.port).expect_role(DatabaseRole::Replica)).await;

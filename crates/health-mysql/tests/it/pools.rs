@@ -24,7 +24,7 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let check = watch(MysqlCheck::new(pool.clone()));
     // The check does not know the server before the pool has lent it a connection.
     let state = check.run_until(EXHAUSTED, |state| failed_with(state, EXHAUSTED));
-    assert_eq!(state.await.cause, Cause::Timeout);
+    assert_eq!(state.await.cause(), Cause::Timeout);
     drop(taken);
     check.run_until("the pool", CheckState::healthy).await;
     pool.disconnect().await.unwrap();
@@ -34,7 +34,9 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let taken = pool.acquire().await.unwrap();
     let check = watch(MysqlCheck::new(pool.clone()));
     let words = "mysql responds, but the pool has no free connection";
-    check.run_until(words, |state| state.message == words).await;
+    check
+        .run_until(words, |state| state.message() == words)
+        .await;
     drop(taken);
     check.run_until("the pool", CheckState::healthy).await;
     pool.close().await;
@@ -72,7 +74,7 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         // A pool without any connection serves no request.
         for empty in pooled(&address, 1) {
             let state = result(empty).await;
-            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+            assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
         }
     })
     .await;
@@ -108,7 +110,7 @@ async fn checks_log_out_before_they_close_a_connection() {
 async fn closed(check: Monitored) {
     let state = check.run_now().await;
     assert_failed_with(&state, "the pool is closed");
-    assert_eq!(state.cause, Cause::Reported);
+    assert_eq!(state.cause(), Cause::Reported);
     check.stop().await;
 }
 
@@ -146,5 +148,5 @@ async fn unanswered(server: &Server, check: &Monitored, words: &str) {
     let state = check
         .run_until(words, |state| failed_with(state, words))
         .await;
-    assert_eq!(state.cause, Cause::Timeout);
+    assert_eq!(state.cause(), Cause::Timeout);
 }

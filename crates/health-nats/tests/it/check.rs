@@ -35,7 +35,7 @@ async fn a_server_that_delivers_messages_is_healthy() {
         NatsCheck::connect(&format!("{closed},{}", url(&server))).unwrap(),
     ] {
         let state = result(check).await;
-        assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+        assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
         assert!(detail(&state, "latency_ms").parse::<f64>().unwrap() > 0.0);
         assert!(detail(&state, "version").starts_with("\"2."));
     }
@@ -55,7 +55,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
         ConnectionSource::connect_with(&at("alice:right@"), user(SECRET)),
     ] {
         let state = result(NatsCheck::new(source.unwrap())).await;
-        assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+        assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
     }
     let token = ConnectOptions::with_token(SECRET.to_owned());
     for source in [
@@ -77,7 +77,7 @@ async fn a_wrong_token_is_reported_and_not_shown() {
         NatsCheck::connect(&url).unwrap()
     };
     let state = result(at("r%69ght")).await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
     assert_run_unhealthy(at(SECRET), "refuses the login").await;
 }
 
@@ -105,10 +105,10 @@ async fn a_server_in_lame_duck_mode_is_degraded() {
     server.signal(Signal::USR2);
     let state = monitored
         .run_until("the lame duck", |state| {
-            state.status == CheckStatus::Degraded
+            state.status() == CheckStatus::Degraded
         })
         .await;
-    assert!(state.message.contains("about to shut down"), "{state:?}");
+    assert!(state.message().contains("about to shut down"), "{state:?}");
     monitored.stop().await;
 }
 
@@ -118,7 +118,7 @@ async fn silent_servers_are_skipped() {
     frozen.suspend();
     let urls = [&frozen, &frozen, &server].map(url).join(",");
     let state = result(NatsCheck::connect(&urls).unwrap()).await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
 }
 
 #[tokio::test]

@@ -56,7 +56,7 @@ async fn refused_logins(server: &Server) {
         for check in pooled.into_iter().chain([own]) {
             let state = result(check).await;
             assert_failed_with(&state, words);
-            assert_eq!(state.cause, Cause::Reported);
+            assert_eq!(state.cause(), Cause::Reported);
         }
     }
 }
@@ -65,7 +65,7 @@ async fn read_only(server: &Server) {
     let admin = postgres::admin(server.port).await;
     let monitored = Monitored::start(connect(server.port).expect_writable());
     assert_eq!(
-        monitored.run_now().await.message,
+        monitored.run_now().await.message(),
         "postgres answers, takes writes"
     );
     for (value, is_writable) in [("on", false), ("off", true)] {
@@ -88,7 +88,7 @@ async fn connections_run_out(server: &Server) {
     let state = monitored.run_now().await;
     assert!(state.healthy(), "{state:?}");
     // Thirty, minus three that are reserved for superusers.
-    assert_eq!(state.details.as_ref().unwrap()["connections_limit"], 27);
+    assert_eq!(state.details().unwrap()["connections_limit"], 27);
 
     let mut clients = Vec::new();
     let state = loop {
@@ -104,17 +104,17 @@ async fn connections_run_out(server: &Server) {
     assert_failed_with(&state, "has no connection left");
     let state = monitored
         .run_until("no connection left", |state| {
-            let details = state.details.as_ref();
+            let details = state.details();
             let used = details.map(|details| &details["connections_used"]);
             failed_with(state, "connections in use") && used.is_some_and(|used| *used == 27)
         })
         .await;
-    assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
 
     clients.truncate(16);
     let state = monitored
         .run_until("few free connections", |state| {
-            state.status == CheckStatus::Degraded
+            state.status() == CheckStatus::Degraded
         })
         .await;
     assert_failed_with(&state, "connections in use");
@@ -136,7 +136,7 @@ async fn roles(primary: &Server) {
         for expected in [DatabaseRole::Primary, DatabaseRole::Replica] {
             let state = result(connect(server.port).expect_role(expected)).await;
             assert_eq!(state.healthy(), expected == role, "{state:?}");
-            let details = state.details.as_ref().unwrap();
+            let details = state.details().unwrap();
             assert_eq!(details["role"], role.to_string());
             assert_eq!(details["writable"], is_writable);
         }
@@ -191,7 +191,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
         !health.verdict(Probe::Ready).passing
     })
     .await;
-    assert_failed_with(&health.check("postgres").unwrap(), words);
+    assert_failed_with(&health.check_state("postgres").unwrap(), words);
     for part in ["check is unhealthy", "no longer ready"] {
         let lines = log.lines_with(part);
         assert!(lines[0].contains("postgres"), "{lines:?}");
@@ -213,7 +213,7 @@ async fn a_server_that_hangs_is_not_mistaken_for_a_full_pool() {
     let state = result(PostgresCheck::new(pool)).await;
     server.resume();
     assert!(
-        !state.healthy() && !state.message.contains("pool"),
+        !state.healthy() && !state.message().contains("pool"),
         "{state:?}"
     );
     postgres::end(server);

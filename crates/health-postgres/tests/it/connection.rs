@@ -85,13 +85,13 @@ async fn client_to_a_server_that_hangs(server: &Server) {
     let mut runs_before = 0;
     for _ in 0..3 {
         let state = check.run_now().await;
-        assert_eq!(state.cause, Cause::Timeout);
-        runs_before = state.runs;
+        assert_eq!(state.cause(), Cause::Timeout);
+        runs_before = state.runs();
     }
     server.resume();
     let state = check.run_until("recovery", CheckState::healthy).await;
     // One query during the hang, and one in each run since.
-    let runs = state.runs - runs_before;
+    let runs = state.runs() - runs_before;
     let queries = queries(server) - queries_before;
     assert!(
         (1..=runs + 1).contains(&queries),
@@ -119,7 +119,9 @@ async fn exhausted_and_closed_pools(server: &Server) {
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     let words = "postgres responds, but the pool has no free connection";
     for check in &checks {
-        check.run_until(words, |state| state.message == words).await;
+        check
+            .run_until(words, |state| state.message() == words)
+            .await;
     }
     drop(taken);
     for check in &checks {
@@ -130,7 +132,7 @@ async fn exhausted_and_closed_pools(server: &Server) {
     for check in checks {
         let state = check.run_now().await;
         assert_failed_with(&state, "the pool is closed");
-        assert_eq!(state.cause, Cause::Reported);
+        assert_eq!(state.cause(), Cause::Reported);
         check.stop().await;
     }
 }
@@ -170,7 +172,7 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         // A pool without any connection serves no request.
         for empty in pools(&address, 1) {
             let state = result(PostgresCheck::new(empty)).await;
-            assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
+            assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
         }
     })
     .await;
@@ -183,8 +185,8 @@ async fn killed(server: &mut Server) {
     let others = [connect(server.port), deadpool, sqlx, sqlx08].map(Monitored::start);
     for check in others.iter().chain([&client]) {
         let state = check.run_now().await;
-        assert_eq!(state.message, "postgres answers");
-        let details = state.details.as_ref().unwrap();
+        assert_eq!(state.message(), "postgres answers");
+        let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
     }
     server.kill();
@@ -234,7 +236,7 @@ async fn servers_that_speak_another_protocol() {
             raw::hang(&stream);
         });
         let state = result(connect(port).timeout(Duration::from_secs(2))).await;
-        let message = &state.message;
+        let message = state.message();
         assert!(
             reasons.iter().any(|reason| message.contains(reason)),
             "{bytes:?}: {message}"

@@ -83,13 +83,10 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
         let check = Monitored::start(check.unwrap().connections());
         let state = check
             .run_until(attribute, |state| {
-                state
-                    .details
-                    .as_ref()
-                    .is_some_and(|it| it.contains_key("role"))
+                state.details().is_some_and(|it| it.contains_key("role"))
             })
             .await;
-        assert_eq!(state.details.as_ref().unwrap()["role"], role.to_string());
+        assert_eq!(state.details().unwrap()["role"], role.to_string());
         check.stop().await;
     }
     let version = store.put(LEADER, None, b"a").await.unwrap();

@@ -231,14 +231,14 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         health.start().unwrap();
 
         eventually(words, || {
-            let check = health.check("lag").unwrap();
+            let check = health.check_state("lag").unwrap();
             let is_logged = log.lines_with("health_lag").concat().contains(words);
-            (!is_logged || !check.message.contains(words)).then_some(check)
+            (!is_logged || !check.message().contains(words)).then_some(check)
         })
         .await;
-        let check = health.check("lag").unwrap();
-        assert_eq!(check.status, CheckStatus::Unhealthy);
-        assert!(check.details.as_ref().unwrap().get("lag").is_some());
+        let check = health.check_state("lag").unwrap();
+        assert_eq!(check.status(), CheckStatus::Unhealthy);
+        assert!(check.details().unwrap().get("lag").is_some());
         let row = &extension_sections(&health)["lag"].rows[0];
         assert!(row.message.contains(words), "{row:?}");
         let metrics = extension_metrics(&health);

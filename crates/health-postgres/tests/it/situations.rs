@@ -61,7 +61,7 @@ impl Node {
         let deadline = Instant::now() + WAIT_LIMIT;
         loop {
             let check = self.health.run_now("lag").await.unwrap();
-            if check.status == status && check.message.contains(words) {
+            if check.status() == status && check.message().contains(words) {
                 return;
             }
             assert!(

@@ -43,7 +43,7 @@ async fn a_read_only_replica_is_quoted_in_each_run() {
     let monitored = Monitored::start(KeyValueCheck::new(store));
     let quote = "failed: redis answers with READONLY: You can't write against a read only replica.";
     monitored
-        .run_until("the refusal", |state| state.message.ends_with(quote))
+        .run_until("the refusal", |state| state.message().ends_with(quote))
         .await;
     assert_unhealthy(&*monitored.run_now().await, quote);
     monitored.stop().await;

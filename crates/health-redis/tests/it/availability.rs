@@ -12,7 +12,7 @@ pub(crate) async fn becomes(check: impl Into<Registration>, status: CheckStatus,
     let monitored = Monitored::start(check.into().thresholds(1, 1));
     monitored
         .run_until(words, |it| {
-            it.status == status && it.message.contains(words)
+            it.status() == status && it.message().contains(words)
         })
         .await;
     monitored.stop().await;

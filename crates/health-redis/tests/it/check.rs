@@ -25,7 +25,7 @@ async fn latency() {
     let nowhere = format!("redis://127.0.0.1:{}", free_port());
     let state = result(RedisCheck::connect(&nowhere).unwrap()).await;
     assert_unhealthy(&state, "accepts no connection");
-    let details = state.details.as_ref();
+    let details = state.details();
     assert!(details.is_none_or(|details| !details.contains_key("latency_ms")));
 }
 
@@ -65,13 +65,13 @@ async fn roles_of_a_primary_and_its_replica() {
 async fn memory_against_maxmemory() {
     let server = start(&[]);
     let state = result(connect(&server).memory()).await;
-    assert_eq!(state.status, CheckStatus::Degraded, "{state:?}");
-    assert!(state.message.contains("no maxmemory"), "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+    assert!(state.message().contains("no maxmemory"), "{state:?}");
 
     let mut other = connection(&server).await;
     let () = execute(&mut other, "CONFIG SET maxmemory 100mb").await;
     let state = result(connect(&server).memory()).await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
     assert_eq!(detail(&state, "max_memory_bytes"), "104857600");
     assert_eq!(detail(&state, "eviction_policy"), "\"noeviction\"");
 }
@@ -95,7 +95,7 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
     server.kill();
     server.restart();
     let state = monitored
-        .run_until("the loading", |state| state.message.contains("loading"))
+        .run_until("the loading", |state| state.message().contains("loading"))
         .await;
     assert_unhealthy(&state, "LOADING: Redis is loading");
     let () = execute(

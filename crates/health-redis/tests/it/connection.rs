@@ -65,13 +65,13 @@ async fn one_command_is_in_flight(command: &str, check: fn(MultiplexedConnection
     let mut runs = 0;
     for _ in 0..4 {
         let state = monitored.run_now().await;
-        assert_eq!(state.cause, Cause::Timeout);
-        runs = state.runs;
+        assert_eq!(state.cause(), Cause::Timeout);
+        runs = state.runs();
     }
     server.resume();
     let state = monitored.run_until("recovery", CheckState::healthy).await;
     // One command during the hang, and one in each run since.
-    let (since, sent) = (state.runs - runs, calls(&mut other, command).await);
+    let (since, sent) = (state.runs() - runs, calls(&mut other, command).await);
     assert!((1..=since + 1).contains(&sent), "{sent} in {since} runs");
     monitored.stop().await;
 }
@@ -97,11 +97,11 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
     only_an_outage_fails_full_pools(&mut server, checks, async {
         let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
         assert_eq!(
-            result(RedisCheck::new(with_room.clone())).await.status,
+            result(RedisCheck::new(with_room.clone())).await.status(),
             CheckStatus::Degraded
         );
         assert_eq!(
-            result(RedisCheck::new(empty)).await.status,
+            result(RedisCheck::new(empty)).await.status(),
             CheckStatus::Unhealthy
         );
     })
@@ -116,7 +116,7 @@ async fn a_busy_pool_recovers_and_a_closed_one_is_unhealthy() {
     let monitored = Monitored::start(without_hysteresis(RedisCheck::new(pool.clone())));
     let words = "redis responds, but the pool has no free connection";
     monitored
-        .run_until(words, |state| state.message == words)
+        .run_until(words, |state| state.message() == words)
         .await;
     drop(taken);
     monitored.run_until("the pool", CheckState::healthy).await;

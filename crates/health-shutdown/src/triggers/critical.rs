@@ -129,11 +129,11 @@ fn current_failure(
     check: &str,
     since: Instant,
 ) -> Option<CriticalFailure> {
-    let state = shutdown.health.check(check)?;
+    let state = shutdown.health.check_state(check)?;
     CheckObservation::new(&state, policy).filter(|_| !is_in_maintenance(&shutdown.health))?;
     let mut failure =
         CriticalFailure::new(&shutdown.health.report().node_id, check, &state.reason());
-    failure.runs = state.consecutive_failures;
+    failure.runs = state.consecutive_failures();
     failure.lasted = clock::instant().saturating_duration_since(since);
     Some(failure)
 }

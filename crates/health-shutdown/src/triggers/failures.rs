@@ -26,20 +26,23 @@ pub(crate) struct CheckObservation<'a> {
 impl<'a> CheckObservation<'a> {
     /// `None` unless the check fails and `policy` covers it.
     pub(crate) fn new(check: &'a CheckState, policy: &CriticalPolicy) -> Option<Self> {
-        let fails = match check.status {
+        let fails = match check.status() {
             CheckStatus::Unhealthy | CheckStatus::Panicked | CheckStatus::Stopped => true,
             // A check that blocks its thread times out once, and then that result expires.
-            CheckStatus::Unknown => !check.reporter && check.consecutive_failures > 0,
+            CheckStatus::Unknown => !check.is_reporter() && check.consecutive_failures() > 0,
             _ => false,
         };
         // While a recovery is being confirmed, the latest result was a success.
-        let fails = fails && check.confirmation.is_none();
-        let counts = check.enabled && check.kept_ready.is_none() && policy.covers(check);
+        let fails = fails && check.confirmation().is_none();
+        let counts = check.is_enabled() && check.kept_ready().is_none() && policy.covers(check);
         (fails && counts).then(|| Self {
             name: check.name(),
-            runs: check.consecutive_failures,
+            runs: check.consecutive_failures(),
             // A heartbeat ends a failure without a new result.
-            last_success: check.reporter.then_some(check.since).or(check.last_success),
+            last_success: check
+                .is_reporter()
+                .then_some(check.since())
+                .or(check.last_success()),
             fails_liveness: check.impact_for(Probe::Live).is_some(),
         })
     }

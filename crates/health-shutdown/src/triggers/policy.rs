@@ -137,8 +137,8 @@ impl CriticalPolicy {
     }
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {
-        check.spec.impact == Impact::Critical
-            && check.spec.allows_restart
+        check.spec().impact() == Impact::Critical
+            && check.spec().allows_restart()
             && self
                 .only
                 .as_ref()
@@ -157,7 +157,7 @@ impl CriticalPolicy {
 
     /// Describes a setting that has no effect on the checks of `report`.
     pub(crate) fn problem(&self, report: &Report) -> Option<String> {
-        let impact = |name| report.check(name).map(|check| check.spec.impact);
+        let impact = |name| report.check(name).map(|check| check.spec().impact());
         let names = self
             .only
             .iter()

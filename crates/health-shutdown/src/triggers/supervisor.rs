@@ -64,7 +64,7 @@ where
     watch_runtime(&shutdown.health, runtime.clone()).map_err(Error::Watchdog)?;
     let reporter = shutdown
         .health
-        .reporter(ReporterSpec::new(&name).critical().live())?;
+        .register_reporter(ReporterSpec::new(&name).critical().live())?;
     reporter.set_healthy();
     let supervisor = Arc::new(Supervisor {
         name,

@@ -69,9 +69,9 @@ async fn a_critical_failure_that_lasts_begins_a_shutdown() {
 
 #[tokio::test(start_paused = true)]
 async fn a_critical_group_that_keeps_failing_begins_a_shutdown() {
-    let (health, shutdown) = failing(CheckExt::non_critical, policy());
+    let (health, shutdown) = failing(|check| check, policy());
     health
-        .group(Group::listed("storage", ["db"]).critical())
+        .register_group(Group::listed("storage", ["db"]).critical())
         .unwrap();
     health.start().unwrap();
     let Some(Reason::Critical(reason)) = begins_within(&shutdown, secs(8)).await else {
@@ -83,7 +83,8 @@ async fn a_critical_group_that_keeps_failing_begins_a_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn a_missed_heartbeat_begins_a_shutdown() {
     let health = Health::new();
-    let ingest = health.reporter(ReporterSpec::new("ingest").heartbeat(secs(3)).critical());
+    let ingest =
+        health.register_reporter(ReporterSpec::new("ingest").heartbeat(secs(3)).critical());
     let shutdown = in_process(&health)
         .on_critical_failure(policy())
         .install()
@@ -98,7 +99,7 @@ async fn a_missed_heartbeat_begins_a_shutdown() {
 async fn a_reporter_that_forbids_a_restart_begins_no_shutdown() {
     let health = Health::new();
     let spec = forbid_restart(ReporterSpec::new("config").critical());
-    let config = health.reporter(spec).unwrap();
+    let config = health.register_reporter(spec).unwrap();
     let shutdown = in_process(&health)
         .on_critical_failure(policy())
         .install()
@@ -113,7 +114,7 @@ async fn other_failures_begin_no_shutdown() {
     type Register = fn(Registration) -> Registration;
     let disabled: Register = |check| check.critical().disabled();
     for (what, registration, policy) in [
-        ("non-critical", CheckExt::non_critical as Register, policy()),
+        ("non-critical", (|check| check) as Register, policy()),
         ("informational", CheckExt::informational, policy()),
         ("disabled", disabled, policy()),
         ("excepted", CheckExt::critical, policy().except(["db"])),

@@ -340,7 +340,7 @@ fn a_reporter_that_blocks_one_of_two_threads_exits_with_70() {
     let main = async |_| {
         let health = Health::new();
         let reporter = health
-            .reporter(ReporterSpec::new("loop").heartbeat(secs(2)).critical())
+            .register_reporter(ReporterSpec::new("loop").heartbeat(secs(2)).critical())
             .unwrap();
         health.start().unwrap();
         tokio::runtime::Handle::current().spawn(async move {

@@ -44,7 +44,9 @@ async fn an_order_to_stop_counts_as_a_failure_if_liveness_fails() {
     for is_alive in [true, false] {
         let (health, shutdown) = running();
         let shutdown = shutdown.install().unwrap();
-        let part = health.reporter(ReporterSpec::new("part").live()).unwrap();
+        let part = health
+            .register_reporter(ReporterSpec::new("part").live())
+            .unwrap();
         part.report(is_alive);
         shutdown.request("a test");
         assert_eq!(extension_state(&health).has_failed, !is_alive);

@@ -111,7 +111,9 @@ async fn the_first_reason_counts_and_waiters_learn_it() {
 #[tokio::test(start_paused = true)]
 async fn a_request_before_the_start_ends_through_the_same_phases() {
     let health = health_core::Health::new();
-    let reporter = health.reporter(ReporterSpec::new("migration")).unwrap();
+    let reporter = health
+        .register_reporter(ReporterSpec::new("migration"))
+        .unwrap();
     let shutdown = in_process(&health).install().unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| shutdown.request("from a thread without a runtime"));

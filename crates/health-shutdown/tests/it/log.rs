@@ -68,7 +68,7 @@ async fn a_critical_failure_is_logged_with_what_follows_from_it() {
     ] {
         let (_subscriber, lines) = subscribe();
         let health = Health::new();
-        let db = health.reporter(ReporterSpec::new("db").critical());
+        let db = health.register_reporter(ReporterSpec::new("db").critical());
         let _shutdown = in_process(&health)
             .on_critical_failure(policy)
             .install()

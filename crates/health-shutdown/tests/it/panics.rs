@@ -55,8 +55,8 @@ async fn process_with_a_panic_hook() {
     health.start().unwrap();
     let panicked = |name| {
         health
-            .check(name)
-            .is_some_and(|check| check.cause == Cause::Panic)
+            .check_state(name)
+            .is_some_and(|check| check.cause() == Cause::Panic)
     };
     eventually("the checks and the guard to panic", || {
         let happened = [

@@ -28,7 +28,9 @@ async fn run_and_serve_start_the_node() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_cannot_start_exits_with_70() {
     let health = Health::new();
-    health.group(Group::listed("db", ["missing"])).unwrap();
+    health
+        .register_group(Group::listed("db", ["missing"]))
+        .unwrap();
     let report = in_process(&health).install().unwrap().run().await;
     assert_eq!(report.exit_code(), 70, "{report}");
     assert!(report.to_string().contains("missing"), "{report}");

@@ -16,7 +16,9 @@ async fn it_names_the_failing_liveness_check_at_the_beginning_and_at_the_end() {
         let step = Step::new(name, |_| async { Err("é".repeat(5_000).into()) });
         shutdown.add_step(Phase::Flush, step).unwrap();
     }
-    let reporter = health.reporter(ReporterSpec::new("loop").live()).unwrap();
+    let reporter = health
+        .register_reporter(ReporterSpec::new("loop").live())
+        .unwrap();
     reporter.set_unhealthy("deadlock");
     shutdown.request("a test");
     until("the first text", || text().contains("a test: in progress"));

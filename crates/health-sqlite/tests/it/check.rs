@@ -30,7 +30,7 @@ async fn database(path: &Path) -> SqliteConnection {
 #[track_caller]
 fn assert_state(state: &CheckState, is_healthy: bool, words: &str) {
     assert_eq!(state.healthy(), is_healthy, "{state:?}");
-    assert!(state.message.contains(words), "no {words:?}: {state:?}");
+    assert!(state.message().contains(words), "no {words:?}: {state:?}");
 }
 
 #[test]

@@ -67,13 +67,17 @@ fn a_counter_keeps_rising_after_its_check_is_replaced() {
             const RUNS: &str =
                 r#"counter health_check_runs_total{check="queue",outcome="healthy"}"#;
             let (health, export) = (Health::new(), install(None));
-            let old = health.reporter(ReporterSpec::new("queue")).unwrap();
+            let old = health
+                .register_reporter(ReporterSpec::new("queue"))
+                .unwrap();
             (0..5).for_each(|_| old.set_healthy());
             publish(&health).unwrap();
             // A second call must not count everything twice.
             publish(&health).unwrap();
             health.unregister("queue").unwrap();
-            let new = health.reporter(ReporterSpec::new("queue")).unwrap();
+            let new = health
+                .register_reporter(ReporterSpec::new("queue"))
+                .unwrap();
             new.set_healthy();
             until("the sum", || export()[RUNS] == 6.0);
         },

@@ -9,7 +9,7 @@ use health_core::{Health, Probe, Reporter, ReporterSpec};
 async fn main() -> Result<()> {
     let health = Health::new();
     let specs = (0..1_000).map(|number| ReporterSpec::new(format!("check-{number:05}")));
-    let reporters = specs.map(|spec| health.reporter(spec.critical()));
+    let reporters = specs.map(|spec| health.register_reporter(spec.critical()));
     let reporters: Vec<_> = reporters.collect::<Result<_, _>>()?;
     health.start()?;
     reporters.iter().for_each(Reporter::set_healthy);

@@ -136,8 +136,8 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
         store.on_get().always(get);
         let state = result(KeyValueCheck::new(store.clone())).await;
         let case = format!("{put:?} {get:?}: {state:?}");
-        assert_eq!((state.status, state.cause), (status, cause), "{case}");
-        assert!(state.message.contains(message), "{case}");
+        assert_eq!((state.status(), state.cause()), (status, cause), "{case}");
+        assert!(state.message().contains(message), "{case}");
         assert_eq!(
             detail(&state, "result").as_str().unwrap_or_default(),
             word,
@@ -178,7 +178,7 @@ fn constructors_validate_and_default() {
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(
-        (spec.name.as_str(), spec.interval, spec.timeout,),
+        (spec.name(), spec.interval(), spec.timeout(),),
         ("key-value", secs(90), secs(20))
     );
 }

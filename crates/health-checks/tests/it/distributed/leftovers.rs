@@ -64,8 +64,12 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
             (Unhealthy, cause, refused),
         ] {
             let state = check.run_now().await;
-            assert_eq!((state.status, state.cause), (status, cause), "{state:?}");
-            assert!(state.message.contains(message), "{state:?}");
+            assert_eq!(
+                (state.status(), state.cause()),
+                (status, cause),
+                "{state:?}"
+            );
+            assert!(state.message().contains(message), "{state:?}");
             assert_eq!(store.keys().len(), 1);
         }
         store.on_delete().always(Fault::None);
@@ -88,9 +92,9 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
         "deleting the key of an earlier run was not done after 15 s",
     ] {
         let state = check.run_now().await;
-        assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-        assert_eq!(state.cause, Cause::Timeout, "{state:?}");
-        assert_eq!(&*state.message, message);
+        assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+        assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
+        assert_eq!(&*state.message(), message);
         assert_eq!(detail(&state, "result"), "timeout");
     }
     for operation in [store.on_put(), store.on_delete()] {

@@ -131,8 +131,12 @@ async fn subscriptions_that_end_badly() {
         let bus = Misbehaving::ending(end);
         let events = bus.inner.clone();
         let state = result(PubSubCheck::new(bus)).await;
-        assert_eq!((state.status, state.cause), (status, cause), "{state:?}");
-        assert!(state.message.contains(message), "{state:?}");
+        assert_eq!(
+            (state.status(), state.cause()),
+            (status, cause),
+            "{state:?}"
+        );
+        assert!(state.message().contains(message), "{state:?}");
         assert_eq!(events.subscriptions(), 0);
     }
 }
@@ -160,7 +164,7 @@ async fn lingering_finds_a_later_duplicate() {
             .limits(Duration::from_secs(9), Duration::MAX)
             .unwrap()
             .linger(Duration::from_secs(linger));
-        assert_eq!(result(check).await.status, status, "{linger} s");
+        assert_eq!(result(check).await.status(), status, "{linger} s");
     }
 }
 
@@ -170,6 +174,6 @@ async fn a_flood_delays_neither_the_deadline_nor_other_tasks() {
     let check = PubSubCheck::new(Misbehaving::ending(End::Flood));
     let check = check.wait(Duration::from_millis(20)).unwrap();
     let state = result(check).await;
-    assert_eq!(state.cause, Cause::Timeout, "{state:?}");
+    assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
     assert!(detail(&state, "foreign_messages").as_u64().unwrap() > 0);
 }

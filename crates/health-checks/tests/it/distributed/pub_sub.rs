@@ -154,8 +154,8 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
         broker.on_publish().always(publish);
         let state = result(PubSubCheck::new(broker.clone())).await;
         let case = format!("{subscribe:?} {publish:?}: {state:?}");
-        assert_eq!((state.status, state.cause), (status, cause), "{case}");
-        assert!(state.message.contains(message), "{case}");
+        assert_eq!((state.status(), state.cause()), (status, cause), "{case}");
+        assert!(state.message().contains(message), "{case}");
         assert_eq!(
             detail(&state, "result").as_str().unwrap_or_default(),
             word,
@@ -185,8 +185,8 @@ async fn it_recovers_and_keeps_a_history() {
     for (healthy, failures) in [(true, 0), (false, 1), (false, 2), (true, 0)] {
         let state = check.run_now().await;
         assert_eq!(state.healthy(), healthy, "{state:?}");
-        assert_eq!(state.consecutive_failures, failures);
-        assert!(state.last_success.is_some());
+        assert_eq!(state.consecutive_failures(), failures);
+        assert!(state.last_success().is_some());
         assert_eq!(detail(&state, "latency_ms").is_null(), !healthy);
     }
     check.stop().await;
@@ -224,7 +224,7 @@ fn constructors_validate_and_default() {
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(
-        (spec.name.as_str(), spec.interval, spec.timeout,),
+        (spec.name(), spec.interval(), spec.timeout(),),
         ("pub-sub", secs(60), secs(15))
     );
 }

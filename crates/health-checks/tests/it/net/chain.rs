@@ -186,10 +186,10 @@ async fn a_certificate_that_fails_the_handshake_is_named() {
     ] {
         let state = run(&server, &chain, &trusted).await;
         assert_unhealthy(&state, words);
-        assert_eq!(state.message.contains("CN="), words.contains("CN="));
+        assert_eq!(state.message().contains("CN="), words.contains("CN="));
     }
     let future = server.between(&sub, 2, 9);
     let state = run(&server, &[&future], &Tls::not_verified()).await;
-    assert_eq!(state.status, CheckStatus::Unhealthy);
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
     assert_unhealthy(&state, "is not valid before ");
 }

@@ -81,8 +81,8 @@ async fn the_response_determines_the_status() {
         ),
     ] {
         let state = run_once(check).await;
-        assert_eq!(state.status, status, "{state:?}");
-        assert!(state.message.contains(words), "{state:?}");
+        assert_eq!(state.status(), status, "{state:?}");
+        assert!(state.message().contains(words), "{state:?}");
         assert_eq!(detail(&state, "tls"), "none");
     }
     let state = run_once(at("/ok")).await;
@@ -102,7 +102,7 @@ async fn a_server_that_hangs_and_resumes() {
     let monitored = Monitored::start(check.timeout(SHORT));
     monitored.run_until("health", CheckState::healthy).await;
     server.suspend();
-    let timed_out = |state: &CheckState| state.cause == Cause::Timeout;
+    let timed_out = |state: &CheckState| state.cause() == Cause::Timeout;
     monitored.run_until("a timeout", timed_out).await;
     server.resume();
     monitored.run_until("recovery", CheckState::healthy).await;

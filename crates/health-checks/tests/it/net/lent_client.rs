@@ -104,13 +104,13 @@ async fn its_redirects_and_its_pool_are_used() {
     );
     let url = local(server.port);
     let state = run_once(check(builder(), &url)).await;
-    assert!(state.message.ends_with(&format!("200 at {url}new")));
+    assert!(state.message().ends_with(&format!("200 at {url}new")));
     let state = run_once(check(builder().redirect(Policy::none()), &url)).await;
     assert_unhealthy(&state, "answers 302");
 
     let check = check(builder(), &format!("{url}new")).body_contains("nr-1.");
     let monitored = Monitored::start(Registration::from(check).timeout(WAIT_LIMIT));
-    let is_reused = |state: &health_core::CheckState| state.message.contains("expected text");
+    let is_reused = |state: &health_core::CheckState| state.message().contains("expected text");
     monitored.run_until("a reused connection", is_reused).await;
     monitored.stop().await;
 }

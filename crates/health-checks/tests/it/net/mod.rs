@@ -26,12 +26,12 @@ use crate::support::detail;
 const SHORT: Duration = Duration::from_millis(300);
 
 fn assert_healthy(state: &Arc<CheckState>) {
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
 }
 
 fn assert_unhealthy(state: &Arc<CheckState>, words: &str) {
-    assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-    assert!(state.message.contains(words), "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    assert!(state.message().contains(words), "{state:?}");
 }
 
 /// Runs a check once, with a long timeout.
@@ -43,7 +43,7 @@ async fn run_once(registration: impl Into<Registration>) -> Arc<CheckState> {
 async fn assert_times_out(registration: impl Into<Registration>, words: &str) {
     let state = crate::harness::result(registration.into().timeout(SHORT)).await;
     assert_unhealthy(&state, words);
-    assert_eq!(state.cause, Cause::Timeout, "{state:?}");
+    assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
 }
 
 /// The `Debug` output of a check, its public state and its private outcome.

@@ -66,7 +66,7 @@ async fn a_port_that_accepts_is_healthy() {
     let state = run_once(tcp(port)).await;
     assert_healthy(&state);
     assert_eq!(
-        state.message,
+        state.message(),
         format!("tcp 127.0.0.1:{port} accepts connections")
     );
     assert_eq!(
@@ -106,10 +106,10 @@ async fn a_port_that_drops_packets_times_out_and_recovers() {
     full.fill();
     let state = monitored
         .run_until("a timeout", |state| {
-            state.message.contains("no answer from")
+            state.message().contains("no answer from")
         })
         .await;
-    assert_eq!(state.cause, health_core::model::Cause::Timeout);
+    assert_eq!(state.cause(), health_core::model::Cause::Timeout);
     full.drain();
     monitored.run_until("recovery", CheckState::healthy).await;
     monitored.stop().await;

@@ -62,7 +62,7 @@ async fn days_are_counted() {
     ] {
         let server = nginx::secure(&authority.issue("localhost", days), OK);
         let state = run_once(certificate(server.port, &trusting(&authority))).await;
-        assert_eq!(state.status, status, "{state:?}");
+        assert_eq!(state.status(), status, "{state:?}");
         assert_eq!(detail(&state, "days_left"), f64::from(days));
     }
 }
@@ -87,14 +87,14 @@ async fn each_invalid_certificate_has_its_own_message() {
         let server = nginx::secure(&identity, OK);
         for check in both(server.port, &tls) {
             let state = run_once(check).await;
-            assert!(state.message.contains(words), "{words}: {state:?}");
-            assert_eq!(state.status, CheckStatus::Unhealthy);
+            assert!(state.message().contains(words), "{words}: {state:?}");
+            assert_eq!(state.status(), CheckStatus::Unhealthy);
         }
         // Without verification the check is degraded, and says why.
         let state = run_once(https(server.port, &Tls::not_verified())).await;
-        assert_eq!(state.status, CheckStatus::Degraded, "{state:?}");
+        assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
         assert!(
-            state.message.contains("certificate is not verified"),
+            state.message().contains("certificate is not verified"),
             "{state:?}"
         );
         assert_eq!(detail(&state, "tls"), "not verified");
@@ -113,10 +113,10 @@ async fn an_unknown_authority_is_not_trusted_by_default() {
     let server = nginx::secure(&Authority::new().issue("localhost", 60), OK);
     for check in both(server.port, &Tls::default()) {
         let state = run_once(check).await;
-        let untrusted = state.message.contains("UnknownIssuer");
-        let rootless = state.message.contains("has no root certificates");
+        let untrusted = state.message().contains("UnknownIssuer");
+        let rootless = state.message().contains("has no root certificates");
         assert!(untrusted || rootless, "{state:?}");
-        assert_eq!(state.status, CheckStatus::Unhealthy);
+        assert_eq!(state.status(), CheckStatus::Unhealthy);
     }
 }
 
@@ -191,7 +191,7 @@ async fn another_server_name_can_be_set() {
     assert_healthy(&state);
     assert!(
         state
-            .message
+            .message()
             .starts_with("certificate of shop.example at localhost:")
     );
 }

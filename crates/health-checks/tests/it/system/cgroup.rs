@@ -43,7 +43,7 @@ async fn inside() {
 
     fs::write(group.processes(), std::process::id().to_string()).unwrap();
     let moved = memory.run_now().await;
-    assert_eq!(moved.status, CheckStatus::Healthy, "{moved:?}");
+    assert_eq!(moved.status(), CheckStatus::Healthy, "{moved:?}");
     assert_eq!(detail(&moved, "limit_of"), "cgroup");
     assert_eq!(detail(&moved, "limit_bytes"), LIMIT);
 
@@ -59,24 +59,24 @@ async fn inside() {
         }
         let written = memory.run_now().await;
         assert_eq!(
-            written.status,
+            written.status(),
             status,
             "{}: {written:?}",
             directory.display()
         );
     }
-    assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
+    assert_eq!(memory.run_now().await.status(), CheckStatus::Healthy);
 
     let taken = std::hint::black_box(vec![1_u8; ALLOCATED]);
     let full = memory.run_now().await;
-    assert_eq!(full.status, CheckStatus::Unhealthy, "{full:?}");
+    assert_eq!(full.status(), CheckStatus::Unhealthy, "{full:?}");
     assert!(detail(&full, "used_bytes").as_u64() > Some(LIMIT / 2));
 
     // A changed limit applies at once.
     group.limit(2 * LIMIT).unwrap();
     let raised = memory.run_now().await;
     assert_eq!(detail(&raised, "limit_bytes"), 2 * LIMIT);
-    assert_eq!(raised.status, CheckStatus::Healthy, "{raised:?}");
+    assert_eq!(raised.status(), CheckStatus::Healthy, "{raised:?}");
     drop(taken);
     memory.stop().await;
 }

@@ -20,16 +20,16 @@ async fn the_status_of_a_disk_follows_its_limits() {
             .limits(degraded, unhealthy)
             .unwrap();
         let state = result(check).await;
-        assert_eq!(state.status, status, "{state:?}");
-        assert!(state.message.starts_with("disk . "), "{state:?}");
+        assert_eq!(state.status(), status, "{state:?}");
+        assert!(state.message().starts_with("disk . "), "{state:?}");
     }
 }
 
 #[tokio::test]
 async fn a_missing_path_is_unhealthy() {
     let state = result(DiskCheck::new("no/such/path").unwrap()).await;
-    assert_eq!(state.status, CheckStatus::Unhealthy);
-    assert!(state.message.contains("(os error "), "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
+    assert!(state.message().contains("(os error "), "{state:?}");
 }
 
 #[cfg(unix)]
@@ -54,7 +54,7 @@ async fn links_are_followed_to_the_file_system_that_they_point_to() {
         detail(&linked, "total_bytes"),
         detail(&around, "total_bytes")
     );
-    assert_eq!(broken.status, CheckStatus::Unhealthy);
+    assert_eq!(broken.status(), CheckStatus::Unhealthy);
 }
 
 #[cfg(target_os = "linux")]
@@ -89,17 +89,17 @@ mod mounted {
                 let point = directory.path();
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
                 let disk = Monitored::start(DiskCheck::new(point).unwrap());
-                assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
                 fs::write(point.join("most"), vec![1; 900 << 10]).unwrap();
                 let warned = disk.run_now().await;
-                assert_eq!(warned.status, CheckStatus::Degraded, "{warned:?}");
+                assert_eq!(warned.status(), CheckStatus::Degraded, "{warned:?}");
                 fs::write(point.join("rest"), vec![1; 200 << 10]).unwrap_err();
                 let full = disk.run_now().await;
-                assert_eq!(full.status, CheckStatus::Unhealthy, "{full:?}");
-                assert!(full.message.contains(" 100 % used"), "{full:?}");
+                assert_eq!(full.status(), CheckStatus::Unhealthy, "{full:?}");
+                assert!(full.message().contains(" 100 % used"), "{full:?}");
                 fs::remove_file(point.join("most")).unwrap();
                 fs::remove_file(point.join("rest")).unwrap();
-                assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
                 disk.stop().await;
             });
         });
@@ -117,15 +117,15 @@ mod mounted {
                 );
                 let disk = Monitored::start(DiskCheck::new(point).unwrap());
                 let empty = disk.run_now().await;
-                assert_eq!(empty.status, CheckStatus::Healthy, "{empty:?}");
+                assert_eq!(empty.status(), CheckStatus::Healthy, "{empty:?}");
                 assert_eq!(detail(&empty, "total_inodes"), 50);
                 let mut number = 0;
                 while fs::File::create(point.join(number.to_string())).is_ok() {
                     number += 1;
                 }
                 let full = disk.run_now().await;
-                assert_eq!(full.status, CheckStatus::Unhealthy, "{full:?}");
-                assert!(full.message.contains("inodes 100 % used"), "{full:?}");
+                assert_eq!(full.status(), CheckStatus::Unhealthy, "{full:?}");
+                assert!(full.message().contains("inodes 100 % used"), "{full:?}");
                 assert_eq!(detail(&full, "used_percent"), 0.0);
                 disk.stop().await;
             });
@@ -164,32 +164,32 @@ mod mounted {
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], &point);
                 mount(&["--bind", point.to_str().unwrap()], &bound);
                 let disk = Monitored::start(DiskCheck::new(&point).unwrap());
-                assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
 
                 // The view of a container with a read-only volume: the disk itself is writable.
                 mount(&["-o", "remount,bind,ro"], &bound);
                 let view = result(DiskCheck::new(&bound).unwrap()).await;
-                assert_eq!(view.status, CheckStatus::Healthy, "{view:?}");
-                assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(view.status(), CheckStatus::Healthy, "{view:?}");
+                assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
 
                 mount(&["-t", "tmpfs", "-o", "remount,ro", "none"], &point);
                 let refused = disk.run_now().await;
-                assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
+                assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                 assert!(
-                    refused.message.contains("Read-only file system"),
+                    refused.message().contains("Read-only file system"),
                     "{refused:?}"
                 );
                 let later = Monitored::start(DiskCheck::new(&point).unwrap());
                 let intended = later.run_now().await;
-                assert_eq!(intended.status, CheckStatus::Healthy, "{intended:?}");
+                assert_eq!(intended.status(), CheckStatus::Healthy, "{intended:?}");
 
                 mount(&["-t", "tmpfs", "-o", "remount,rw", "none"], &point);
-                assert_eq!(disk.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
 
                 // A disk that was read-only at the start, too, must stay writable once it is.
-                assert_eq!(later.run_now().await.status, CheckStatus::Healthy);
+                assert_eq!(later.run_now().await.status(), CheckStatus::Healthy);
                 mount(&["-t", "tmpfs", "-o", "remount,ro", "none"], &point);
-                assert_eq!(later.run_now().await.status, CheckStatus::Unhealthy);
+                assert_eq!(later.run_now().await.status(), CheckStatus::Unhealthy);
                 later.stop().await;
                 disk.stop().await;
             });
@@ -206,11 +206,11 @@ mod mounted {
                 // The disk is over these limits, but the service cannot fill it.
                 let root = DiskCheck::new("/").unwrap().limits(1e-9, 1e-9).unwrap();
                 let usual = result(root.clone()).await;
-                assert_eq!(usual.status, CheckStatus::Healthy, "{usual:?}");
+                assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
                 let required = result(root.require_writable()).await;
-                assert_eq!(required.status, CheckStatus::Unhealthy, "{required:?}");
+                assert_eq!(required.status(), CheckStatus::Unhealthy, "{required:?}");
                 assert!(
-                    required.message.contains("Read-only file system"),
+                    required.message().contains("Read-only file system"),
                     "{required:?}"
                 );
             });
@@ -230,11 +230,11 @@ mod mounted {
                     .limits(1.0, 1.0)
                     .unwrap();
                 let usual = result(disk.clone().without_inodes()).await;
-                assert_eq!(usual.status, CheckStatus::Healthy, "{usual:?}");
+                assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
                 let required = result(disk.require_writable()).await;
-                assert_eq!(required.status, CheckStatus::Unhealthy, "{required:?}");
+                assert_eq!(required.status(), CheckStatus::Unhealthy, "{required:?}");
                 assert!(
-                    required.message.contains("Permission denied"),
+                    required.message().contains("Permission denied"),
                     "{required:?}"
                 );
             });
@@ -282,21 +282,21 @@ mod mounted {
                     [&point, &file].map(|path| Monitored::start(DiskCheck::new(path).unwrap()));
                 for disk in &checks {
                     let before = disk.run_now().await;
-                    assert_eq!(before.status, CheckStatus::Healthy, "{before:?}");
+                    assert_eq!(before.status(), CheckStatus::Healthy, "{before:?}");
                 }
                 shell(FAIL, &[&point]).unwrap();
                 fs::write(&file, "contents").unwrap_err();
                 let [directory, file] = checks;
                 let refused = directory.run_now().await;
-                assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
+                assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                 // No file can be created in a file, so the check depends on the flags of the mount.
                 let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
                 if mounts.contains("emergency_ro") {
                     let refused = file.run_now().await;
-                    assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
+                    assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                     // A restart of the service does not hide the error.
                     let restarted = result(DiskCheck::new(&point).unwrap()).await;
-                    assert_eq!(restarted.status, CheckStatus::Unhealthy, "{restarted:?}");
+                    assert_eq!(restarted.status(), CheckStatus::Unhealthy, "{restarted:?}");
                 }
                 directory.stop().await;
                 file.stop().await;
@@ -379,9 +379,9 @@ mod mounted {
                 }
                 let refused =
                     result(DiskCheck::new(directory.path()).unwrap().require_writable()).await;
-                assert_eq!(refused.status, CheckStatus::Unhealthy, "{refused:?}");
+                assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                 assert!(
-                    refused.message.contains("Read-only file system"),
+                    refused.message().contains("Read-only file system"),
                     "{refused:?}"
                 );
             });
@@ -408,23 +408,23 @@ mod mounted {
                     });
                     for disk in &checks {
                         let mounted = disk.run_now().await;
-                        assert_eq!(mounted.status, CheckStatus::Healthy, "{mounted:?}");
+                        assert_eq!(mounted.status(), CheckStatus::Healthy, "{mounted:?}");
                     }
                     unmount(&point);
                     for disk in &checks {
                         let lost = disk.run_now().await;
-                        assert_eq!(lost.status, CheckStatus::Unhealthy, "{lost:?}");
-                        assert!(lost.message.contains("unmounted"), "{lost:?}");
+                        assert_eq!(lost.status(), CheckStatus::Unhealthy, "{lost:?}");
+                        assert!(lost.message().contains("unmounted"), "{lost:?}");
                     }
                     mount(&["-t", "tmpfs", "another"], &point);
                     for disk in &checks {
                         let replaced = disk.run_now().await;
-                        assert_eq!(replaced.status, CheckStatus::Unhealthy, "{replaced:?}");
+                        assert_eq!(replaced.status(), CheckStatus::Unhealthy, "{replaced:?}");
                     }
                     unmount(&point);
                     mount(arguments, &point);
                     let back = checks[0].run_now().await;
-                    assert_eq!(back.status, CheckStatus::Healthy, "{back:?}");
+                    assert_eq!(back.status(), CheckStatus::Healthy, "{back:?}");
                     unmount(&point);
                     for disk in checks {
                         disk.stop().await;
@@ -454,7 +454,7 @@ mod mounted {
                     let _ = fs::remove_file(&link);
                     std::os::unix::fs::symlink(target, &link).unwrap();
                     let state = disk.run_now().await;
-                    assert_eq!(state.status, status, "{state:?}");
+                    assert_eq!(state.status(), status, "{state:?}");
                 }
                 disk.stop().await;
             });
@@ -472,11 +472,11 @@ mod mounted {
                 let check = DiskCheck::new(point).unwrap().require_mount_point();
                 let disk = Monitored::start(check);
                 let missing = disk.run_now().await;
-                assert_eq!(missing.status, CheckStatus::Unhealthy, "{missing:?}");
-                assert!(missing.message.contains("no file system"), "{missing:?}");
+                assert_eq!(missing.status(), CheckStatus::Unhealthy, "{missing:?}");
+                assert!(missing.message().contains("no file system"), "{missing:?}");
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
                 let mounted = disk.run_now().await;
-                assert_eq!(mounted.status, CheckStatus::Healthy, "{mounted:?}");
+                assert_eq!(mounted.status(), CheckStatus::Healthy, "{mounted:?}");
                 disk.stop().await;
             });
         });

@@ -12,7 +12,7 @@ async fn the_status_of_the_memory_follows_its_limits() {
     for (unhealthy, status) in [(low, CheckStatus::Unhealthy), (1.0, CheckStatus::Degraded)] {
         let check = MemoryCheck::of_machine().limits(low, unhealthy);
         let state = result(check.unwrap()).await;
-        assert_eq!(state.status, status, "{state:?}");
+        assert_eq!(state.status(), status, "{state:?}");
     }
 }
 

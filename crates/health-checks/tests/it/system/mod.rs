@@ -18,8 +18,8 @@ fn defaults_can_be_overridden() {
     let disk = DiskCheck::new("/").unwrap().named("disk-root");
     for (registration, name) in [(&memory, "memory"), (&disk, "disk-root")] {
         let spec = registration.spec();
-        assert_eq!(spec.name, name);
-        assert_eq!(spec.interval, Duration::from_secs(60));
-        assert_eq!(spec.timeout, Duration::from_secs(5));
+        assert_eq!(spec.name(), name);
+        assert_eq!(spec.interval(), Duration::from_secs(60));
+        assert_eq!(spec.timeout(), Duration::from_secs(5));
     }
 }

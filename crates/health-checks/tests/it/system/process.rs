@@ -13,8 +13,8 @@ async fn the_status_of_the_memory_follows_its_limit() {
         (1 << 40, CheckStatus::Healthy),
     ] {
         let state = result(MemoryCheck::of_process(limit_bytes).unwrap()).await;
-        assert_eq!(state.status, status, "{limit_bytes} bytes: {state:?}");
-        assert!(state.message.starts_with("memory "), "{state:?}");
+        assert_eq!(state.status(), status, "{limit_bytes} bytes: {state:?}");
+        assert!(state.message().starts_with("memory "), "{state:?}");
     }
 }
 
@@ -24,11 +24,11 @@ fn allocated_memory_is_reported() {
     alone("system::process::allocated_memory_is_reported", || {
         block_on(async {
             let memory = Monitored::start(MemoryCheck::of_process(100 << 20).unwrap());
-            assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
+            assert_eq!(memory.run_now().await.status(), CheckStatus::Healthy);
             let taken = std::hint::black_box(vec![1_u8; TAKEN]);
-            assert_eq!(memory.run_now().await.status, CheckStatus::Unhealthy);
+            assert_eq!(memory.run_now().await.status(), CheckStatus::Unhealthy);
             drop(taken);
-            assert_eq!(memory.run_now().await.status, CheckStatus::Healthy);
+            assert_eq!(memory.run_now().await.status(), CheckStatus::Healthy);
             memory.stop().await;
         });
     });
@@ -49,14 +49,14 @@ fn open_descriptors_are_reported() {
             setrlimit(Resource::Nofile, limit).unwrap();
             let descriptors = Monitored::start(DescriptorCheck::new());
             let before = descriptors.run_now().await;
-            assert_eq!(before.status, CheckStatus::Healthy, "{before:?}");
+            assert_eq!(before.status(), CheckStatus::Healthy, "{before:?}");
             assert_eq!(detail(&before, "limit"), LIMIT);
 
             let mut opened = Vec::new();
             let mut open = || opened.push(std::fs::File::open("/dev/null").unwrap());
             (0..160).for_each(|_| open());
             let warned = descriptors.run_now().await;
-            assert_eq!(warned.status, CheckStatus::Degraded, "{warned:?}");
+            assert_eq!(warned.status(), CheckStatus::Degraded, "{warned:?}");
             let difference = detail(&warned, "open").as_u64().unwrap()
                 - detail(&before, "open").as_u64().unwrap();
             assert_eq!(difference, 160);
@@ -66,11 +66,11 @@ fn open_descriptors_are_reported() {
                 opened.push(file);
             }
             let full = descriptors.run_now().await;
-            assert_eq!(full.status, CheckStatus::Unhealthy, "{full:?}");
-            assert!(full.message.contains("descriptor"), "{full:?}");
+            assert_eq!(full.status(), CheckStatus::Unhealthy, "{full:?}");
+            assert!(full.message().contains("descriptor"), "{full:?}");
 
             drop(opened);
-            assert_eq!(descriptors.run_now().await.status, CheckStatus::Healthy);
+            assert_eq!(descriptors.run_now().await.status(), CheckStatus::Healthy);
             descriptors.stop().await;
         });
     });

@@ -36,7 +36,7 @@ async fn run(answers: &[Reply]) -> Arc<CheckState> {
 }
 
 fn number(state: &CheckState, key: &str) -> f64 {
-    state.details.as_ref().unwrap()[key].as_f64().unwrap()
+    state.details().unwrap()[key].as_f64().unwrap()
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn the_median_of_the_drifts_counts() {
     ] {
         let state = run(answers).await;
         let shown = format!("{answers:?}: {state:?}");
-        assert_eq!(state.status, status, "{shown}");
+        assert_eq!(state.status(), status, "{shown}");
         assert!(
             (number(&state, "drift_ms") - drift_ms).abs() < 60_000.0,
             "{shown}"
@@ -82,7 +82,7 @@ async fn a_single_wrong_clock_is_named() {
     let servers = start(&[Reply::Ahead(0), Reply::Ahead(7_200_000), Reply::Ahead(0)]);
     let state = result(drift(&servers)).await;
     let named = format!("; outvoted: {}", servers[1].address);
-    assert!(state.message.ends_with(&named), "{state:?}");
+    assert!(state.message().ends_with(&named), "{state:?}");
     assert!((number(&state, "outvoted") - 1.0).abs() < 0.1);
 }
 
@@ -103,18 +103,22 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
         cases.spawn(async move {
             let state = run(&[answers, answers, Reply::Ahead(0)]).await;
             let shown = format!("{answers:?}: {state:?}");
-            assert_eq!(state.status, CheckStatus::Unhealthy, "{shown}");
+            assert_eq!(state.status(), CheckStatus::Unhealthy, "{shown}");
             assert!(
-                state.message.starts_with("1 of 3 NTP servers answer"),
+                state.message().starts_with("1 of 3 NTP servers answer"),
                 "{shown}"
             );
-            assert!(state.message.contains(reason), "{shown}");
+            assert!(state.message().contains(reason), "{shown}");
         });
         cases.spawn(async move {
             // The other two servers are enough.
             let state = run(&[answers, Reply::Ahead(0), Reply::Ahead(0)]).await;
-            assert_eq!(state.status, CheckStatus::Healthy, "{answers:?}: {state:?}");
-            let failed = &state.details.as_ref().unwrap()["failed"];
+            assert_eq!(
+                state.status(),
+                CheckStatus::Healthy,
+                "{answers:?}: {state:?}"
+            );
+            let failed = &state.details().unwrap()["failed"];
             assert!(failed[0].as_str().unwrap().contains(reason), "{failed}");
         });
     }
@@ -134,8 +138,8 @@ async fn unreachable_servers() {
     ] {
         let check: Registration = NtpDriftCheck::new([server]).unwrap().into();
         let state = result(check).await;
-        assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-        assert!(state.message.contains(reason), "{state:?}");
+        assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+        assert!(state.message().contains(reason), "{state:?}");
     }
 }
 
@@ -148,7 +152,7 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
         .and_then(|check| check.limits(DEGRADED, UNHEALTHY))
         .unwrap();
     let state = result(check).await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
 }
 
 #[tokio::test]
@@ -167,7 +171,7 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
         let state = monitored.run_now().await;
         assert_eq!(servers[0].requests(), requests, "{state:?}");
         if requests == 1 {
-            assert!(state.message.contains("not queried"), "{state:?}");
+            assert!(state.message().contains("not queried"), "{state:?}");
         }
     }
     monitored.stop().await;
@@ -186,9 +190,9 @@ fn many_runs_leak_nothing() {
 fn defaults_can_be_overridden() {
     let registration: Registration = NtpDriftCheck::new(["a"]).unwrap().into();
     let spec = registration.spec();
-    assert_eq!(spec.name, "ntp-drift");
-    assert_eq!(spec.interval, Duration::from_secs(5 * 60));
-    assert_eq!(spec.timeout, Duration::from_secs(5));
+    assert_eq!(spec.name(), "ntp-drift");
+    assert_eq!(spec.interval(), Duration::from_secs(5 * 60));
+    assert_eq!(spec.timeout(), Duration::from_secs(5));
     let too_frequent = registration.interval(Duration::from_millis(1));
-    assert_eq!(too_frequent.spec().interval, Duration::from_secs(15));
+    assert_eq!(too_frequent.spec().interval(), Duration::from_secs(15));
 }

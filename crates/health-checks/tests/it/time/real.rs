@@ -55,23 +55,21 @@ async fn the_clock_of_this_machine_has_no_drift() {
     let mut server = chronyd("local stratum 10");
     let monitored = Monitored::start(drift(&server));
     let state = monitored.run_now().await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
-    let drift = state.details.as_ref().unwrap()["drift_ms"]
-        .as_f64()
-        .unwrap();
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
+    let drift = state.details().unwrap()["drift_ms"].as_f64().unwrap();
     assert!(drift.abs() < 60_000.0, "{state:?}");
 
     server.suspend();
     let state = monitored.run_now().await;
-    assert!(state.message.contains("no answer in time"), "{state:?}");
+    assert!(state.message().contains("no answer in time"), "{state:?}");
 
     server.kill();
     let state = monitored.run_now().await;
-    assert!(state.message.contains("not reachable"), "{state:?}");
+    assert!(state.message().contains("not reachable"), "{state:?}");
 
     server.restart();
     let state = monitored.run_now().await;
-    assert_eq!(state.status, CheckStatus::Healthy, "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
     monitored.stop().await;
 }
 
@@ -79,6 +77,6 @@ async fn the_clock_of_this_machine_has_no_drift() {
 async fn a_server_that_is_not_synchronised_is_refused() {
     let server = chronyd("");
     let state = crate::harness::result(drift(&server)).await;
-    assert_eq!(state.status, CheckStatus::Unhealthy, "{state:?}");
-    assert!(state.message.contains("not synchronized"), "{state:?}");
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    assert!(state.message().contains("not synchronized"), "{state:?}");
 }

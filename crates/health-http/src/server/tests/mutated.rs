@@ -60,7 +60,9 @@ fn serve_mutated_requests() {
     println!("replay with {SEED_VARIABLE}={seed} {REQUESTS_VARIABLE}={requests}");
 
     let health = Health::new();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_healthy();
     health
         .register(

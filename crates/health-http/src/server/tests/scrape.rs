@@ -137,7 +137,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
         let _parts: Vec<_> = (0..400)
             .map(|n| {
                 let spec = ReporterSpec::new(format!("{n}")).description("d".repeat(500));
-                health.reporter(spec).unwrap()
+                health.register_reporter(spec).unwrap()
             })
             .collect();
         let node = ScrapedNode::start(health, limits);

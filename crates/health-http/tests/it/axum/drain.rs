@@ -113,7 +113,7 @@ async fn event_streams_of_a_health_server_go_on_through_the_shutdown() {
     let mut late = Client::open(address).await;
     late.send("/health/events").await;
     late.read_to("event: beat").await;
-    let _part = health.reporter(ReporterSpec::new("part")).unwrap();
+    let _part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     early.read_to("event: registered").await;
     late.read_to("event: registered").await;
     server.close().await;

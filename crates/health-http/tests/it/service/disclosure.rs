@@ -13,9 +13,9 @@ const NAMES: [&str; 5] = ["db-main", "gone-away", "cafe", "node-9", "9.9.9"];
 fn service(set_up: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder) -> HealthService {
     let health = Health::builder().node_id("node-9").version("9.9.9").build();
     let db = health
-        .reporter(ReporterSpec::new("db-main").critical().live().tag("all"))
+        .register_reporter(ReporterSpec::new("db-main").critical().live().tag("all"))
         .unwrap();
-    health.group(Group::tagged("cafe", "all")).unwrap();
+    health.register_group(Group::tagged("cafe", "all")).unwrap();
     health.start().unwrap();
     db.set_unhealthy("gone-away");
     // The node is unhealthy for good, and the component stays as it is.

@@ -36,7 +36,9 @@ async fn transitions_are_sent_at_once_and_a_beat_after_silence() {
         "{greeting}"
     );
 
-    let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     assert!(next(&mut body).await.starts_with("event: registered\nid: "));
     queue.set_degraded("83 % full");
     let received = next(&mut body).await;
@@ -56,7 +58,9 @@ async fn a_slow_reader_gets_the_number_of_missed_events() {
     let health = Health::new();
     let (_, mut body) = events(&health);
     next(&mut body).await;
-    let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     for _ in 0..5_000 {
         queue.set_degraded("full");
         queue.set_healthy();

@@ -67,12 +67,18 @@ pub(super) fn node() -> Node {
         (live("index"), |part| part.set_degraded("rebuilding")),
         (live("silent"), |_| {}),
     ] {
-        let part = health.reporter(spec).unwrap();
+        let part = health.register_reporter(spec).unwrap();
         set_state(&part);
         parts.push(part);
     }
-    drop(health.reporter(ReporterSpec::new("worker")).unwrap());
-    health.group(Group::tagged("storage", "storage")).unwrap();
+    drop(
+        health
+            .register_reporter(ReporterSpec::new("worker"))
+            .unwrap(),
+    );
+    health
+        .register_group(Group::tagged("storage", "storage"))
+        .unwrap();
     Node {
         service: HealthService::builder(&health).details().build(),
         health,
@@ -197,7 +203,7 @@ async fn every_format_matches_its_golden_file() {
         }
         out.push_str("# running\n\n");
         append_answers(&mut out, &service, &everything(format)).await;
-        health.begin_shutdown_within(LONG);
+        health_core::integration::begin_shutdown_deferring_logs(&health, LONG).write();
         out.push_str("# stopping\n\n");
         append_answers(&mut out, &service, &lifecycle_paths(format)).await;
         health.stop().await;

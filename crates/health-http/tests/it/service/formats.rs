@@ -109,9 +109,9 @@ async fn every_format_follows_every_change() {
     let health = Health::new();
     let service = HealthService::builder(&health).details().build();
     let part = health
-        .reporter(ReporterSpec::new("part").critical().tag("all"))
+        .register_reporter(ReporterSpec::new("part").critical().tag("all"))
         .unwrap();
-    health.group(Group::tagged("all", "all")).unwrap();
+    health.register_group(Group::tagged("all", "all")).unwrap();
     health.start().unwrap();
     for format in format_names() {
         for path in [

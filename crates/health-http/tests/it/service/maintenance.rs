@@ -63,9 +63,11 @@ async fn report_page_and_metrics_show_it() {
 #[tokio::test]
 async fn a_group_named_readiness_does_not_hide_it() {
     let (health, service) = node();
-    let db = health.reporter(ReporterSpec::new("db")).unwrap();
+    let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
     db.set_healthy();
-    health.group(Group::listed("readiness", ["db"])).unwrap();
+    health
+        .register_group(Group::listed("readiness", ["db"]))
+        .unwrap();
     health.start().unwrap();
     health.begin_maintenance("reindexing");
     let reply = get(&service, "/actuator/health/readiness").await;
@@ -75,11 +77,13 @@ async fn a_group_named_readiness_does_not_hide_it() {
 #[tokio::test]
 async fn a_group_named_readiness_does_not_hide_a_late_start() {
     let (health, service) = node();
-    let db = health.reporter(ReporterSpec::new("db")).unwrap();
+    let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
     db.set_healthy();
-    health.group(Group::listed("readiness", ["db"])).unwrap();
+    health
+        .register_group(Group::listed("readiness", ["db"]))
+        .unwrap();
     health.start().unwrap();
-    let _migration = health.reporter(ReporterSpec::new("migration").startup());
+    let _migration = health.register_reporter(ReporterSpec::new("migration").startup());
     let reply = get(&service, "/actuator/health/readiness").await;
     assert_eq!(reply.status, 503);
 }

@@ -44,12 +44,12 @@ async fn node() -> (Health, Vec<Reporter>) {
     for check in checks {
         health.register(check.min_interval(LONG)).unwrap();
     }
-    let component = |name: &str| health.reporter(ReporterSpec::new(name)).unwrap();
+    let component = |name: &str| health.register_reporter(ReporterSpec::new(name)).unwrap();
     let silent = component("starting-pending");
     let leaving = component("stopping-reported");
     leaving.set_stopping("bye");
     let beating = ReporterSpec::new("unknown-stale").heartbeat(Duration::from_secs(5));
-    let beating = health.reporter(beating).unwrap();
+    let beating = health.register_reporter(beating).unwrap();
     beating.set_healthy();
     drop(component("stopped-dropped"));
     let dying = component("panicked-panic");
@@ -93,9 +93,9 @@ async fn checks_are_as_documented() {
             panic!("{row:?}");
         };
         let name = format!("{native}-{cause}");
-        let check = health.check(&name).unwrap();
+        let check = health.check_state(&name).unwrap();
         assert_eq!(
-            (check.status.as_str(), check.cause.as_str()),
+            (check.status().as_str(), check.cause().as_str()),
             (&**native, &**cause)
         );
         for (format, expected) in [
@@ -152,7 +152,7 @@ fn in_whole(whole: &Value, format: &str, name: &str) -> String {
 /// A node with this status, and the component that causes it.
 fn node_that_is(status: &str) -> (Health, Reporter) {
     let health = Health::new();
-    let part = health.reporter(ReporterSpec::new("part").critical());
+    let part = health.register_reporter(ReporterSpec::new("part").critical());
     let part = part.unwrap();
     if status != "starting" {
         health.start().unwrap();
@@ -194,7 +194,9 @@ async fn nodes_are_as_documented() {
         let (native, cells) = row.split_first().unwrap();
         let cells: Vec<_> = cells.iter().map(String::as_str).collect();
         let (health, _part) = node_that_is(native);
-        health.group(Group::listed("all", ["part"])).unwrap();
+        health
+            .register_group(Group::listed("all", ["part"]))
+            .unwrap();
         let service = HealthService::builder(&health).details().build();
         for path in ["/health", "/ready", "/health/groups/all"] {
             assert_becomes(&service, path, native, &cells).await;

@@ -75,7 +75,9 @@ async fn a_scrape_has_the_node_and_eight_series_for_each_check() {
     health.register(db.critical()).unwrap();
     let off = check_fn("off", |_| async { true }).disabled();
     health.register(off).unwrap();
-    let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     queue.set_degraded("full");
     health.start().unwrap();
     health.run_now("db").await.unwrap();

@@ -32,10 +32,28 @@ async fn the_page_is_one_document_that_fetches_only_from_the_node() {
 }
 
 #[tokio::test]
+async fn a_report_serializes_as_the_response_of_the_service() {
+    let (health, service) = node();
+    let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
+    db.set_unhealthy("gone");
+    health.begin_maintenance("upgrade");
+    let mut served = get(&service, "/health").await.json();
+    let report = serde_json::json!(*health.report());
+    for key in ["timestamp", "uptime"] {
+        served[key] = report[key].clone();
+    }
+    assert_eq!(report, served);
+}
+
+#[tokio::test]
 async fn the_page_shows_the_score_of_the_summary() {
     let (health, service) = node();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
-    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
+    let cache = health
+        .register_reporter(ReporterSpec::new("cache"))
+        .unwrap();
     db.set_unhealthy("gone");
     cache.set_healthy();
     let summary = get(&service, "/health/summary").await.json();
@@ -61,7 +79,9 @@ async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
         (false, "starting degraded 1 of 1 check not healthy: cache"),
     ] {
         let (health, service) = node();
-        let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+        let cache = health
+            .register_reporter(ReporterSpec::new("cache"))
+            .unwrap();
         health.start().unwrap();
         assert_eq!(node_timeline(&service).await, [""; 0]);
         if passes {
@@ -71,7 +91,7 @@ async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
         }
         assert_eq!(node_timeline(&service).await, [expected]);
 
-        let late = health.reporter(ReporterSpec::new("late")).unwrap();
+        let late = health.register_reporter(ReporterSpec::new("late")).unwrap();
         late.set_healthy();
         assert_eq!(node_timeline(&service).await, [expected]);
     }
@@ -80,7 +100,9 @@ async fn a_check_that_has_not_run_is_no_alarm_in_the_timeline() {
 #[tokio::test(start_paused = true)]
 async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
     let (health, service) = node();
-    let cache = health.reporter(ReporterSpec::new("cache")).unwrap();
+    let cache = health
+        .register_reporter(ReporterSpec::new("cache"))
+        .unwrap();
     cache.set_healthy();
     health.start().unwrap();
     for _ in 0..100 {
@@ -98,7 +120,9 @@ async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
 async fn the_state_holds_what_the_page_shows_and_only_what_changed_after_a_moment() {
     let (health, service) = node();
     health.start().unwrap();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_healthy();
     db.set_unhealthy("no connection");
     health.attach("lag", Standby).unwrap();
@@ -126,7 +150,9 @@ async fn the_state_holds_what_the_page_shows_and_only_what_changed_after_a_momen
     );
     let registry = &state["registry"];
     drop(db);
-    let _other = health.reporter(ReporterSpec::new("other")).unwrap();
+    let _other = health
+        .register_reporter(ReporterSpec::new("other"))
+        .unwrap();
     let moved = get(&service, "/health/ui/state").await.json();
     assert_ne!(&moved["registry"], registry);
 

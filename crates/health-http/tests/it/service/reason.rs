@@ -24,12 +24,12 @@ async fn the_reason_has_a_line_even_if_a_check_has_the_same_name() {
     // Checks may have the names of these lines.
     let parts = ["shutdown", "startup"].map(|name| {
         let spec = ReporterSpec::new(name).critical().live();
-        let part = health.reporter(spec).unwrap();
+        let part = health.register_reporter(spec).unwrap();
         part.set_healthy();
         part
     });
     health
-        .group(Group::listed("all", ["shutdown", "startup"]))
+        .register_group(Group::listed("all", ["shutdown", "startup"]))
         .unwrap();
     let lines = "[+]shutdown ok\n[+]startup ok\n";
     for (path, name) in [
@@ -63,7 +63,8 @@ async fn the_reason_has_a_line_even_if_a_check_has_the_same_name() {
     assert_eq!(text(&service, "/readyz?verbose").await, failed(expected));
     parts[0].set_healthy();
 
-    health.begin_shutdown_within(Duration::from_secs(25));
+    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::from_secs(25))
+        .write();
     let stopping = |name| {
         failed(&format!(
             "{lines}[-]shutdown failed: reason withheld\n{name} check failed\n"

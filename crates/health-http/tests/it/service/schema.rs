@@ -100,7 +100,7 @@ async fn every_native_response_matches_the_schema() {
     check_all(&service).await;
     health.begin_maintenance("reindexing");
     check_all(&service).await;
-    health.begin_shutdown_within(Duration::ZERO);
+    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::ZERO).write();
     check_all(&service).await;
     let live = get(&service, "/live").await;
     assert_eq!(

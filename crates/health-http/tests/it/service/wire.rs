@@ -34,7 +34,7 @@ async fn every_alias_gives_the_same_answer() {
 async fn uptime_and_timestamp_advance_between_results() {
     let (health, service) = node();
     let group = health_core::Group::tagged("all", "all");
-    health.group(group).unwrap();
+    health.register_group(group).unwrap();
     health.start().unwrap();
     for path in ["/health", "/health/groups/all", "/health/checks"] {
         let before = get(&service, path).await.json();

@@ -79,7 +79,9 @@ fn a_reader_that_reads_nothing_does_not_delay_the_others() {
     let runtime = runtime(2);
     let health = Health::new();
     let (server, address) = serve(&runtime, &health, Placement::Application);
-    let queue = health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     let slow = Reader::new(connect_with_small_buffer(address));
     let mut readers: Vec<_> = (0..READERS).map(|_| Reader::open(address)).collect();
     for reader in &mut readers {

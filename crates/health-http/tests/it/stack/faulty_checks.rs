@@ -125,7 +125,7 @@ fn round(checks: usize, placement: Placement) {
     until("a running node", || get(address, "/ready").status == 200);
 
     let mut keep_alive = Client::connect(address);
-    let state = |number| health.check(&name(number)).unwrap();
+    let state = |number| health.check_state(&name(number)).unwrap();
     until("the expected state of each check", || {
         // No faulty check is critical, so the node stays ready.
         for path in ["/ready", "/live", "/startup"] {
@@ -159,21 +159,21 @@ fn round(checks: usize, placement: Placement) {
 }
 
 fn as_expected(number: usize, check: &CheckState) -> bool {
-    let status = |status, cause| check.status == status && check.cause == cause;
+    let status = |status, cause| check.status() == status && check.cause() == cause;
     match Behaviour::from_number(number) {
         Behaviour::Healthy => {
-            check.runs >= MIN_RUNS && status(CheckStatus::Healthy, Cause::Reported)
+            check.runs() >= MIN_RUNS && status(CheckStatus::Healthy, Cause::Reported)
         }
         Behaviour::Hangs => status(CheckStatus::Unhealthy, Cause::Timeout),
         Behaviour::Panics => status(CheckStatus::Unhealthy, Cause::Panic),
         Behaviour::Blocks => {
             status(CheckStatus::Unhealthy, Cause::Timeout)
-                && check.message.contains("still running")
+                && check.message().contains("still running")
         }
         Behaviour::Floods => {
             status(CheckStatus::Healthy, Cause::Reported)
-                && check.details_dropped > 0
-                && check.message.len() <= MAX_MESSAGE
+                && check.details_dropped() > 0
+                && check.message().len() <= MAX_MESSAGE
         }
     }
 }

@@ -39,20 +39,24 @@ fn native_responses_match_the_golden_files() {
         health.register(check.min_interval(LONG)).unwrap();
     }
     let ingest = health
-        .reporter(ReporterSpec::new("ingest").critical().live())
+        .register_reporter(ReporterSpec::new("ingest").critical().live())
         .unwrap();
     ingest.set_healthy();
     let _silent = health
-        .reporter(ReporterSpec::new("index").informational())
+        .register_reporter(ReporterSpec::new("index").informational())
         .unwrap();
-    drop(health.reporter(ReporterSpec::new("worker")).unwrap());
+    drop(
+        health
+            .register_reporter(ReporterSpec::new("worker"))
+            .unwrap(),
+    );
 
     let runtime = runtime(1);
     let (handle, address) = serve(&runtime, &health, Placement::Application);
     until("every first result", || {
         ["database", "cache", "mail", "queue", "ledger"]
             .iter()
-            .all(|name| health.check(name).unwrap().runs == 1)
+            .all(|name| health.check_state(name).unwrap().runs() == 1)
     });
     for (path, file) in [
         ("/health", "native_report.json"),

@@ -46,7 +46,13 @@ fn every_request_is_answered_and_runs_no_check() {
         let runtime = runtime(2);
         let (handle, address) = serve(&runtime, &health, placement);
         until("every first result", || {
-            (0..CHECKS).all(|number| health.check(&format!("check-{number}")).unwrap().runs == 1)
+            (0..CHECKS).all(|number| {
+                health
+                    .check_state(&format!("check-{number}"))
+                    .unwrap()
+                    .runs()
+                    == 1
+            })
         });
 
         std::thread::scope(|scope| {

@@ -77,7 +77,7 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
     let _context = runtime.enter();
     let valid = |index: usize| Token::new(TOKENS[index]).unwrap();
     let health = Health::new();
-    let _gone = health.reporter(ReporterSpec::new("db")).unwrap();
+    let _gone = health.register_reporter(ReporterSpec::new("db")).unwrap();
     health.start().unwrap();
     let mut output = String::new();
     for token in TOKENS {

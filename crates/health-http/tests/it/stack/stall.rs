@@ -17,7 +17,9 @@ const WORKERS: usize = 2;
 fn a_blocked_runtime_fails_readiness_then_liveness_and_recovers() {
     let runtime = runtime(WORKERS);
     let health = Health::new();
-    let db = health.reporter(ReporterSpec::new("db").critical()).unwrap();
+    let db = health
+        .register_reporter(ReporterSpec::new("db").critical())
+        .unwrap();
     db.set_healthy();
     health
         .register(

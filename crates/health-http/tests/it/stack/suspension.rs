@@ -52,7 +52,7 @@ fn a_node_in_a_process_of_its_own() {
         health.register(check).unwrap();
     }
     let spec = ReporterSpec::new("worker").critical().heartbeat(TIMEOUT);
-    let worker = health.reporter(spec).unwrap();
+    let worker = health.register_reporter(spec).unwrap();
     let runtime = runtime(2);
     drop(runtime.spawn(work(worker)));
     let (handle, address) = serve(&runtime, &health, Placement::OwnThread);

@@ -41,7 +41,7 @@ impl Pod {
     }
 
     fn is_healthy(&self) -> bool {
-        self.health.check("cluster").unwrap().healthy()
+        self.health.check_state("cluster").unwrap().healthy()
     }
 
     async fn wait_until_leader(&self) {
@@ -166,8 +166,8 @@ async fn a_leader_that_may_not_delete_is_degraded_and_keeps_leading() {
     start("restarted").await.health.stop().await;
     let _successor = start("restarted").await;
     until_async("the missing permission", || {
-        let check = leader.health.check("cluster").unwrap();
-        check.status == CheckStatus::Degraded && check.message.contains("cannot delete leases")
+        let check = leader.health.check_state("cluster").unwrap();
+        check.status() == CheckStatus::Degraded && check.message().contains("cannot delete leases")
     })
     .await;
     assert_eq!(leader.cluster.epoch(), epoch);

@@ -90,7 +90,9 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
     let server = postgres::start().await;
     let (members, runs) = (join_all(&server).await, Arc::new(AtomicU32::new(0)));
     let _reporters = members.each_ref().map(|(health, cluster)| {
-        let memory = health.reporter(ReporterSpec::new("memory")).unwrap();
+        let memory = health
+            .register_reporter(ReporterSpec::new("memory"))
+            .unwrap();
         memory.set_unhealthy("full");
         let runs = runs.clone();
         let scale = move |_| {

@@ -152,7 +152,7 @@ fn the_page_is_live_without_the_event_stream() {
     let served = Served::new(|service| service);
     let component = served
         .health
-        .reporter(health_core::ReporterSpec::new("a"))
+        .register_reporter(health_core::ReporterSpec::new("a"))
         .unwrap();
     component.set_healthy();
     browse(async |browser| {

@@ -10,7 +10,10 @@ use super::served::Served;
 #[test]
 fn nothing_is_shown_without_a_token() {
     let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
-    let queue = served.health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = served
+        .health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     queue.set_degraded("12 jobs behind");
     browse(async |browser| {
         let login = "!document.getElementById('login').hidden";
@@ -54,7 +57,10 @@ fn nothing_is_shown_without_a_token() {
 #[test]
 fn a_revoked_token_clears_the_page() {
     let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
-    let queue = served.health.reporter(ReporterSpec::new("queue")).unwrap();
+    let queue = served
+        .health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
     queue.set_degraded("12 jobs behind");
     browse(async |browser| {
         browser.go_to(&served.address).await;

@@ -12,7 +12,10 @@ const FITS: &str = "(it) => it.scrollWidth <= it.clientWidth";
 fn a_long_message_is_cut_until_its_row_is_opened() {
     let served = Served::new(|service| service);
     let name = "n".repeat(64);
-    let component = served.health.reporter(ReporterSpec::new(name)).unwrap();
+    let component = served
+        .health
+        .register_reporter(ReporterSpec::new(name))
+        .unwrap();
     component.set_unhealthy("w".repeat(512));
     browse(async |browser| {
         for phone in [false, true] {
@@ -45,7 +48,10 @@ fn a_long_message_is_cut_until_its_row_is_opened() {
 #[test]
 fn a_time_with_a_date_does_not_overlap_the_name() {
     let served = Served::new(|service| service);
-    let component = served.health.reporter(ReporterSpec::new("a")).unwrap();
+    let component = served
+        .health
+        .register_reporter(ReporterSpec::new("a"))
+        .unwrap();
     component.set_unhealthy("gone");
     browse(async |browser| {
         browser.open_page(&served.address).await;
@@ -70,7 +76,10 @@ fn a_time_with_a_date_does_not_overlap_the_name() {
 #[test]
 fn texts_do_not_overlap_after_a_lost_connection() {
     let served = Served::new(|service| service);
-    let component = served.health.reporter(ReporterSpec::new("a")).unwrap();
+    let component = served
+        .health
+        .register_reporter(ReporterSpec::new("a"))
+        .unwrap();
     component.set_unhealthy("gone");
     browse(async |browser| {
         browser.open_page(&served.address).await;
@@ -104,7 +113,10 @@ fn a_node_without_checks_has_no_search() {
             false
         );
         assert_eq!(browser.text("#node-message").await, "no checks");
-        let _component = served.health.reporter(ReporterSpec::new("a")).unwrap();
+        let _component = served
+            .health
+            .register_reporter(ReporterSpec::new("a"))
+            .unwrap();
         browser
             .until("document.getElementById('filters').checkVisibility()")
             .await;
