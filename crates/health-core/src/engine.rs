@@ -103,7 +103,7 @@ impl Engine {
     /// Judges the critical groups, the lifecycle and the probes. Each depends on the one before.
     fn recompute(&mut self, now: Now) {
         self.record_critical_groups(now);
-        let is_starting = self.node.started && self.node.lifecycle == Lifecycle::Starting;
+        let is_starting = self.node.checks_started && self.node.lifecycle == Lifecycle::Starting;
         if is_starting && !self.checks.iter().any(Entry::is_awaited) {
             self.node.has_run = true;
             self.enter_lifecycle(Lifecycle::Running, now);

@@ -17,6 +17,7 @@ impl PendingLogs {
     pub fn write(self) {
         for change in self.0 {
             match &change.subject {
+                _ if change.count > 1 => write_summary(&change),
                 Subject::Check {
                     name, to, cause, ..
                 } => write_check(&change, name, *to, *cause),
@@ -26,47 +27,65 @@ impl PendingLogs {
     }
 }
 
-/// The number of changes that a line summarizes; `None` for a single change.
-fn flaps(change: &Change) -> Option<u32> {
-    (change.count > 1).then_some(change.count)
+/// A summary is a warning even if the present status is healthy.
+fn write_summary(change: &Change) {
+    let (reason, error, changes) = (
+        change.reason.as_deref(),
+        change.error.as_deref(),
+        change.count,
+    );
+    match &change.subject {
+        Subject::Check { name, to, .. } => {
+            warn!(
+                check = name,
+                changes, reason, error, "check is flapping, and is now {to}"
+            );
+        }
+        Subject::Probe { probe, to, .. } => match probe {
+            Probe::Ready => warn!(changes, reason, "readiness is flapping, and is now {to}"),
+            Probe::Live => warn!(changes, reason, "liveness is flapping, and is now {to}"),
+            // The checks that cause it have their own summaries.
+            _ => debug!(changes, reason, "the node is flapping, and is now {to}"),
+        },
+    }
 }
 
 fn write_check(change: &Change, check: &str, to: CheckStatus, cause: Cause) {
-    let (error, flaps) = (change.error.as_deref(), flaps(change));
+    let error = change.error.as_deref();
     let reason = change
         .reason
         .as_deref()
         .filter(|reason| *reason != to.as_str());
     match to {
-        _ if cause == Cause::Disabled => info!(check, flaps, "check was disabled"),
-        CheckStatus::Healthy => info!(check, flaps, "check recovered"),
+        _ if cause == Cause::Disabled => info!(check, "check was disabled"),
+        CheckStatus::Healthy => info!(check, "check recovered"),
         CheckStatus::Degraded | CheckStatus::Stopping => {
-            warn!(check, reason, error, flaps, "check is {to}");
+            warn!(check, reason, error, "check is {to}");
         }
-        CheckStatus::Unhealthy => error!(check, reason, error, flaps, "check is unhealthy"),
+        CheckStatus::Unhealthy => error!(check, reason, error, "check is unhealthy"),
         CheckStatus::Unknown | CheckStatus::Starting => {
-            error!(check, reason, flaps, "check has no current result");
+            error!(check, reason, "check has no current result");
         }
         CheckStatus::Stopped | CheckStatus::Panicked => {
-            error!(check, reason, flaps, "check has {to}");
+            error!(check, reason, "check has {to}");
         }
     }
 }
 
 fn write_probe(change: &Change, probe: Probe, from: NodeStatus, to: NodeStatus) {
     use NodeStatus::{Degraded, Healthy, Maintenance, Starting, Stopping};
-    let (reason, flaps) = (change.reason.as_deref(), flaps(change));
+    let reason = change.reason.as_deref();
     match (probe, from, to) {
         (Probe::Ready, _, Stopping) => info!("shutting down"),
-        (Probe::Ready, _, Healthy) => info!(flaps, "became ready"),
-        (Probe::Ready, Healthy, Maintenance | Starting) => info!(reason, flaps, "no longer ready"),
-        (Probe::Ready, Healthy, _) => warn!(reason, flaps, "no longer ready"),
-        (Probe::Ready, ..) => warn!(reason, flaps, "not ready"),
-        (Probe::Live, _, Healthy) => info!(flaps, "liveness recovered"),
-        (Probe::Live, ..) => error!(reason, flaps, "liveness is failing"),
-        (_, _, Degraded) => warn!(reason, flaps, "the node is degraded"),
-        (_, Degraded, Healthy) => info!(flaps, "the node is healthy again"),
-        // The line about readiness says the same.
-        _ => debug!(reason, flaps, "the node is {to}"),
+        (Probe::Ready, _, Healthy) => info!("became ready"),
+        (Probe::Ready, Healthy, Maintenance | Starting) => info!(reason, "no longer ready"),
+        (Probe::Ready, Healthy, _) => warn!(reason, "no longer ready"),
+        (Probe::Ready, ..) => warn!(reason, "not ready"),
+        (Probe::Live, _, Healthy) => info!("liveness recovered"),
+        (Probe::Live, ..) => error!(reason, "liveness is failing"),
+        (_, _, Degraded) => warn!(reason, "the node is degraded"),
+        (_, Degraded, Healthy) => info!("the node is healthy again"),
+        // The line about readiness or about the check says the same.
+        _ => debug!(reason, "the node is {to}"),
     }
 }

@@ -92,13 +92,21 @@ impl Engine {
         checks.chain(probes).fold(Moment::NEVER, Moment::min)
     }
 
-    /// Tells the summaries now, because the process may exit before they are due.
+    /// Tells the summary of a check now, because the check goes away before it is due.
+    pub(super) fn flush_check(&mut self, index: usize, now: Now) {
+        if let Some(check) = self.checks.get_mut(index) {
+            check.filter.reset();
+        }
+        self.tell_check(index, now);
+    }
+
+    /// Tells all summaries now, because the process may exit before they are due.
     pub(super) fn flush_changes(&mut self, now: Now) {
-        let checks = self.checks.iter_mut().map(|check| &mut check.filter);
-        checks.for_each(FlapFilter::reset);
+        for index in 0..self.checks.len() {
+            self.flush_check(index, now);
+        }
         let probes = self.changes.probes.iter_mut().map(|(_, filter)| filter);
         probes.for_each(FlapFilter::reset);
-        self.update_checks(now);
         self.tell_probes(now);
     }
 }

@@ -3,6 +3,8 @@
 //! 1. the latest result;
 //! 2. the status after the thresholds, which changes only when enough results in a row agree;
 //! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, and otherwise as unknown.
+//!
+//! [`Validity`] decides between those two cases. The [`CheckState`] only shows these parts to readers.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -65,7 +67,8 @@ enum Validity {
     /// There is no result yet, and the check counts as unknown.
     Pending,
     Valid,
-    /// The latest result is too old, or the first one is late.
+    /// The latest result is too old, or the first one is late. A heartbeat that was missed during a suspension of the
+    /// process counts as this too.
     Expired,
     MissedHeartbeat,
 }

@@ -30,7 +30,7 @@ impl Engine {
         if self.verdicts.groups.contains_key(&group.name) {
             return Err(Error::Taken(group.name.to_string()));
         }
-        if self.node.started {
+        if self.node.checks_started {
             self.check_members(&group)?;
         }
         let spec = Spec {
@@ -74,7 +74,7 @@ impl Engine {
 
     /// Records the results of the critical groups that have changed.
     pub(super) fn record_critical_groups(&mut self, now: Now) {
-        let groups = self.groups.iter().filter(|_| self.node.started);
+        let groups = self.groups.iter().filter(|_| self.node.checks_started);
         let changed: Vec<_> = groups.filter_map(|group| self.new_result(group)).collect();
         for (index, status, message) in changed {
             let result = Sanitized::trusted(status, Cause::Reported, message.to_string());

@@ -73,7 +73,7 @@ fn judge_stopping(checks: &[Entry], node: &Node, probe: Option<Probe>, now: Mome
 fn judge_checks(checks: &[Entry], node: &Node, scope: Scope<'_>, excluded: &Excluded) -> Verdict {
     let is_starting = node.lifecycle == Lifecycle::Starting;
     let starting = || {
-        let message = messages::starting(node.started, checks);
+        let message = messages::starting(node.checks_started, checks);
         Verdict::failing(NodeStatus::Starting, message)
     };
     let (status, message) = match scope {
@@ -139,9 +139,11 @@ pub(super) fn judge_critical_group(
         counted.iter().copied().chain(assumed).collect()
     };
     let is_waiting = if has_passed {
+        // A quorum of 2 has one healthy member, and the other one was just replaced: keep the last result.
         let is_undecided = counted.is_empty() || fails(&counted);
         in_grace > 0 && is_undecided && !fails(&assuming(Some(Status::Healthy)))
     } else {
+        // A quorum of 2 has one healthy member, and the other one has not run yet: the node is still starting.
         let all = assuming(None);
         all.iter().any(|input| input.status.is_none()) && fails(&all)
     };

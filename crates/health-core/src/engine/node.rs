@@ -23,8 +23,8 @@ pub(crate) enum MaintenanceSource {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) lifecycle: Lifecycle,
-    /// Whether the checks were started.
-    pub(super) started: bool,
+    /// Whether `Health::start` was called.
+    pub(super) checks_started: bool,
     /// Whether the node has been running, which the startup probe remembers.
     pub(super) has_run: bool,
     /// From this moment on, liveness of a stopping node fails.
@@ -39,7 +39,7 @@ impl Default for Node {
     fn default() -> Self {
         Self {
             lifecycle: Lifecycle::Starting,
-            started: false,
+            checks_started: false,
             has_run: false,
             shutdown_deadline: Moment::NEVER,
             maintenance: Default::default(),

@@ -74,9 +74,10 @@ impl Engine {
         let slot = self.checks.len() as u64;
         let mut entry = Entry::new(Key(self.last_key), spec, reporter, slot, now.wall);
         let (Ok(index) | Err(index)) = self.search(entry.name());
-        let mut replaces_failure = false;
-        if let Some(old) = self.entry(entry.name()) {
-            replaces_failure = old.is_failing();
+        let old = self.entry(entry.name());
+        let replaces_failure = old.is_some_and(Entry::is_failing);
+        if old.is_some() {
+            let old = self.remove(index, now);
             entry.schedule.slot = old.schedule.slot;
             // A new reporter stands for a new attempt at the work.
             entry.has_passed = old.has_passed && !reporter;
@@ -86,7 +87,6 @@ impl Engine {
                 Arc::make_mut(&mut entry.state).kept_ready = old.state.kept_ready;
             }
             let name = entry.name().into();
-            self.remove(index, now);
             self.emit(EventKind::Unregistered { name }, now);
         }
         let added = (entry.key, Arc::clone(&entry.schedule.wake));
@@ -110,7 +110,7 @@ impl Engine {
     /// A check that is added to a running node has a grace period, unless it replaces a failing check.
     pub(super) fn expect_result(&mut self, index: usize, replaces_failure: bool, now: Now) {
         let entry = self.checks.get_mut(index);
-        if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.started) {
+        if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.checks_started) {
             let is_running = self.node.lifecycle != Lifecycle::Starting;
             entry.expect_result(is_running && !replaces_failure, now.mono);
             let seed = self.seed ^ entry.key.0;
@@ -119,22 +119,24 @@ impl Engine {
     }
 
     pub(crate) fn unregister(&mut self, name: &str, now: Now) -> Result<Key, Error> {
-        let key = self.remove(self.find(name)?, now);
+        let key = self.remove(self.find(name)?, now).key;
         self.recompute(now);
         self.emit(EventKind::Unregistered { name: name.into() }, now);
         Ok(key)
     }
 
     /// Removes an entry, and ends its task. Subscribers see its status become unknown.
-    fn remove(&mut self, index: usize, now: Now) -> Key {
+    fn remove(&mut self, index: usize, now: Now) -> Entry {
+        self.flush_check(index, now);
         let mut entry = self.checks.remove(index);
         entry.enabled = false;
         if let Some(from) = entry.update_state(now) {
-            let check = entry.state;
+            let check = Arc::clone(&entry.state);
             self.emit(EventKind::Transition { check, from }, now);
         }
-        self.effects.push(Effect::Wake(entry.schedule.wake));
-        entry.key
+        self.effects
+            .push(Effect::Wake(Arc::clone(&entry.schedule.wake)));
+        entry
     }
 
     /// Enables or disables a check.

@@ -186,7 +186,7 @@ impl Engine {
         if !entry.enabled {
             return Err(Error::Disabled(name.to_owned()));
         }
-        if !self.node.started || self.node.lifecycle == Lifecycle::Stopped {
+        if !self.node.checks_started || self.node.lifecycle == Lifecycle::Stopped {
             return Err(Error::NotRunning(name.to_owned()));
         }
         let schedule = &mut entry.schedule;

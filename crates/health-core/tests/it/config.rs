@@ -23,7 +23,7 @@ fn check() -> Registration {
 fn register(config: Value) -> Result<Spec, Box<dyn Error>> {
     let health = Health::new();
     health.register(in_code(check().configure(&from_value(config)?)))?;
-    Ok(Spec::clone(&health.check_state("db").unwrap().spec()))
+    Ok(Spec::clone(health.check_state("db").unwrap().spec()))
 }
 
 #[test]

@@ -90,8 +90,8 @@ async fn flapping_is_summarized_with_the_last_state_even_if_the_node_stops() {
         db.set_unhealthy("gone");
         assert_eq!(lines().len(), 1 + 6 + 6, "{}", log.text());
         let mut expected = vec![
-            "check is unhealthy check=db reason=gone flaps=995",
-            "no longer ready reason=1 of 1 check not healthy: db flaps=995",
+            "check is flapping, and is now unhealthy check=db changes=995 reason=gone",
+            "readiness is flapping, and is now unhealthy changes=995 reason=1 of 1 check not healthy: db",
         ];
         if stops {
             health.stop().await;
@@ -100,6 +100,20 @@ async fn flapping_is_summarized_with_the_last_state_even_if_the_node_stops() {
         sleep(secs(11)).await;
         assert_eq!(lines(), expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_state_of_a_flapping_check_is_a_warning_even_if_it_is_healthy_and_removed() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (health, db) = node();
+    for _ in 0..10 {
+        db.set_unhealthy("refused");
+        db.set_healthy();
+    }
+    health.unregister("db").unwrap();
+    let summaries = log.lines_with("check is flapping, and is now healthy");
+    assert!(summaries[0].contains("WARN"), "{summaries:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -172,6 +172,6 @@ async fn a_slow_run_is_judged_by_the_latency_limits() {
             .unwrap();
         health.start().unwrap();
         let state = health.run_now("slow").await.unwrap();
-        assert_eq!((state.status(), &*state.message()), (status, message));
+        assert_eq!((state.status(), state.message()), (status, message));
     }
 }

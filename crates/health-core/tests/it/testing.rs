@@ -17,7 +17,7 @@ async fn a_manual_check_follows_its_handle() {
     tokio::time::sleep(secs(20)).await;
     let state = check(&health, "db");
     assert_eq!(
-        (state.status(), &*state.message()),
+        (state.status(), state.message()),
         (CheckStatus::Degraded, "slow")
     );
 
