@@ -36,3 +36,23 @@ jobs:
         run: cargo xtask ci
       - if: github.event_name == 'schedule'
         run: cargo xtask soak
+
+  # The default members, whose tests need only a Rust toolchain.
+  test:
+    if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      # The tests of connection limits open more files than macOS allows by default.
+      - run: |
+          if [ "$RUNNER_OS" = macOS ]; then ulimit -n 10240; fi
+          cargo +1.95 test --locked --no-fail-fast
+        shell: bash

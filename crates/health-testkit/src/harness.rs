@@ -176,7 +176,10 @@ pub fn run_command(command: &mut Command) -> Vec<u8> {
 /// Runs `body` in a process of its own, because descriptors and memory are counted per process.
 /// `test` is the path of the calling test: `concat!(module_path!(), "::name")` without its crate.
 pub fn alone(test: &str, body: impl FnOnce()) {
-    alone_under("env", &[], test, body);
+    if std::env::var_os(ALONE).is_some() {
+        return body();
+    }
+    run_test(Command::new(std::env::current_exe().unwrap()), test);
 }
 
 /// Like [`alone`], in a new mount namespace. This needs root, or a system on
@@ -231,9 +234,16 @@ pub(crate) fn alone_under(program: &str, arguments: &[&str], test: &str, body: i
         );
         return;
     }
-    let output = Command::new(program)
+    let mut command = Command::new(program);
+    command
         .args(arguments)
-        .arg(std::env::current_exe().unwrap())
+        .arg(std::env::current_exe().unwrap());
+    run_test(command, test);
+}
+
+/// Runs only `test`, with a command that starts this test program.
+fn run_test(mut command: Command, test: &str) {
+    let output = command
         .args(["--exact", test, "--nocapture"])
         .env(ALONE, "1")
         .output()
@@ -244,10 +254,7 @@ pub(crate) fn alone_under(program: &str, arguments: &[&str], test: &str, body: i
         !printed.contains("running 0 tests"),
         "there is no test {test:?}; give its path without the crate"
     );
-    assert!(
-        output.status.success(),
-        "{test} under {program}: {printed}{errors}"
-    );
+    assert!(output.status.success(), "{command:?}: {printed}{errors}");
     for skipped in errors.lines().filter(|line| line.starts_with("skipped")) {
         let _ = writeln!(std::io::stderr(), "{skipped}");
     }

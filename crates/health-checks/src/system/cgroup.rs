@@ -214,7 +214,7 @@ fn parse_mount(line: &str) -> Option<CgroupMount> {
     })
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::collections::BTreeMap;
     use std::fmt::Write;
