@@ -25,6 +25,7 @@ const fn without_budget(title: &'static str, unit: &'static str) -> Figure {
 }
 
 pub(crate) const PROBE_RATE: Figure = without_budget("flood of probes: requests", "/s");
+pub(crate) const PROBE_RATIO: Figure = without_budget("flood of probes ÷ constant response", "×");
 pub(crate) const PROBE_QUERIES: Figure = without_budget("flood of probes: queries in 10 s", "");
 pub(crate) const SLOWEST_PROBE: Figure = without_budget("the check hangs: slowest probe", "ms");
 pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time until 503", "ms");

@@ -1,4 +1,5 @@
 //! An axum service that serves `/readyz` from one database check: by hand, with healthkit or with this toolkit.
+//! As the limit for their request rates, it can also serve a constant response.
 //!
 //! The database is a timer. `/queries` returns the number of its queries, and `/fail` and `/hang` break it.
 #![allow(clippy::print_stdout, reason = "it prints its address")]
@@ -23,10 +24,11 @@ static HANGS: AtomicBool = AtomicBool::new(false);
 async fn main() -> Result<()> {
     let health = Health::new();
     let app = match std::env::args().nth(1).as_deref() {
+        Some("constant") => Router::new().route("/readyz", get(async || "ok")),
         Some("hand-written") => hand_written(),
         Some("healthkit") => healthkit().await?,
         Some("ours") => ours(&health)?,
-        _ => bail!("usage: peer_service hand-written|healthkit|ours"),
+        _ => bail!("usage: peer_service constant|hand-written|healthkit|ours"),
     };
     let queries = async || QUERIES.load(Relaxed).to_string();
     let app = app

@@ -3,29 +3,30 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
-use std::thread::{ScopedJoinHandle, scope, sleep};
+use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::budgets::{
-    FAILURE_TO_503, HANG_TO_503, PEER_HANG_TO_503, PROBE_QUERIES, PROBE_RATE, SLOWEST_PROBE,
+    FAILURE_TO_503, HANG_TO_503, PEER_HANG_TO_503, PROBE_QUERIES, PROBE_RATE, PROBE_RATIO,
+    SLOWEST_PROBE,
 };
 use crate::build;
-use crate::client::{self, Connection, TIMEOUT};
+use crate::client::{self, TIMEOUT};
 use crate::clock::{milliseconds, now, wait_for};
 use crate::server::Server;
 use crate::table::Table;
 
 const SERVICES: [&str; 3] = ["hand-written", "healthkit", "ours"];
-const CONNECTIONS: usize = 32;
-const FLOOD_TIME: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) fn run(table: &Table) -> Result<()> {
     let program = &build::program("peer_service")?;
+    let limit = request_rate(&start(program, "constant")?)?;
+    table.add(PROBE_RATE, limit, "constant response");
     for name in SERVICES {
-        table.attempt(name, || flood(table, program, name));
+        table.attempt(name, || flood(table, program, name, limit));
     }
     scope(|threads| {
         for name in SERVICES {
@@ -46,35 +47,28 @@ fn queries(address: SocketAddr) -> Result<u32> {
     Ok(String::from_utf8(client::get(address, "/queries")?.body)?.parse()?)
 }
 
-/// Sends one probe after the other on each connection.
-fn flood(table: &Table, program: &Path, name: &str) -> Result<()> {
+/// Floods `/readyz` with wrk, and returns the requests per second.
+fn request_rate(service: &Server) -> Result<f64> {
+    let url = format!("http://{}/readyz", service.address);
+    let arguments = ["--threads=1", "--connections=32", "--duration=10s", &url];
+    let output = Command::new("wrk").args(arguments).output();
+    let report = String::from_utf8(output.context("cannot run wrk")?.stdout)?;
+    let has_failures = report.contains("Non-2xx") || report.contains("Socket errors");
+    ensure!(!has_failures, "a probe failed: {report}");
+    let mut lines = report.lines();
+    let rate = lines.find_map(|line| line.strip_prefix("Requests/sec:"));
+    Ok(rate.context("wrk reported no rate")?.trim().parse()?)
+}
+
+/// `limit` is the request rate of a constant response.
+fn flood(table: &Table, program: &Path, name: &str, limit: f64) -> Result<()> {
     let service = start(program, name)?;
-    let (before, end) = (queries(service.address)?, now() + FLOOD_TIME);
-    let probe = || {
-        let (mut connection, mut count) = (Connection::open(service.address)?, 0_u32);
-        while now() < end {
-            ensure!(connection.get("/readyz")?.status == 200, "a probe failed");
-            count += 1;
-        }
-        Ok(count)
-    };
-    let requests: Result<u32> = scope(|threads| {
-        let clients = [(); CONNECTIONS].map(|()| threads.spawn(probe));
-        let counts = clients.into_iter().map(ScopedJoinHandle::join);
-        counts
-            .map(|count| count.map_err(|_| anyhow!("a client panicked"))?)
-            .sum()
-    });
-    table.add(
-        PROBE_RATE,
-        f64::from(requests?) / FLOOD_TIME.as_secs_f64(),
-        name,
-    );
-    table.add(
-        PROBE_QUERIES,
-        (queries(service.address)? - before).into(),
-        name,
-    );
+    let before = queries(service.address)?;
+    let rate = request_rate(&service)?;
+    let caused = queries(service.address)? - before;
+    table.add(PROBE_RATE, rate, name);
+    table.add(PROBE_RATIO, rate / limit, name);
+    table.add(PROBE_QUERIES, caused.into(), name);
     Ok(())
 }
 
