@@ -87,11 +87,11 @@ impl AdminRequest {
                         let version = version.parse::<u64>();
                         options.set("version", version.map_err(|_| "VERSION must be a number")?);
                     }
-                    _ => return Err("wrong operands for config".into()),
+                    _ => return Err("wrong arguments for config".into()),
                 }
                 (format!("config-{verb}"), url)
             }
-            _ => return Err(format!("wrong operands for {command}").into()),
+            _ => return Err(format!("wrong arguments for {command}").into()),
         };
         let ProbeTarget { mut url, transport } = target.parse()?;
         if transport == Transport::Grpc {

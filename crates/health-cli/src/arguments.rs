@@ -51,8 +51,9 @@ OPTIONS
   --token-file FILE       send the bearer token in this file
   --header 'NAME: VALUE'  send this header; may be repeated
   --ca-file FILE          trust these PEM certificates instead of the system's
-  --insecure              accept any certificate; this is the default without
-                          --token-file, --header and --ca-file
+  --insecure              accept any certificate; this is the default for
+                          localhost and IP addresses, unless --token-file,
+                          --header or --ca-file is given
 
 Exit code 2: the command line is wrong, or a file cannot be read.
 ";
@@ -103,7 +104,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
         }
     }
     let Some(command) = command else {
-        return Err("give a command".into());
+        return Err("expected a command".into());
     };
     match (command.as_str(), operands.as_slice()) {
         ("members" | "maintenance" | "step-down" | "config" | "audit", _) if wait.is_none() => {
@@ -111,23 +112,23 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             request.map(Command::Admin).map_err(lexopt::Error::Custom)
         }
         ("probe" | "watch", _) if admin != AdminOptions::default() => {
-            Err(format!("{command} takes no options of the operators' commands").into())
+            Err(format!("{command} does not take the options of the admin commands").into())
         }
         ("probe", [target]) => Ok(Command::Probe(ProbeOptions {
             target: ProbeTarget::from_str(target)?,
             client: client.build(Duration::from_secs(1))?,
             wait: wait.unwrap_or_default(),
         })),
-        ("probe", _) => Err("probe needs one target".into()),
-        _ if wait.is_some() => Err("--wait is for probe".into()),
+        ("probe", _) => Err("probe takes exactly one target".into()),
+        _ if wait.is_some() => Err("only probe takes --wait".into()),
         ("watch", [_, ..]) => {
             let client = client.build(Duration::from_secs(2))?;
             let nodes = operands
                 .iter()
-                .map(|it| WatchedNode::new(it, client.clone()));
+                .map(|target| WatchedNode::new(target, client.clone()));
             Ok(Command::Watch(nodes.collect::<Result<_, _>>()?))
         }
-        ("watch", []) => Err("watch needs a target".into()),
+        ("watch", []) => Err("watch takes at least one target".into()),
         // The message omits the word, which may be a URL with credentials.
         _ => Err("unknown command".into()),
     }
@@ -136,7 +137,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
 fn milliseconds(parser: &mut lexopt::Parser) -> Result<u64, lexopt::Error> {
     match u64::try_from(duration(parser)?.as_millis()) {
         Ok(milliseconds @ 1..) => Ok(milliseconds),
-        _ => Err("the time is zero or too long".into()),
+        _ => Err("the duration is zero or too long".into()),
     }
 }
 

@@ -11,5 +11,7 @@ pub(crate) fn align(lines: &[String], gap: usize) -> Vec<String> {
     let _ = writeln!(table, "{}", lines.join("\n"));
     let bytes = table.into_inner().unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    text.lines().map(|it| it.trim_end().to_owned()).collect()
+    text.lines()
+        .map(|line| line.trim_end().to_owned())
+        .collect()
 }

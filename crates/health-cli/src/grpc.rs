@@ -42,19 +42,19 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
         return ProbeResult::failing(format!("{}, not gRPC", response.status));
     }
     let field = |name| response.trailers.get(name).or(response.headers.get(name));
-    let status = field("grpc-status").and_then(|it| it.to_str().ok()?.parse().ok());
+    let status = field("grpc-status").and_then(|value| value.to_str().ok()?.parse().ok());
     match status {
         Some(0) => {}
-        Some(4) => return ProbeResult::failing("the server did not answer in time"),
+        Some(4) => return ProbeResult::failing("the server did not respond in time"),
         Some(5) => return ProbeResult::failing("the server does not know this service"),
         Some(12) => return ProbeResult::failing("the server does not implement grpc.health.v1"),
         Some(code) => {
-            let message = field("grpc-message").map_or(&b""[..], |it| it.as_bytes());
+            let message = field("grpc-message").map_or(&b""[..], |value| value.as_bytes());
             let message = percent_decode(message).decode_utf8_lossy();
             let reason = format!("gRPC status {code}: {message}");
             return ProbeResult::failing(reason.trim_end_matches(": "));
         }
-        None => return ProbeResult::failing("no gRPC status"),
+        None => return ProbeResult::failing("the response has no gRPC status"),
     }
     let message = response.body.get(PREFIX_BYTES..).unwrap_or_default();
     match i32::decode(message) {

@@ -35,26 +35,30 @@ pub(crate) struct ClientOptions {
 impl ClientOptions {
     /// Reads the token and the CA file.
     pub(crate) fn build(&self, default_timeout: Duration) -> Result<Client, String> {
-        let mut inner = client::Client::default();
-        inner.tls = self.tls()?;
-        inner.max_redirects = MAX_REDIRECTS;
-        inner.same_host_only = true;
+        let client = |tls| {
+            let mut client = client::Client::default();
+            client.tls = tls;
+            client.max_redirects = MAX_REDIRECTS;
+            client.same_host_only = true;
+            client
+        };
+        let always_verifies =
+            self.token_file.is_some() || !self.headers.is_empty() || self.ca_file.is_some();
         Ok(Client {
-            inner,
+            inner: client(self.tls()?),
+            unverified: (!always_verifies).then(|| client(Tls::not_verified())),
             headers: self.header_map()?,
             timeout: self.timeout.unwrap_or(default_timeout),
         })
     }
 
     fn tls(&self) -> Result<Tls, String> {
-        let has_secrets = self.token_file.is_some() || !self.headers.is_empty();
         match (&self.ca_file, self.insecure) {
-            (Some(_), true) => Err("give either --ca-file or --insecure".into()),
+            (Some(_), true) => Err("--ca-file and --insecure cannot be used together".into()),
             (Some(file), false) => Tls::with_roots_pem(read(file)?)
                 .map_err(|error| format!("{}: {error}", file.display())),
-            (None, false) if has_secrets => Ok(Tls::default()),
-            // As the kubelet does: a service rarely has a certificate for `localhost` or its pod's address.
-            (None, _) => Ok(Tls::not_verified()),
+            (None, false) => Ok(Tls::default()),
+            (None, true) => Ok(Tls::not_verified()),
         }
     }
 
@@ -62,14 +66,17 @@ impl ClientOptions {
         let mut headers = HeaderMap::new();
         for header in &self.headers {
             // The message omits the header, which may be a secret.
-            let (name, value) = parse_header(header).ok_or("write --header 'NAME: VALUE'")?;
+            let (name, value) =
+                parse_header(header).ok_or("invalid header; expected --header 'NAME: VALUE'")?;
             headers.append(name, value);
         }
         if let Some(file) = &self.token_file {
             let value = bearer(read(file)?.trim())
                 .ok_or_else(|| format!("{} must contain one token", file.display()))?;
             if headers.insert(AUTHORIZATION, value).is_some() {
-                return Err("give either --token-file or an Authorization header".into());
+                return Err(
+                    "--token-file and an Authorization header cannot be used together".into(),
+                );
             }
         }
         Ok(headers)
@@ -77,7 +84,7 @@ impl ClientOptions {
 }
 
 pub(crate) fn read(file: &Path) -> Result<String, String> {
-    fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+    fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))
 }
 
 fn parse_header(text: &str) -> Option<(HeaderName, HeaderValue)> {
@@ -99,6 +106,8 @@ fn sensitive(text: &str) -> Option<HeaderValue> {
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     inner: client::Client,
+    /// The client for `localhost` and IP addresses, unless the options require verification.
+    unverified: Option<client::Client>,
     headers: HeaderMap,
     timeout: Duration,
 }
@@ -128,14 +137,23 @@ impl Client {
         };
         let deadline = clock::now().checked_add(self.timeout);
         let deadline = deadline.ok_or_else(|| io::Error::other("--timeout is too long"))?;
-        let response = self
-            .inner
-            .fetch(request, configure, MAX_BODY_BYTES, deadline);
+        // Redirects stay on the same host, so this choice holds for all of them.
+        let client = match &self.unverified {
+            Some(unverified) if is_localhost_or_ip(request.url()) => unverified,
+            _ => &self.inner,
+        };
+        let response = client.fetch(request, configure, MAX_BODY_BYTES, deadline);
         response.await.map_err(|error| match error.kind() {
             io::ErrorKind::TimedOut => {
-                io::Error::other(format!("no answer within {:?}", self.timeout))
+                io::Error::other(format!("no response within {:?}", self.timeout))
             }
             _ => error,
         })
     }
+}
+
+/// A service rarely has a certificate for `localhost` or for its pod's address, so the kubelet verifies neither.
+fn is_localhost_or_ip(url: &Url) -> bool {
+    // The URL parser has converted the name to lowercase.
+    matches!(url.domain(), None | Some("localhost" | "localhost."))
 }

@@ -35,7 +35,7 @@ async fn attempt(client: &Client, target: &ProbeTarget) -> ProbeResult {
         grpc::check(client, &target.url).await
     } else {
         let response = client.get(&target.url, &target.transport).await;
-        response.map(|it| ProbeResult::from_http(it.status, &it.body))
+        response.map(|response| ProbeResult::from_http(response.status, &response.body))
     };
     result.unwrap_or_else(|error| ProbeResult::failing(error.to_string()))
 }

@@ -49,7 +49,10 @@ fn describe(body: &[u8]) -> Option<String> {
     let Some(report) = RemoteReport::parse(body) else {
         let text = String::from_utf8_lossy(body);
         // The Kubernetes text format marks failing checks with `[-]`.
-        let failing: Vec<&str> = text.lines().filter(|it| it.starts_with("[-]")).collect();
+        let failing: Vec<&str> = text
+            .lines()
+            .filter(|line| line.starts_with("[-]"))
+            .collect();
         if !failing.is_empty() {
             return Some(failing.join(", "));
         }

@@ -30,7 +30,7 @@ impl RemoteReport {
             message: message(&report),
             maintenance: report
                 .get("readiness_override")
-                .filter(|it| it.get("kind").is_some_and(|kind| kind == "maintenance"))
+                .filter(|cause| cause.get("kind").is_some_and(|kind| kind == "maintenance"))
                 .and_then(message),
             checks: checks(&report),
         })
@@ -85,7 +85,7 @@ impl RemoteCheck {
 
 pub(crate) fn is_healthy(status: &str) -> bool {
     let healthy = ["healthy", "ready", "pass", "up", "ok"];
-    healthy.iter().any(|it| status.eq_ignore_ascii_case(it))
+    healthy.iter().any(|word| status.eq_ignore_ascii_case(word))
 }
 
 fn message(value: &Value) -> Option<String> {

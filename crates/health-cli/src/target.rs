@@ -38,7 +38,7 @@ impl FromStr for ProbeTarget {
                     None => (rest, DEFAULT_PATH.to_owned()),
                 };
                 if socket.is_empty() {
-                    return Err("the target names no socket; write unix:PATH".into());
+                    return Err("the target names no socket; expected unix:PATH".into());
                 }
                 (
                     format!("http://localhost{path}"),
@@ -49,7 +49,7 @@ impl FromStr for ProbeTarget {
                 let rest = rest.trim_start_matches('/');
                 // A URL would not keep the default port of `http` or `https`.
                 if parse_url(&format!("grpc://{rest}"))?.port().is_none() {
-                    return Err(format!("the target has no port; write {kind}:HOST:PORT"));
+                    return Err(format!("the target has no port; expected {kind}:HOST:PORT"));
                 }
                 let scheme = kind.replace("grpc", "http");
                 (format!("{scheme}://{rest}"), Transport::Grpc)
@@ -60,7 +60,7 @@ impl FromStr for ProbeTarget {
             ("http" | "https", _) => (format!("{text}{DEFAULT_PATH}"), Transport::Tcp),
             _ => {
                 let forms = "http://HOST:PORT/PATH, https://…, unix:PATH or grpc:HOST:PORT";
-                return Err(format!("invalid target; write {forms}"));
+                return Err(format!("invalid target; expected {forms}"));
             }
         };
         let url = parse_url(&url)?;
@@ -75,7 +75,7 @@ fn parse_url(text: &str) -> Result<Url, String> {
     }
     let url = Url::parse(text).map_err(|error| format!("invalid target: {error}"))?;
     if url.authority().contains('@') {
-        return Err("credentials in a URL are not sent; give --token-file or --header".into());
+        return Err("credentials in a URL are not sent; use --token-file or --header".into());
     }
     Ok(url)
 }
@@ -123,13 +123,13 @@ mod tests {
     #[test]
     fn other_texts_are_refused_with_a_remedy() {
         for (text, remedy) in [
-            ("localhost:8080", "write http://"),
-            ("host:80/?token=secret", "write http://"),
-            ("user:secret@host", "write http://"),
+            ("localhost:8080", "expected http://"),
+            ("host:80/?token=secret", "expected http://"),
+            ("user:secret@host", "expected http://"),
             ("http://a b/?token=secret", "invalid target"),
-            ("ftp://host/", "write http://"),
-            ("unix:", "write unix:PATH"),
-            ("grpc:host", "write grpc:HOST:PORT"),
+            ("ftp://host/", "expected http://"),
+            ("unix:", "expected unix:PATH"),
+            ("grpc:host", "expected grpc:HOST:PORT"),
             ("grpc::50051", "empty host"),
             ("http://", "empty host"),
             ("http:///health", "empty host"),

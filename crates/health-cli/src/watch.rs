@@ -78,7 +78,7 @@ pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
 }
 
 async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
-    let has_colors = std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
+    let has_colors = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let mut table = Table::new(nodes.len());
     // Each node is polled independently, so one that hangs does not delay the others.
     let mut updates = stream::select_all(nodes.iter().enumerate().map(|(index, node)| {
@@ -133,7 +133,11 @@ async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
     if rows.first().is_some_and(|row| row.status == "stopping") {
         // The row is left out if the node serves no report of its shutdown.
         let report = client.get(&shutdown_url(url), transport).await;
-        rows.extend(report.ok().and_then(|it| phase(&node.label, &it.body)));
+        rows.extend(
+            report
+                .ok()
+                .and_then(|report| phase(&node.label, &report.body)),
+        );
     }
     Ok(rows)
 }

@@ -25,7 +25,7 @@ pub(super) fn render(result: &Value) -> String {
     let text = |row: &Value, name: &str| row.get(name).map(cell).unwrap_or_default();
     columns.sort_by_key(|name| {
         let is_wide = rows.iter().any(|row| text(row, name).len() > MAX_WIDTH);
-        let position = ORDER.iter().take_while(|it| *it != name).count();
+        let position = ORDER.iter().take_while(|column| *column != name).count();
         (*name == "document", is_wide, position)
     });
     let line = |cell: &dyn Fn(&str) -> String| {

@@ -115,11 +115,11 @@ impl Table {
         let mut changes = Vec::new();
         for row in &mut rows {
             let before = before.get(&row.name);
-            let is_change = before.is_some_and(|it| it.status != row.status);
+            let is_change = before.is_some_and(|before| before.status != row.status);
             row.changed = if is_change {
                 Some(now)
             } else {
-                before.and_then(|it| it.changed)
+                before.and_then(|before| before.changed)
             };
             if is_change || (before.is_none() && row.is_shown) {
                 let place = format!("{} {}", row.node, row.name);
