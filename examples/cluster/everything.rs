@@ -52,7 +52,7 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 
     let endpoints = HealthService::builder(&health)
         .prefix("/internal")
-        .token(token);
+        .details_with_token(token);
     let app = Router::new()
         .route("/", get(|| async { "hello\n" }))
         .with_health(endpoints);

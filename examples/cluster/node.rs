@@ -162,7 +162,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     if let Some((address, operators)) = flags.admin.zip(flags.operators) {
         let mut admin = AdminServer::new(&health, operators);
         if let Some((chain, key)) = flags.admin_cert.zip(flags.admin_key) {
-            admin = admin.tls(&read(&chain)?, &read(&key)?)?;
+            admin = admin.tls(read(&chain)?, read(&key)?);
         }
         let admin = admin.serve(address)?;
         tracing::info!("the admin service listens on {}", admin.local_addr());

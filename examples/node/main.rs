@@ -127,7 +127,13 @@ fn bind(flags: &Flags, health: &Health) -> Result<HealthServer, BindError> {
     let tokens = flags.token_file.clone();
     let mut server = HealthServer::builder(health);
     for token in tokens {
-        server = server.service(|service| service.token(token));
+        server = server.service(|service| {
+            if flags.status_only {
+                service.details_with_token(token)
+            } else {
+                service.require_token(token)
+            }
+        });
     }
     if flags.status_only {
         server = server.service(HealthServiceBuilder::status_only);

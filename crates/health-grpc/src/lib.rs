@@ -55,7 +55,7 @@
 //!     let probes = Server::builder()
 //!         .add_service(health_grpc::HealthService::new(health))
 //!         .serve(([0, 0, 0, 0], 50052).into());
-//!     // Probes are answered until the service has ended.
+//!     // The probes keep responding until the service has stopped.
 //!     tokio::select! { ended = service => ended, ended = probes => ended }
 //! }
 //! ```
@@ -71,3 +71,6 @@ mod methods;
 mod service;
 
 pub use service::HealthService;
+
+// The crates whose types appear in this API.
+pub use {http, tonic};

@@ -46,7 +46,9 @@ fn status(health: &Health, service: &str) -> ServingStatus {
 
 pub(crate) fn check(health: &Health, service: &str) -> Result<HealthCheckResponse, Status> {
     match status(health, service) {
-        ServingStatus::ServiceUnknown => Err(Status::not_found("there is no group of this name")),
+        ServingStatus::ServiceUnknown => Err(Status::not_found(
+            "there is no probe or group with this name",
+        )),
         status => Ok(status.into()),
     }
 }
@@ -69,7 +71,7 @@ pub(crate) fn watch(
 ) -> Result<impl Stream<Item = Result<HealthCheckResponse, Status>> + Send + use<>, Status> {
     if health.streams_closed().now_or_never().is_some() {
         // After an error clients wait before they try again; after a message they would not.
-        return Err(Status::unavailable("the server is stopping"));
+        return Err(Status::unavailable("the server is shutting down"));
     }
     let watch = Watch {
         health,
@@ -137,7 +139,7 @@ mod tests {
             .unwrap();
         health.start().unwrap();
         let services = ["", "readiness", "shop.v1.Orders", "liveness", "startup"];
-        let serving = || services.map(|it| status(&health, it) == ServingStatus::Serving);
+        let serving = || services.map(|service| status(&health, service) == ServingStatus::Serving);
         health.begin_maintenance("reindexing");
         assert_eq!(serving(), [false, false, false, true, true]);
         health.end_maintenance();

@@ -19,7 +19,10 @@ use crate::methods::{check, list, watch};
 /// The maximum size of a request in bytes. It bounds the service name that each `Watch` keeps.
 const MAX_REQUEST: usize = 4096;
 
-/// `grpc.health.v1.Health`, for `add_service` of a tonic server.
+/// Implements `grpc.health.v1.Health` for a node.
+///
+/// Pass it to `add_service` of a tonic server. The [crate documentation](crate) lists the service names that clients
+/// can ask for. Clones are cheap.
 ///
 /// # Examples
 ///
@@ -33,7 +36,7 @@ pub struct HealthService {
 }
 
 impl HealthService {
-    /// Serves `health`.
+    /// Creates a service that reports the probes and groups of `health`.
     pub fn new(health: &Health) -> Self {
         Self {
             health: health.clone(),

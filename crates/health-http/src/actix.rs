@@ -15,15 +15,16 @@ use crate::startup;
 
 /// Serves the [health endpoints](crate), and prepares the application's requests for a graceful shutdown.
 ///
-/// The endpoints come before scopes and wildcard routes. If the application has a route with exactly the same path, it
-/// keeps that route, and a warning is logged. As the last call of `wrap`, the endpoints also come before other
-/// middleware, such as authentication.
+/// Pass it to the last call of `App::wrap`, so that the endpoints bypass other middleware, such as authentication.
+/// They take precedence over scopes and wildcard routes. If the application has a route with exactly the same path, it
+/// keeps that route, and a warning is logged.
 ///
 /// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
 /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves them.
 ///
-/// In a shutdown it closes connections and ends silent event streams, as [`DrainLayer`](crate::DrainLayer) does.
-/// `Shutdown::serve_actix` of `health-shutdown` waits for the requests that pass through this middleware.
+/// During a shutdown, the middleware closes connections and ends silent event streams, as
+/// [`DrainLayer`](crate::DrainLayer) does. `Shutdown::serve_actix` of `health-shutdown` waits for the requests that
+/// pass through it.
 ///
 /// # Examples
 ///
@@ -41,8 +42,10 @@ pub struct HealthMiddleware {
 }
 
 impl HealthMiddleware {
-    /// Creates the middleware. Pass `&health` for `/health` and the probes, with the status only. Pass a
-    /// [`HealthService::builder`] to set a prefix, a token, or to show the details.
+    /// Creates the middleware.
+    ///
+    /// Pass `&health` to serve `/health` and the probes, which then show only the status. Pass a
+    /// [`HealthService::builder`] to set a prefix or a token, or to show the details.
     pub fn new(endpoints: impl Into<HealthService>) -> Self {
         Self {
             service: endpoints.into(),
@@ -64,7 +67,7 @@ impl HealthMiddleware {
             return None;
         }
         Some(convert::response(
-            self.service.answer(&convert::request(request, path)?),
+            self.service.respond(&convert::request(request, path)?),
         ))
     }
 }
@@ -86,7 +89,7 @@ where
     }
 }
 
-/// The service of [`HealthMiddleware`].
+/// The service that [`HealthMiddleware`] wraps around an application.
 #[derive(Debug)]
 pub struct HealthMiddlewareService<S> {
     endpoints: HealthMiddleware,

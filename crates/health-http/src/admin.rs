@@ -1,4 +1,4 @@
-//! The admin service: commands for operators, on a separate listener.
+//! Serves commands for operators on a separate listener. The command `health` is its client.
 //!
 //! ```no_run
 //! # fn example(health: &health_core::Health) -> Result<(), health_http::admin::AdminError> {
@@ -27,32 +27,39 @@ mod refusals;
 mod service;
 
 use std::convert::Infallible;
-use std::fmt::Display;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use health_core::integration::debug_as_sentence;
 use health_core::{BoxError, Health};
 use hyper::service::service_fn;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-use crate::server::{Address, BindError, Limits, Listener, Server, ServerHandle};
+use crate::server::{
+    Address, BindError, Limits, Listener, ServeError, Server, ServerHandle, ToAddress,
+};
 use operators::OperatorsFile;
 use service::AdminService;
 
-/// Why the admin service cannot start.
-#[derive(Debug, thiserror::Error)]
+/// The error returned by [`AdminServer::serve`].
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum AdminError {
-    /// The operators file is unreadable or malformed. The message contains no token.
-    #[error("the operators file {0}: {1}")]
-    Operators(PathBuf, String),
+    /// The operators file is unreadable or malformed.
+    #[error("cannot use the operators file {path}: {problem}")]
+    #[non_exhaustive]
+    Operators {
+        /// The path of the file.
+        path: PathBuf,
+        /// The first problem in the file. It never contains a token.
+        problem: String,
+    },
     /// The certificate or its key is invalid, or there is no crypto provider.
     #[error("cannot use the certificate and key of the admin service: {0}")]
     Tls(BoxError),
-    /// Tokens would cross the network in plain text.
+    /// The address is reachable from the network, so tokens would cross it unencrypted.
     #[error(
         "the admin service needs TLS on {0}; add a certificate, or use loopback or a Unix socket"
     )]
@@ -61,25 +68,31 @@ pub enum AdminError {
     #[error(transparent)]
     Bind(#[from] BindError),
     /// The server cannot start.
-    #[error("cannot start the admin service: {0}")]
-    Serve(io::Error),
+    #[error(transparent)]
+    Serve(#[from] ServeError),
 }
 
-/// The options of the [admin service](self).
+debug_as_sentence!(AdminError);
+
+/// Configures and starts the [admin service](self).
+///
+/// Use it to let operators put a node into maintenance, or run the commands of a cluster.
 #[derive(Debug)]
 #[must_use = "call `serve`"]
 pub struct AdminServer {
     health: Health,
     operators: PathBuf,
-    tls: Option<Arc<ServerConfig>>,
+    tls: Option<Result<ServerConfig, BoxError>>,
 }
 
 impl AdminServer {
-    /// A server for the operators in a file with lines of `NAME ROLE TOKEN`. `#` starts a comment. A token has
-    /// at least 16 bytes.
+    /// Creates a server that accepts the operators listed in the file `operators`.
     ///
-    /// The file is read for each request, so a change applies at once. A line that becomes malformed grants nothing,
-    /// and neither does a file that becomes unreadable; both log a warning.
+    /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`, `operator` or
+    /// `admin`. A token must have at least 16 bytes.
+    ///
+    /// The file is read for each request, so a change applies immediately. A line that becomes malformed grants no
+    /// access, and neither does a file that becomes unreadable. Both log a warning.
     pub fn new(health: &Health, operators: impl Into<PathBuf>) -> Self {
         Self {
             health: health.clone(),
@@ -90,26 +103,28 @@ impl AdminServer {
 
     /// Serves HTTPS with a certificate chain and its private key, both in PEM.
     ///
-    /// # Errors
-    ///
-    /// One of them is malformed, or they do not match. Or there is no crypto provider: the process has installed
-    /// none, and neither of the features `ring` and `aws-lc-rs` is enabled.
-    pub fn tls(mut self, chain: &[u8], key: &[u8]) -> Result<Self, AdminError> {
-        self.tls = Some(Arc::new(tls_config(chain, key).map_err(AdminError::Tls)?));
-        Ok(self)
+    /// This is required unless the address is loopback or a Unix socket. It needs a crypto provider: enable the
+    /// feature `ring` or `aws-lc-rs`, or install one for the process first. [`serve`](Self::serve) reports any problem.
+    pub fn tls(mut self, chain: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
+        self.tls = Some(tls_config(chain.as_ref(), key.as_ref()));
+        self
     }
 
-    /// Listens on `address`, and serves on the caller's runtime with the limits of a [`HealthServer`](crate::HealthServer).
+    /// Binds `address`, and starts serving in the background on the current tokio runtime.
+    ///
+    /// The addresses and the connection limits are those of a [`HealthServer`](crate::HealthServer).
     ///
     /// # Errors
     ///
-    /// The operators file is invalid, or the address cannot be bound. Without [TLS](Self::tls), the address must be
-    /// loopback or a Unix socket.
-    pub fn serve(self, address: impl Display) -> Result<ServerHandle, AdminError> {
-        let operators = OperatorsFile::open(&self.operators)
-            .map_err(|problem| AdminError::Operators(self.operators, problem))?;
+    /// Fails if the certificate, its key or the operators file is invalid, if the address cannot be bound, or outside
+    /// a tokio runtime. Without [TLS](Self::tls), it also fails unless the address is loopback or a Unix socket.
+    pub fn serve(self, address: impl ToAddress) -> Result<ServerHandle, AdminError> {
+        let tls = self.tls.transpose().map_err(AdminError::Tls)?;
+        let path = self.operators;
+        let operators = OperatorsFile::open(&path)
+            .map_err(|problem| AdminError::Operators { path, problem })?;
         let listener = Listener::bind(&address.to_string())?;
-        if self.tls.is_none() && !listener.is_local() {
+        if tls.is_none() && !listener.is_local() {
             return Err(AdminError::NeedsTls(listener.local_addr().clone()));
         }
         let service = Arc::new(AdminService::new(self.health, operators));
@@ -118,8 +133,8 @@ impl AdminServer {
             async move { Ok::<_, Infallible>(service.respond(request).await) }
         });
         let mut server = Server::new(listener, service, Limits::default());
-        server.transport.tls = self.tls;
-        server.serve().map_err(AdminError::Serve)
+        server.transport.tls = tls.map(Arc::new);
+        Ok(server.serve().map_err(ServeError)?)
     }
 }
 

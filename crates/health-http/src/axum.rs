@@ -43,17 +43,19 @@ const PATHS: [&str; 28] = [
 ];
 
 /// Adds [`with_health`](Self::with_health) to axum's [`Router`].
-pub trait RouterExt {
+///
+/// This trait is sealed: it cannot be implemented outside this crate.
+pub trait RouterExt: sealed::Sealed {
     /// Adds the [health endpoints](crate), and prepares the application's routes for a graceful shutdown, as
     /// [`DrainLayer`] does.
     ///
-    /// Pass `&health` for `/health` and the probes, with the status only. Pass a [`HealthService::builder`] to set a
-    /// prefix, a token, or to show the details.
+    /// Pass `&health` to serve `/health` and the probes, which then show only the status. Pass a
+    /// [`HealthService::builder`] to set a prefix or a token, or to show the details.
     ///
-    /// Call it last. Like [`Router::layer`], it applies to what the router has so far: those routes are drained, and
-    /// those layers, such as authentication or a concurrency limit, do not apply to the endpoints. That includes the
-    /// `fallback`. `with_state` may come before or after it. So call it on the application's router:
-    /// `app.merge(Router::new().with_health(..))` serves the endpoints, but does not drain the routes of `app`.
+    /// Call this last, after the routes, the layers and the `fallback`. Like [`Router::layer`], it applies to what the
+    /// router has so far: those routes are drained, and those layers, such as authentication, do not apply to the
+    /// endpoints. `app.merge(Router::new().with_health(..))` therefore serves the endpoints, but does not drain the
+    /// routes of `app`. `with_state` may come before or after this call.
     ///
     /// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
     /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves
@@ -64,7 +66,8 @@ pub trait RouterExt {
     ///
     /// # Panics
     ///
-    /// Panics if the application has a route for all methods at the path of an endpoint. Set a prefix then.
+    /// Panics if the application has a route for all methods at the path of an endpoint. To keep both, set a
+    /// [prefix](crate::HealthServiceBuilder::prefix).
     ///
     /// # Examples
     ///
@@ -81,6 +84,12 @@ pub trait RouterExt {
     /// ```
     #[must_use]
     fn with_health(self, endpoints: impl Into<HealthService>) -> Self;
+}
+
+mod sealed {
+    pub trait Sealed {}
+
+    impl<S> Sealed for super::Router<S> {}
 }
 
 impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {

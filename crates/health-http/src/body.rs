@@ -9,9 +9,9 @@ use http_body::{Frame, SizeHint};
 
 use crate::events::EventStream;
 
-/// The body of a response.
+/// The body of a response from a [`HealthService`](crate::HealthService).
 ///
-/// It is made from [`Bytes`] without a copy, so that responses can share them.
+/// It implements [`http_body::Body`], and holds either a complete document or the stream of `/health/events`.
 #[derive(Debug)]
 pub struct Body {
     kind: Kind,
@@ -70,7 +70,7 @@ impl http_body::Body for Body {
             Kind::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
             Kind::Events(stream) => stream
                 .poll_next(cx)
-                .map(|next| next.map(|it| Ok(Frame::data(it)))),
+                .map(|next| next.map(|event| Ok(Frame::data(event)))),
         }
     }
 

@@ -19,14 +19,16 @@ use crate::startup;
 /// How long an event stream may be silent once intake has stopped.
 const MAX_SILENCE: Duration = Duration::from_secs(2);
 
-/// Prepares a tower service, such as a tonic or hyper server, for a slow start and a graceful shutdown. `with_health`
-/// in axum and `HealthMiddleware` in actix-web already do the same.
+/// Prepares a tower service for a slow start and a graceful shutdown.
+///
+/// Add this layer to a tonic or plain hyper server. `with_health` in axum and `HealthMiddleware` in actix-web already
+/// do the same.
 ///
 /// - Until the startup tasks of `health-shutdown` have succeeded, requests get 503 with `Retry-After`. The gRPC health
 ///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`.
 /// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
 ///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
-///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels stay as they are.
+///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels are not affected.
 /// - Once [intake has stopped](Health::streams_closed), a response of type `text/event-stream` ends when it has sent
 ///   no event for 2 s, and its client reconnects elsewhere. Keep-alive comments are not events. A busy stream may finish.
 ///
@@ -46,7 +48,7 @@ pub struct DrainLayer {
 }
 
 impl DrainLayer {
-    /// Follows the lifecycle of `health`.
+    /// Creates a layer that follows the startup and the shutdown of `health`.
     pub fn new(health: &Health) -> Self {
         Self {
             health: health.clone(),
@@ -67,7 +69,7 @@ impl<S> Layer<S> for DrainLayer {
     }
 }
 
-/// The service of [`DrainLayer`].
+/// The service that [`DrainLayer`] wraps around an inner service.
 #[derive(Clone, Debug)]
 pub struct Drain<S> {
     health: Health,
@@ -108,7 +110,7 @@ where
                 response.headers_mut().insert(CONNECTION, close);
             }
             let content_type = response.headers().get(CONTENT_TYPE);
-            let timer = content_type.and_then(|it| SilenceTimer::new(health, it.as_bytes()));
+            let timer = content_type.and_then(|value| SilenceTimer::new(health, value.as_bytes()));
             Ok(response.map(|body| match timer {
                 Some(timer) => UnsyncBoxBody::new(EventBody {
                     body: Box::pin(body),
@@ -180,7 +182,9 @@ impl SilenceTimer {
         data: impl FnOnce(&T) -> Option<&Bytes>,
     ) -> Poll<Option<Result<T, E>>> {
         match &next {
-            Poll::Ready(Some(Ok(item))) if data(item).is_some_and(|it| !is_keep_alive(it)) => {
+            Poll::Ready(Some(Ok(item)))
+                if data(item).is_some_and(|bytes| !is_keep_alive(bytes)) =>
+            {
                 self.expiry = None;
             }
             Poll::Pending if self.poll_expiry(cx).is_ready() => {

@@ -20,7 +20,10 @@ use serde::Serialize;
 
 macro_rules! table {
     ($($(#[$meta:meta])* $format:ident = $module:ident,)+) => {
-        /// A wire format of reports.
+        /// A wire format in which the endpoints can respond.
+        ///
+        /// Clients select one with `?format=` or the `Accept` header. Pass one to
+        /// [`default_format`](crate::HealthServiceBuilder::default_format) for clients that cannot.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Format {
@@ -28,7 +31,7 @@ macro_rules! table {
         }
 
         impl Format {
-            /// All formats. If several have the same content type, `Accept` selects the first.
+            /// Lists all formats. If several have the same content type, `Accept` selects the first.
             pub const ALL: &[Self] = &[$(Self::$format),+];
 
             const fn definition(self) -> &'static Definition {
@@ -42,17 +45,17 @@ macro_rules! table {
 
 // Add a new format at the end, so that `Accept` selects the same formats as before.
 table! {
-    /// `native`: this crate's own JSON.
+    /// This crate's own JSON, which has the most detail. Its name is `native`.
     Native = native,
-    /// `ietf`: `application/health+json`, `{"status":"pass"}`.
+    /// The IETF draft `application/health+json`, as in `{"status":"pass"}`. Its name is `ietf`.
     Ietf = ietf,
-    /// `actuator`: Spring Boot's, `{"status":"UP"}`.
+    /// The JSON of Spring Boot Actuator, as in `{"status":"UP"}`. Its name is `actuator`.
     Actuator = actuator,
-    /// `kubernetes`: the text of its servers, `ok`.
+    /// The plain text of Kubernetes' own servers, as in `ok`. Its name is `kubernetes`.
     Kubernetes = kubernetes,
-    /// `components`: JSON of `ready`, `affected` and `not_ready`.
+    /// JSON in which each component is `ready`, `affected` or `not_ready`. Its name is `components`.
     Components = components,
-    /// `microprofile`: Eclipse MicroProfile's, `{"status":"UP","checks":[]}`.
+    /// The JSON of Eclipse MicroProfile Health, as in `{"status":"UP","checks":[]}`. Its name is `microprofile`.
     MicroProfile = microprofile,
 }
 
@@ -70,7 +73,7 @@ struct Definition {
 }
 
 impl Format {
-    /// The name that selects this format in `?format=`.
+    /// Returns the name that selects this format in `?format=`, such as `actuator`.
     pub const fn name(self) -> &'static str {
         self.definition().name
     }
@@ -156,5 +159,8 @@ fn check_map<'a, V>(
     checks: &'a [Arc<CheckState>],
     value: impl Fn(&'a CheckState) -> V,
 ) -> BTreeMap<&'a str, V> {
-    checks.iter().map(|it| (it.name(), value(it))).collect()
+    checks
+        .iter()
+        .map(|check| (check.name(), value(check)))
+        .collect()
 }

@@ -46,8 +46,9 @@
 //! # Access
 //!
 //! The application's port is often public, so clients see only the status there by default. Use
-//! [`details`](HealthServiceBuilder::details) to show everything to every client, or [`token`](HealthServiceBuilder::token)
-//! to show it only to clients that send a bearer token. A [`HealthServer`] shows everything unless you set a token or
+//! [`details`](HealthServiceBuilder::details) to show everything to every client, or
+//! [`details_with_token`](HealthServiceBuilder::details_with_token) to show it only to clients that send a bearer
+//! token. A [`HealthServer`] shows everything unless you set a token or
 //! [`status_only`](HealthServiceBuilder::status_only). The error that caused a failure is logged, but never served.
 //!
 //! A [`HealthServer`] also limits slow and hostile clients, as `docs/limits.md` in the repository describes.
@@ -76,7 +77,7 @@
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
 //! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |
 //! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |
-//! | `ui` (default) | the page at `/health/ui` | none |
+//! | `ui` (default) | the status page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -108,4 +109,9 @@ pub use formats::Format;
 pub use metrics::prometheus::HealthCollector;
 #[cfg(feature = "server")]
 pub use server::health_server::{HealthServer, HealthServerBuilder};
-pub use service::{HealthService, HealthServiceBuilder, MAX_TOKEN, Token, TokenError};
+pub use service::{HealthService, HealthServiceBuilder, Token, TokenError};
+
+// The crates whose types appear in this API.
+#[cfg(feature = "prometheus")]
+pub use prometheus;
+pub use {bytes, http, http_body, http_body_util};

@@ -51,7 +51,9 @@ use validation::validate;
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the current metrics of the node, its health endpoints and its extensions. It runs no check.
+/// Returns the current metrics of the node, its health endpoints and its extensions.
+///
+/// Use this to feed a metrics library that this crate has no integration for. It runs no check.
 ///
 /// Each name occurs once. A metric that has no series at the moment is included without samples. An invalid or
 /// duplicate series of an extension is left out, with one warning.
@@ -60,13 +62,13 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// ```
 /// let metrics = health_http::metrics::collect(&health_core::Health::new());
-/// let score = metrics.iter().find(|it| it.name == "health_node_score").unwrap();
+/// let score = metrics.iter().find(|metric| metric.name == "health_node_score").unwrap();
 /// assert_eq!(score.samples.len(), 1);
 /// ```
 pub fn collect(health: &Health) -> Vec<Metric> {
     let mut metrics = built_in_metrics(health);
     let (valid, rejected) = validate(extension_metrics(health), |name| {
-        name.starts_with("health_http_") || metrics.iter().any(|it| it.name == name)
+        name.starts_with("health_http_") || metrics.iter().any(|metric| metric.name == name)
     });
     for name in rejected {
         MetricsState::of(health).warn_once(name);
@@ -75,10 +77,11 @@ pub fn collect(health: &Health) -> Vec<Metric> {
     metrics
 }
 
-/// Calls `register` once for each metric, with a function that reads the metric's current samples. This suits a
-/// library whose instruments are created first and read by callbacks later, such as OpenTelemetry.
+/// Calls `register` once for each metric, with a function that reads the metric's current samples.
 ///
-/// The present metrics are registered before this returns. A dedicated thread registers those of a later extension
+/// Use this for a library that creates its instruments first and reads them through callbacks, such as OpenTelemetry.
+///
+/// The existing metrics are registered before this returns. A dedicated thread registers those of a later extension
 /// within a second, and exits after the node is dropped. Each read costs one [`collect`].
 ///
 /// # Errors
@@ -94,8 +97,10 @@ pub fn observe(
             if known.insert(metric.name) {
                 let (node, name) = (node.clone(), metric.name);
                 let read = move || {
-                    let current = collect_weak(&node).into_iter().find(|it| it.name == name);
-                    current.map(|it| it.samples).unwrap_or_default()
+                    let current = collect_weak(&node)
+                        .into_iter()
+                        .find(|metric| metric.name == name);
+                    current.map(|metric| metric.samples).unwrap_or_default()
                 };
                 register(&metric, Box::new(read));
             }
@@ -142,13 +147,16 @@ fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
     let start_time = report.start_time.duration_since(SystemTime::UNIX_EPOCH);
     let statuses = NodeStatus::ALL
         .iter()
-        .map(|it| ([it.as_str()], f64::from(*it == report.status)));
-    let ratings = Status::ALL
-        .iter()
-        .map(|it| ([it.as_str()], f64::from(*it == report.score_status())));
+        .map(|status| ([status.as_str()], f64::from(*status == report.status)));
+    let ratings = Status::ALL.iter().map(|status| {
+        (
+            [status.as_str()],
+            f64::from(*status == report.score_status()),
+        )
+    });
     let probes = Probe::ALL
         .iter()
-        .map(|it| ([it.as_str()], f64::from(health.verdict(*it).passing)));
+        .map(|probe| ([probe.as_str()], f64::from(health.verdict(*probe).passing)));
     let overriding = report
         .readiness_override
         .as_ref()
@@ -198,7 +206,8 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         ([name, check.spec().impact().as_str(), status], 1.0)
     });
     let failures = checks().map(|(name, check)| ([name], as_float(check.consecutive_failures())));
-    let durations = checks().filter_map(|(name, it)| Some(([name], it.latency()?.as_secs_f64())));
+    let durations =
+        checks().filter_map(|(name, check)| Some(([name], check.latency()?.as_secs_f64())));
     let runs = checks().flat_map(|(name, check)| {
         let totals = &check.totals();
         [

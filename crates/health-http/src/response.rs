@@ -95,13 +95,13 @@ pub(crate) fn error(code: StatusCode, message: &str) -> Response<Body> {
 }
 
 pub(crate) fn method_not_allowed() -> Response<Body> {
-    let message = "only GET and HEAD are answered here";
+    let message = "only GET and HEAD are allowed";
     let response = error(StatusCode::METHOD_NOT_ALLOWED, message);
     with_header(response, ALLOW, "GET, HEAD")
 }
 
 pub(crate) fn unauthorized() -> Response<Body> {
-    let message = "a bearer token is required; send a valid one";
+    let message = "the bearer token is missing or wrong";
     let response = error(StatusCode::UNAUTHORIZED, message);
     with_header(response, WWW_AUTHENTICATE, "Bearer")
 }

@@ -1,9 +1,9 @@
-//! The HTTP server of [`HealthServer`](crate::HealthServer): listens, limits and closes connections.
+//! Addresses, errors and the handle of a [`HealthServer`](crate::HealthServer).
 
 mod accept_loop;
 mod address;
-mod bind_error;
 mod connection;
+mod error;
 mod handle;
 pub(crate) mod health_server;
 mod limits;
@@ -31,9 +31,9 @@ use crate::body::Body;
 use accept_loop::AcceptLoop;
 use transport::Transport;
 
-pub use address::Address;
-pub use bind_error::BindError;
+pub use address::{Address, ToAddress};
 pub(crate) use connection::{ServerCounts, Shared};
+pub use error::{BindError, ServeError};
 pub use handle::ServerHandle;
 pub(crate) use limits::Limits;
 pub(crate) use listener::Listener;
@@ -106,7 +106,7 @@ where
         };
         let thread = thread::Builder::new().name("health-http".to_owned());
         thread.spawn(run)?;
-        let gone = |_| io::Error::other("the health thread has panicked");
+        let gone = |_| io::Error::other("the server's thread panicked");
         started.recv().map_err(gone)?
     }
 

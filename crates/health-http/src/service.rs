@@ -27,24 +27,26 @@ use crate::response;
 use access::{Access, AccessPolicy};
 
 pub use builder::HealthServiceBuilder;
-pub use token::{MAX_TOKEN, Token, TokenError};
+pub use token::{Token, TokenError};
 
-/// The health endpoints: a [`tower_service::Service`], and with the feature `server` also a
-/// `hyper::service::Service`.
+/// Serves the [health endpoints](crate) of a node, as a tower service.
 ///
-/// Converted from a `&Health`, it shows the status only. The [`builder`](Self::builder) has the options.
-/// Cheap to clone; clones share their state.
+/// Use it directly to mount the endpoints in a framework that this crate has no integration for. With the feature
+/// `server`, it is also a `hyper::service::Service`.
+///
+/// `HealthService::from(&health)` shows only the status. Use [`builder`](Self::builder) to change that. Clones are
+/// cheap, and share their state.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_core::Health;
 /// use health_http::HealthService;
-/// use http::{Request, StatusCode};
+/// use health_http::http::{Request, StatusCode};
 ///
 /// let service = HealthService::from(&Health::new());
 /// let request = Request::get("/ready").body(()).unwrap();
-/// let response = service.answer(&request);
+/// let response = service.respond(&request);
 /// assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE); // still starting
 /// ```
 #[derive(Clone, Debug)]
@@ -69,7 +71,7 @@ struct Inner {
     counters: Arc<MetricsState>,
 }
 
-const NO_PATH: &str = "there is nothing at this path";
+const NO_PATH: &str = "there is no endpoint at this path";
 const NO_CHECK: &str = "no check of this name is registered";
 const NO_GROUP: &str = "there is no group of this name";
 
@@ -86,16 +88,19 @@ impl From<HealthServiceBuilder> for HealthService {
 }
 
 impl HealthService {
-    /// Returns a builder for a service of `health`, which shows the status only by default.
+    /// Returns a builder for the endpoints of `health`. By default they show only the status.
     pub fn builder(health: &Health) -> HealthServiceBuilder {
         HealthServiceBuilder::new(health)
     }
 
-    /// The response to `request`, whose body is not read.
-    pub fn answer<B>(&self, request: &Request<B>) -> Response<Body> {
+    /// Returns the response to `request`.
+    ///
+    /// Use this where a tower service does not fit, such as in a synchronous handler. It runs no check, and does not
+    /// read the body of the request.
+    pub fn respond<B>(&self, request: &Request<B>) -> Response<Body> {
         let path = request.uri().path().strip_prefix(&self.inner.prefix);
         let route = path.and_then(route);
-        let mut response = self.inner.answer(request, route);
+        let mut response = self.inner.respond(request, route);
         // A `HealthServer` has no middleware that could read the extension.
         if !self.inner.has_own_server {
             response.extensions_mut().insert(HealthResponse);
@@ -126,7 +131,11 @@ impl HealthService {
             "startup", "startupz",
         ];
         let Inner { access, prefix, .. } = &*self.inner;
-        let has_root = |path: &&str| path.split('/').nth(1).is_some_and(|it| ROOTS.contains(&it));
+        let has_root = |path: &&str| {
+            path.split('/')
+                .nth(1)
+                .is_some_and(|root| ROOTS.contains(&root))
+        };
         match path.strip_prefix(prefix).filter(has_root).and_then(route) {
             None => false,
             Some(Route::Page | Route::PageState) if !cfg!(feature = "ui") => false,
@@ -144,14 +153,14 @@ impl HealthService {
         self.inner.warned_hidden.call_once(|| {
             tracing::warn!(
                 path,
-                "a route of the application hides a health endpoint; remove it, or set a prefix"
+                "an application route hides a health endpoint; remove the route, or give the endpoints a prefix"
             );
         });
     }
 }
 
 impl Inner {
-    fn answer<B>(&self, request: &Request<B>, route: Option<Route<'_>>) -> Response<Body> {
+    fn respond<B>(&self, request: &Request<B>, route: Option<Route<'_>>) -> Response<Body> {
         // Other servers have rules of their own for `Host`, and HTTP/2 does not have it.
         if self.has_own_server
             && let Err(error) = check_host(request.version(), request.headers())
@@ -375,7 +384,7 @@ impl<B> hyper::service::Service<Request<B>> for HealthService {
     type Future = Ready<Result<Response<Body>, Infallible>>;
 
     fn call(&self, request: Request<B>) -> Self::Future {
-        ready(Ok(self.answer(&request)))
+        ready(Ok(self.respond(&request)))
     }
 }
 
@@ -389,6 +398,6 @@ impl<B> tower_service::Service<Request<B>> for HealthService {
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        ready(Ok(self.answer(&request)))
+        ready(Ok(self.respond(&request)))
     }
 }

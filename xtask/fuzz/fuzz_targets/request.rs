@@ -41,7 +41,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| {
         open: service().build(),
         closed: [
             service().status_only().build(),
-            service().token(token).build(),
+            service().require_token(token).build(),
         ],
         _part: part,
     }
@@ -64,7 +64,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 /// The body of an answer that is as it must be.
 fn answered(service: &HealthService, request: &Request<()>) -> Vec<u8> {
-    let response = service.answer(request);
+    let response = service.respond(request);
     let (head, body) = response.into_parts();
     assert!(
         matches!(

@@ -73,8 +73,8 @@ fn a_constructor_that_may_need_tls_fails() {
         assert!(error.contains(FEATURES), "{error}");
         assert!(error.contains("sslmode=disable"), "{error}");
     }
-    let admin = AdminServer::new(&Health::new(), "operators").tls(b"", b"");
-    assert!(admin.unwrap_err().to_string().contains(FEATURES));
+    let admin = AdminServer::new(&Health::new(), "operators").tls("", "");
+    assert!(admin.serve("127.0.0.1:0").unwrap_err().to_string().contains(FEATURES));
 }
 
 #[test]

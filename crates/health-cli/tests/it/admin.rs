@@ -104,7 +104,8 @@ async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
     }
     until("a leader and two ready members", || {
         clusters.iter().map(Cluster::state).all(|state| {
-            state.leader.is_some() && state.members.iter().filter(|it| it.ready).count() == 2
+            state.leader.is_some()
+                && state.members.iter().filter(|member| member.ready).count() == 2
         })
     });
     nodes
@@ -191,7 +192,7 @@ async fn a_watched_change_exits_with_its_verdict() {
             let state = b.health.check_state("config:limit").unwrap();
             state
                 .details()
-                .is_some_and(|it| it.get("version") == Some(&2.into()))
+                .is_some_and(|details| details.get("version") == Some(&2.into()))
         });
         // A dropped reporter fails.
         drop(
@@ -346,11 +347,12 @@ async fn tokens_cross_the_network_only_with_verified_tls() {
         node.server().serve("0.0.0.0:0"),
         Err(AdminError::NeedsTls(_))
     ));
+    let error = node.server().tls("", "").serve("localhost:0").unwrap_err();
+    assert!(matches!(error, AdminError::Tls(_)));
+    assert_eq!(format!("{error:?}"), error.to_string());
     let identity = authority.issue("localhost", 30);
-    let server = node
-        .server()
-        .tls(identity.certificate.as_bytes(), identity.key.as_bytes());
-    let server = server.unwrap().serve("localhost:0").unwrap();
+    let server = node.server().tls(&identity.certificate, &identity.key);
+    let server = server.serve("localhost:0").unwrap();
     node.url = format!(
         "https://localhost:{}",
         server.local_addr().tcp().unwrap().port()

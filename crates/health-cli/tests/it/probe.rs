@@ -246,7 +246,7 @@ fn a_server_that_hangs_fails_in_time() {
         let output = health(&["probe", &url, "--timeout", timeout]);
         assert_eq!(output.status.code(), Some(1));
         let line = String::from_utf8(output.stdout).unwrap();
-        assert_eq!(line, format!("{url}: no answer within 50ms\n"));
+        assert_eq!(line, format!("{url}: no response within 50ms\n"));
     }
 }
 

@@ -1,11 +1,12 @@
 //! Tokens, headers and the verification of certificates.
 
 use std::io::Write as _;
+use std::process::Command;
 use std::sync::Arc;
 
 use health_core::Health;
 use health_http::{HealthServer, Token};
-use health_testkit::authority::Authority;
+use health_testkit::authority::{Authority, Identity};
 use health_testkit::harness::until;
 use health_testkit::raw;
 use tempfile::{NamedTempFile, TempPath};
@@ -31,9 +32,8 @@ fn file_option(option: &str, line: &str) -> (TempPath, String) {
     (file.into_temp_path(), argument)
 }
 
-/// Terminates TLS for `localhost` in front of the port `backend`.
-async fn tls_proxy(authority: &Authority, protocol: &str, backend: u16) -> u16 {
-    let identity = authority.issue("localhost", 60);
+/// Terminates TLS in front of the port `backend`.
+async fn tls_proxy(identity: &Identity, protocol: &str, backend: u16) -> u16 {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -78,16 +78,18 @@ fn serve_grpc(health: &Health) -> u16 {
 async fn credentials_are_sent_only_to_a_verified_server() {
     let health = Health::new();
     health.start().unwrap();
-    let server = HealthServer::builder(&health).service(|it| it.token(Token::new(TOKEN).unwrap()));
+    let server = HealthServer::builder(&health)
+        .service(|service| service.require_token(Token::new(TOKEN).unwrap()));
     let server = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
     let authority = Authority::new();
+    let identity = authority.issue("localhost", 60);
     let http = tls_proxy(
-        &authority,
+        &identity,
         "http/1.1",
         server.local_addr().tcp().unwrap().port(),
     )
     .await;
-    let grpc = tls_proxy(&authority, "h2", serve_grpc(&health)).await;
+    let grpc = tls_proxy(&identity, "h2", serve_grpc(&health)).await;
     let (_token_file, token) = file_option("--token-file", TOKEN);
     let (_ca_file, ca) = file_option("--ca-file", &authority.root);
     let (_other_file, other_ca) = file_option("--ca-file", &Authority::new().root);
@@ -134,6 +136,60 @@ async fn credentials_are_sent_only_to_a_verified_server() {
     let target = format!("grpcs:127.0.0.1:{grpc}");
     let (code, line) = probe(&[&target, &token, &ca, "--header=host: localhost"]);
     assert_eq!(code, 0, "{line}");
+}
+
+/// Every name below `localhost` resolves to loopback.
+#[tokio::test(flavor = "multi_thread")]
+async fn without_credentials_only_localhost_and_addresses_are_not_verified() {
+    const UNTRUSTED: &str = "invalid peer certificate";
+    let authority = Authority::new();
+    let identity = authority.issue("shop.localhost", 60);
+    let backend = raw::serve_http(|mut stream, _| {
+        let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+    });
+    let https = tls_proxy(&identity, "http/1.1", backend).await;
+    let grpc = tls_proxy(&identity, "h2", serve_grpc(&Health::new())).await;
+    let redirecting = raw::serve_http(move |mut stream, _| {
+        let location = format!("location: https://shop.localhost:{https}/");
+        let _ = write!(stream, "HTTP/1.1 307 x\r\n{location}\r\n\r\n");
+    });
+    let url = |host| format!("https://{host}:{https}");
+    for (target, reason) in [
+        (url("localhost"), "200 OK"),
+        (url("LOCALHOST"), "200 OK"),
+        (url("localhost."), "200 OK"),
+        (url("127.0.0.1"), "200 OK"),
+        (url("shop.localhost"), UNTRUSTED),
+        (format!("http://shop.localhost:{redirecting}"), UNTRUSTED),
+        (format!("http://localhost:{redirecting}"), "307"),
+        (format!("grpcs:localhost:{grpc}"), "Unauthorized"),
+        (format!("grpcs:shop.localhost:{grpc}"), UNTRUSTED),
+    ] {
+        let (_, line) = probe(&[&target]);
+        assert!(line.contains(reason), "{target}: {line}");
+    }
+    let shop = url("shop.localhost");
+    assert_eq!(probe(&[&shop, "--insecure"]).0, 0);
+
+    // Once the system trusts the issuer, the name decides.
+    let (roots, _) = file_option("", &authority.root);
+    for (target, passes) in [(&shop, true), (&url("other.localhost"), false)] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_health"));
+        command.args(["probe", "--timeout=1m", target]);
+        let output = command.env("SSL_CERT_FILE", &roots).output().unwrap();
+        assert_eq!(output.status.success(), passes, "{output:?}");
+    }
+
+    let refusal = String::from_utf8(health(&["members", &shop]).stderr).unwrap();
+    assert!(refusal.contains(UNTRUSTED), "{refusal}");
+    let output = NamedTempFile::new().unwrap();
+    let targets = [shop.as_str(), &url("localhost"), "--timeout=1m"];
+    let child = watch(&targets, output.reopen().unwrap());
+    until("each target is treated separately", || {
+        let text = std::fs::read_to_string(output.path()).unwrap();
+        text.contains(UNTRUSTED) && text.contains("200 OK")
+    });
+    interrupt(child);
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(super) async fn track<B: MessageBody + 'static>(
             let content_type = head.headers().get(CONTENT_TYPE);
             BoxBody::new(TrackedBody {
                 body: body.boxed(),
-                timer: content_type.and_then(|it| SilenceTimer::new(health, it.as_bytes())),
+                timer: content_type.and_then(|value| SilenceTimer::new(health, value.as_bytes())),
                 _guard: guard,
             })
         })),

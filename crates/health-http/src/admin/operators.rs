@@ -47,14 +47,14 @@ impl OperatorsFile {
                 tracing::warn!(
                     ?path,
                     problem,
-                    "only the valid lines of the operators file apply"
+                    "the operators file has a problem; only its valid lines grant access"
                 );
             }
             *logged = problem;
             operators
         });
         let mut operators = operators.await.ok()?.into_iter();
-        operators.find(|it| is_presented(slice::from_ref(&it.token), headers))
+        operators.find(|operator| is_presented(slice::from_ref(&operator.token), headers))
     }
 }
 
@@ -77,7 +77,7 @@ fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
             [] => continue,
             [name, role, token] if tokens.insert(token) => operator(name, role, token),
             [_, _, _] => Err("an earlier line has the same token".to_owned()),
-            _ => Err("write NAME ROLE TOKEN".to_owned()),
+            _ => Err("expected NAME ROLE TOKEN".to_owned()),
         };
         match parsed {
             Ok(operator) => operators.push(operator),
@@ -88,7 +88,10 @@ fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
 }
 
 fn operator(name: &str, role: &str, token: &str) -> Result<Operator, String> {
-    let role = Role::ALL.iter().copied().find(|it| it.as_str() == role);
+    let role = Role::ALL
+        .iter()
+        .copied()
+        .find(|known| known.as_str() == role);
     let role = role.ok_or("the role must be viewer, operator or admin")?;
     if token.len() < MIN_TOKEN {
         let length = token.len();
@@ -117,7 +120,7 @@ mod tests {
             (
                 "ann secret\nbob viewer 0123456789abcdef",
                 1,
-                Some("line 1: write NAME ROLE TOKEN"),
+                Some("line 1: expected NAME ROLE TOKEN"),
             ),
             (
                 "ann secret admin",

@@ -88,7 +88,7 @@ impl AdminService {
             let busy = |_| {
                 (
                     StatusCode::TOO_MANY_REQUESTS,
-                    format!("{MAX_RUNNING} commands are running; try again"),
+                    format!("{MAX_RUNNING} commands are already running; try again later"),
                 )
             };
             let permit = Arc::clone(&self.running)
@@ -113,7 +113,7 @@ impl AdminService {
         let name = request.uri().path().strip_prefix("/commands/");
         let name = name
             .filter(|_| request.method() == Method::POST)
-            .ok_or("send POST /commands/NAME")?;
+            .ok_or("expected POST /commands/NAME")?;
         extension_command(&self.health, name)
             .or_else(|| {
                 (name == MaintenanceRequest::COMMAND)
@@ -175,7 +175,7 @@ async fn read_arguments(body: Incoming) -> Result<Value, Rejection> {
         Ok(Err(error)) => Err(malformed(error.to_string())),
         Err(_) => Err((
             StatusCode::REQUEST_TIMEOUT,
-            format!("no body within {BODY_TIMEOUT:?}"),
+            format!("the request body did not arrive within {BODY_TIMEOUT:?}"),
         )),
     }
 }
@@ -211,7 +211,7 @@ async fn with_timeout<T>(
 ) -> Result<T, CommandError> {
     let cancelled = |_| {
         CommandError::new(format!(
-            "cancelled after {COMMAND_TIMEOUT:?}; the effect is unknown"
+            "the command timed out after {COMMAND_TIMEOUT:?}; it may have taken effect"
         ))
     };
     timeout(COMMAND_TIMEOUT, work).await.map_err(cancelled)?

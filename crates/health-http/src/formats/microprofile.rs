@@ -35,7 +35,9 @@ struct Procedure<'a> {
 
 impl<'a> Procedure<'a> {
     fn new(check: &'a CheckState) -> Self {
-        let problem = check.problem().map(|it| problem(&it, check.cause()));
+        let problem = check
+            .problem()
+            .map(|message| problem(&message, check.cause()));
         let mut data = problem.unwrap_or_default();
         let details = check.details().into_iter().flatten();
         data.extend(details.filter_map(|(key, value)| Some((key.clone(), scalar(value)?))));
@@ -81,7 +83,7 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
         checks: subject
             .checks()
             .iter()
-            .map(|it| Procedure::new(it))
+            .map(|check| Procedure::new(check))
             .chain(maintenance)
             .collect(),
     })

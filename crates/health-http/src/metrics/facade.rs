@@ -14,7 +14,9 @@ use super::{collect_weak, update_periodically};
 
 /// Publishes [all metrics](crate::metrics) of the node to the recorder of the `metrics` crate.
 ///
-/// They are published now, when the node starts, begins to shut down or stops, and once a second from a dedicated
+/// Call this once if the application already exports its metrics through that crate.
+///
+/// The metrics are published now, at each step of the node's lifecycle, and once a second from a dedicated
 /// thread, which exits after the node is dropped. This needs no runtime, and the global recorder may be installed
 /// later. A second call for the same node has no effect. The series do not name their node, so publish only
 /// one node of a process.

@@ -13,9 +13,9 @@ use super::{built_in_metrics, collect};
 use crate::body::Body;
 use crate::response;
 
-/// Collects [all metrics](crate::metrics) of one [`Health`], for an application that has its own registry.
-/// `/metrics` of this crate serves them without it.
+/// Collects [all metrics](crate::metrics) of a node for the `prometheus` crate.
 ///
+/// Register it if the application serves its own registry. The `/metrics` endpoint of this crate does not need it.
 /// Extensions are read at each scrape, so they may be attached later.
 ///
 /// # Examples
@@ -35,15 +35,21 @@ pub struct HealthCollector {
 }
 
 impl HealthCollector {
-    /// Reads from `health`.
+    /// Creates a collector for the metrics of `health`.
     ///
     /// # Errors
     ///
-    /// The `prometheus` crate refuses the name of a built-in metric.
+    /// Fails if the `prometheus` crate rejects the name of a built-in metric.
     pub fn new(health: &Health) -> Result<Self, Error> {
         // A registry uses descriptions only to detect conflicts of names, so they need no labels.
-        let describe =
-            |it: Metric| Desc::new(it.name.into(), it.help.into(), Vec::new(), HashMap::new());
+        let describe = |metric: Metric| {
+            Desc::new(
+                metric.name.into(),
+                metric.help.into(),
+                Vec::new(),
+                HashMap::new(),
+            )
+        };
         Ok(Self {
             health: health.clone(),
             descriptions: built_in_metrics(health)
@@ -134,9 +140,12 @@ impl MetricsEndpoint {
         for family in families {
             // The encoder panics on an untyped metric.
             if family.get_field_type() == MetricType::UNTYPED {
-                tracing::warn!(metric = family.name(), "an untyped metric is left out");
+                tracing::warn!(
+                    metric = family.name(),
+                    "omitted a metric from /metrics because it has no type"
+                );
             } else if let Err(error) = TextEncoder::new().encode_utf8(&[family], &mut text) {
-                tracing::warn!(%error, "a metric is left out");
+                tracing::warn!(%error, "omitted a metric from /metrics because it cannot be encoded");
             }
         }
         text

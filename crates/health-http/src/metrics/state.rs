@@ -42,7 +42,10 @@ impl MetricsState {
 
     pub(super) fn warn_once(&self, metric: &'static str) {
         if lock(&self.warned).insert(metric) {
-            tracing::warn!(metric, "an invalid or duplicate series is left out");
+            tracing::warn!(
+                metric,
+                "omitted an invalid or duplicate series from the metrics"
+            );
         }
     }
 
@@ -71,21 +74,26 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
         return Vec::new();
     }
     let sum = |count: fn(ServerCounts) -> u64| {
-        as_float(servers.iter().map(|it| count(it.counts())).sum())
+        as_float(servers.iter().map(|server| count(server.counts())).sum())
     };
-    let open = as_float(servers.iter().map(|it| it.open_connections() as u64).sum());
+    let open = as_float(
+        servers
+            .iter()
+            .map(|server| server.open_connections() as u64)
+            .sum(),
+    );
     vec![
         Metric::gauge("health_http_connections", "Open connections.").value(open),
         Metric::counter(
             "health_http_connections_accepted_total",
             "Connections accepted.",
         )
-        .value(sum(|it| it.accepted)),
+        .value(sum(|counts| counts.accepted)),
         Metric::counter(
             "health_http_connections_evicted_total",
             "Connections closed to make room for newer ones.",
         )
-        .value(sum(|it| it.evicted)),
+        .value(sum(|counts| counts.evicted)),
         Metric::counter(
             "health_http_connections_timed_out_total",
             "Connections closed at a time limit.",
@@ -93,16 +101,16 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
         .series(
             ["bound"],
             [
-                (["header"], sum(|it| it.timed_out_header)),
-                (["idle"], sum(|it| it.timed_out_idle)),
-                (["write"], sum(|it| it.timed_out_write)),
-                (["age"], sum(|it| it.timed_out_age)),
+                (["header"], sum(|counts| counts.timed_out_header)),
+                (["idle"], sum(|counts| counts.timed_out_idle)),
+                (["write"], sum(|counts| counts.timed_out_write)),
+                (["age"], sum(|counts| counts.timed_out_age)),
             ],
         ),
         Metric::counter(
             "health_http_accept_failures_total",
             "Failures to accept a connection.",
         )
-        .value(sum(|it| it.accept_failures)),
+        .value(sum(|counts| counts.accept_failures)),
     ]
 }

@@ -6,11 +6,11 @@ use http::header::{HOST, HeaderMap};
 /// Why a request gets 400.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HostError {
-    #[error("an HTTP/1.1 request needs a host header; send one")]
+    #[error("an HTTP/1.1 request must have a Host header")]
     Missing,
-    #[error("a request has at most one host header; send one")]
+    #[error("the request has more than one Host header")]
     Repeated,
-    #[error("the host header is not HOST or HOST:PORT; correct it")]
+    #[error("invalid Host header; expected HOST or HOST:PORT")]
     Malformed,
 }
 

@@ -23,9 +23,9 @@ pub(crate) struct QueryParameters {
 /// Why a query is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum QueryError {
-    #[error("the query has more than {MAX_QUERY} bytes; shorten it")]
+    #[error("the query is longer than {MAX_QUERY} bytes")]
     TooLong,
-    #[error("more than {MAX_EXCLUDED} checks are excluded; exclude fewer")]
+    #[error("the query excludes more than {MAX_EXCLUDED} checks")]
     TooManyExcluded,
 }
 

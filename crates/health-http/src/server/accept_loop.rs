@@ -101,7 +101,7 @@ where
                         let now = clock::now();
                         if warned.is_none_or(|at| now > at + WARN_INTERVAL) {
                             warned = Some(now);
-                            tracing::warn!(%error, "cannot accept connections; trying again");
+                            tracing::warn!(%error, "the health server cannot accept connections; retrying");
                         }
                         // The usual cause is a lack of file descriptors. An eviction frees one.
                         match self.evict() {
@@ -198,7 +198,7 @@ where
         let began = clock::now();
         self.shared.begin_closing();
         if let Err(error) = self.serve_backlog(acceptor).await {
-            tracing::warn!(%error, "connections that were queued when closing began may be lost");
+            tracing::warn!(%error, "the health server closed before it could accept all queued connections");
         }
         self.closing = Some(clock::now());
         let interval = self.shared.limits.closing_sweep_interval();

@@ -6,9 +6,11 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use super::bind_error::BindError;
+use super::error::BindError;
 
-/// The address of a server: `HOST:PORT`, `[IPV6]:PORT`, or `unix:PATH`.
+/// The address of a server: `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
+///
+/// Parse one to validate a setting early. A server's `local_addr` returns the address that it has bound.
 ///
 /// # Examples
 ///
@@ -26,20 +28,48 @@ use super::bind_error::BindError;
 pub enum Address {
     /// An IP address and a port.
     Tcp(SocketAddr),
-    /// A host name and a port, looked up when it is bound. A bound server never has this address.
+    /// A host name and a port. Binding resolves the name, so `local_addr` never returns this variant.
     Named(String),
     /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Address {
-    /// The IP address and port, if it is one.
+    /// Returns the IP address and port, or `None` for a host name or a Unix socket.
     pub fn tcp(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(address) => Some(*address),
             _ => None,
         }
     }
+}
+
+/// A value that a server can bind: an [`Address`], a [`SocketAddr`], or a string such as `"127.0.0.1:8080"`.
+///
+/// A port alone is not an address, because it does not say which network may connect:
+///
+/// ```compile_fail,E0277
+/// health_http::HealthServer::builder(&health_core::Health::new()).bind(8080);
+/// ```
+///
+/// This trait is sealed: it cannot be implemented outside this crate.
+pub trait ToAddress: sealed::Sealed {}
+
+impl ToAddress for Address {}
+impl ToAddress for SocketAddr {}
+impl ToAddress for String {}
+impl ToAddress for str {}
+impl<T: ToAddress + ?Sized> ToAddress for &T {}
+
+mod sealed {
+    /// `Display` writes the address in the form that `Address` parses.
+    pub trait Sealed: std::fmt::Display {}
+
+    impl Sealed for super::Address {}
+    impl Sealed for super::SocketAddr {}
+    impl Sealed for String {}
+    impl Sealed for str {}
+    impl<T: Sealed + ?Sized> Sealed for &T {}
 }
 
 impl FromStr for Address {

@@ -7,8 +7,10 @@ use tokio::sync::oneshot;
 use super::address::Address;
 use super::connection::Shared;
 
-/// A running server. Dropping the handle closes the server, as [`close`](Self::close) does, without
-/// waiting for it.
+/// A handle to a running server.
+///
+/// Keep it for as long as the server should run, or call [`detach`](Self::detach). Dropping the handle closes the
+/// server as [`close`](Self::close) does, but does not wait.
 #[derive(Debug)]
 #[must_use = "dropping the handle closes the server; keep it, or call `detach`"]
 pub struct ServerHandle {
@@ -20,23 +22,27 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// The address that clients connect to.
+    /// Returns the address that the server listens on. Use it to find the port after binding port 0.
     pub fn local_addr(&self) -> &Address {
         &self.local
     }
 
-    /// Closes the server. Clients in the queue are served, requests in flight finish, and each response
-    /// has `connection: close`. The address is free when this returns.
+    /// Closes the server gracefully, and waits until its address is free. This takes at most 5 s.
     ///
-    /// It takes 5 s at most. If the future is
-    /// dropped, the server still closes.
+    /// Queued clients are still served, and requests in flight finish. Each response has `Connection: close`.
+    ///
+    /// # Cancel safety
+    ///
+    /// The server still closes if the future is dropped.
     pub async fn close(self) {
         drop(self.keep_open);
         // An error also means that the server has ended.
         let _ = self.ended.await;
     }
 
-    /// Lets the server run for as long as its runtime, or its thread.
+    /// Lets the server run until its runtime shuts down, or until the process exits if it has a dedicated thread.
+    ///
+    /// Use this if the probes should respond until the very end.
     pub fn detach(self) {
         // Fails only if the server has already ended.
         let _ = self.keep_open.send(());

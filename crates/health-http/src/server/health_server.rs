@@ -1,17 +1,19 @@
 //! The server that an application starts: a bound address with the health service on it.
 
-use std::fmt::Display;
 use std::io;
 use std::time::Duration;
 
 use health_core::Health;
 use health_core::integration::watch_runtime;
 
-use super::{Address, BindError, Limits, Listener, Server, ServerHandle, current_runtime};
+use super::{
+    Address, BindError, Limits, Listener, ServeError, Server, ServerHandle, ToAddress,
+    current_runtime,
+};
 use crate::metrics::MetricsState;
 use crate::service::{HealthService, HealthServiceBuilder};
 
-/// The options of a health server.
+/// Configures a [`HealthServer`]. Create one with [`HealthServer::builder`].
 #[derive(Clone, Debug)]
 #[must_use = "call `bind`"]
 pub struct HealthServerBuilder {
@@ -21,9 +23,12 @@ pub struct HealthServerBuilder {
     service: HealthServiceBuilder,
 }
 
-/// A bound health server. The system queues clients until [`serve`](Self::serve) is called.
+/// Serves the [health endpoints](crate) on a dedicated port or Unix socket, without a web framework.
 ///
-/// Bind and serve it before a slow initialization: it answers `starting` meanwhile.
+/// Use it to keep the details off the application's port, or if the application has no HTTP server. Start it before a
+/// slow initialization, so that the probes report `starting` in the meantime.
+///
+/// The address is already bound. The operating system queues clients until [`serve`](Self::serve) is called.
 ///
 /// # Examples
 ///
@@ -36,7 +41,7 @@ pub struct HealthServerBuilder {
 /// let server = HealthServer::builder(&health).bind("127.0.0.1:0")?.serve()?;
 /// println!("listening on http://{}", server.local_addr());
 /// health.start()?;
-/// // … until the application ends, then:
+/// // … run the application, and then:
 /// server.close().await;
 /// # Ok(()) }
 /// ```
@@ -49,8 +54,9 @@ pub struct HealthServer {
 }
 
 impl HealthServer {
-    /// Returns a builder for a server of `health`, which shows the details by default. To serve the status on one
-    /// address and the details on another, start two servers.
+    /// Returns a builder for a server of `health`. By default the server shows the details to every client.
+    ///
+    /// To serve the status on one address and the details on another, start two servers.
     pub fn builder(health: &Health) -> HealthServerBuilder {
         HealthServerBuilder {
             service: HealthService::builder(health).details(),
@@ -60,17 +66,21 @@ impl HealthServer {
         }
     }
 
-    /// The address that clients connect to, with its real port.
+    /// Returns the address that the server is bound to. Use it to find the port after binding port 0.
     pub fn local_addr(&self) -> &Address {
         self.server.local_addr()
     }
 
-    /// Starts serving; must be called within the application's tokio runtime.
+    /// Starts serving in the background, and returns the handle that keeps the server running.
     ///
     /// # Errors
     ///
-    /// Fails outside a tokio runtime, or if the listener or its thread cannot start.
-    pub fn serve(self) -> io::Result<ServerHandle> {
+    /// Fails if it is called outside the application's tokio runtime, or if the listener or its thread cannot start.
+    pub fn serve(self) -> Result<ServerHandle, ServeError> {
+        self.start().map_err(ServeError)
+    }
+
+    fn start(self) -> io::Result<ServerHandle> {
         let handle = if self.has_own_thread {
             watch_runtime(&self.health, current_runtime()?)?;
             self.server.serve_on_own_thread()?
@@ -83,40 +93,41 @@ impl HealthServer {
 }
 
 impl HealthServerBuilder {
-    /// Sets the maximum number of open connections: 512 by default, at least 1.
+    /// Sets the maximum number of open connections. The default is 512, and 0 is treated as 1.
     ///
-    /// At this number, a new connection replaces the one that has been inactive for longest: since
-    /// it connected, began a request, or read part of a response. More bytes of the same request do
-    /// not count. A client that sends its request within 200 ms is replaced only if more than
-    /// `limit` connections or requests arrive in these 200 ms.
+    /// At the limit, a new connection replaces the one that has been inactive for longest. A connection is active when
+    /// it opens, starts a request, or reads part of a response. Raise the limit if a flood could open that many
+    /// connections before a prober has sent its request.
     ///
-    /// The default leaves half of the usual 1024 file descriptors to the application, and limits the
-    /// memory for partial requests to 13 MiB.
+    /// The default leaves half of the usual 1024 file descriptors to the application, and limits the memory for
+    /// partial requests to 13 MiB.
     pub fn max_connections(mut self, limit: usize) -> Self {
         self.limits.connections = limit.max(1);
         self
     }
 
-    /// Sets how long the head of a request may take from its first byte, and how long a new connection may take to
-    /// send that byte: 5 s by default.
+    /// Sets how long a client may take to send the headers of a request. The default is 5 s.
+    ///
+    /// The time counts from the first byte of the request. A new connection has the same time to send that byte. Raise
+    /// it for clients on a very slow network.
     pub fn header_timeout(mut self, limit: Duration) -> Self {
         self.limits.header_timeout = limit;
         self
     }
 
-    /// Serves on a thread and runtime of its own, so that probes are answered while the application is
-    /// stalled. If the runtime of the application does not respond while the node is running, readiness
-    /// fails after 3 s, and liveness after 10 s.
+    /// Runs the server on a dedicated thread and runtime.
     ///
-    /// A suspension of the process (a SIGSTOP, a frozen container) is not mistaken for a stall. The
-    /// results of its checks grow old meanwhile, so the node may be unready until the overdue checks
-    /// have run.
+    /// Use this so that the probes respond even while the application's runtime is blocked. If that runtime stalls
+    /// while the node is running, readiness fails after 3 s, and liveness after 10 s.
+    ///
+    /// A suspended process (after SIGSTOP, or in a frozen container) is not mistaken for a stall. The results of its
+    /// checks still expire, so the node may be unready until the overdue checks have run.
     pub fn own_thread(mut self) -> Self {
         self.has_own_thread = true;
         self
     }
 
-    /// Sets the options of the [`HealthService`].
+    /// Configures the endpoints that the server serves, for example to set a token or a default format.
     ///
     /// # Examples
     ///
@@ -134,18 +145,18 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Binds `address`: `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
+    /// Binds `address`, which is `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`. Port 0 selects a free port.
     ///
     /// - `localhost` listens on `127.0.0.1` and `[::1]` at the same port, if the machine has both.
     ///   [`local_addr`](HealthServer::local_addr) is the first.
     /// - Any other host name listens on each of its addresses that the machine has.
-    /// - `[::]:PORT` listens on all addresses of IPv6 and IPv4, and works without IPv6 too.
-    ///   `0.0.0.0:PORT` listens on all addresses of IPv4.
+    /// - `[::]:PORT` listens on all IPv6 and IPv4 addresses, and also works on a machine without IPv6.
+    ///   `0.0.0.0:PORT` listens on all IPv4 addresses.
     ///
     /// # Errors
     ///
-    /// The address is malformed, in use, or not allowed.
-    pub fn bind(mut self, address: impl Display) -> Result<HealthServer, BindError> {
+    /// Fails if the address is malformed, cannot be resolved, is in use, or may not be bound.
+    pub fn bind(mut self, address: impl ToAddress) -> Result<HealthServer, BindError> {
         let listener = Listener::bind(&address.to_string())?;
         self.service.has_own_server = true;
         Ok(HealthServer {

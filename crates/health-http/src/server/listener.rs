@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::task::Poll;
 
 use super::address::{Address, resolve};
-use super::bind_error::BindError;
 use super::connection::Socket;
+use super::error::BindError;
 use super::tcp_socket;
 #[cfg(unix)]
 use super::unix_socket::SocketFile;
@@ -70,9 +70,11 @@ impl Listener {
     #[cfg(feature = "admin")]
     pub(crate) fn is_local(&self) -> bool {
         match &self.socket {
-            BoundSocket::Tcp(sockets) => sockets
-                .iter()
-                .all(|socket| socket.local_addr().is_ok_and(|it| it.ip().is_loopback())),
+            BoundSocket::Tcp(sockets) => sockets.iter().all(|socket| {
+                socket
+                    .local_addr()
+                    .is_ok_and(|address| address.ip().is_loopback())
+            }),
             #[cfg(unix)]
             BoundSocket::Unix(..) => true,
         }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, SockAddr, Type};
 
-use super::bind_error::BindError;
+use super::error::BindError;
 use super::limits::{BACKLOG, SEND_BUFFER};
 
 /// How many ports are tried to find one that is free at all addresses of a host name.

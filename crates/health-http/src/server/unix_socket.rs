@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use socket2::{Domain, SockAddr, Type};
 
 use super::address::Address;
-use super::bind_error::BindError;
+use super::error::BindError;
 use super::limits::{BACKLOG, SEND_BUFFER};
 
 /// A socket file. Dropping it removes the file, unless another socket has replaced it.

@@ -6,17 +6,19 @@ use crate::request::{ActuatorPath, Route};
 /// The rules of one service.
 #[derive(Clone, Debug)]
 pub(crate) struct AccessPolicy {
-    /// Clients without a token see the status only.
+    /// Clients without a token see no details, even if no token is set.
     pub(crate) status_only: bool,
     /// A client that presents one of these sees everything.
     pub(crate) tokens: Vec<Token>,
+    /// Clients without a token see only the probes.
+    pub(crate) requires_token: bool,
 }
 
 /// What a client may see of a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Full,
-    /// The status without names, messages, details and figures.
+    /// The status without names, messages, details and values.
     StatusOnly,
     /// The route requires a token.
     Unauthorized,
@@ -52,7 +54,7 @@ impl AccessPolicy {
                 | Route::Group(_)
                 | Route::Actuator(ActuatorPath::Node | ActuatorPath::Component(_))
         );
-        let shows_status = is_probe || (self.status_only && has_status);
+        let shows_status = is_probe || (has_status && !self.requires_token);
         if self.has_tokens() && (excludes || !shows_status) {
             Access::Unauthorized
         } else if shows_status {
@@ -76,6 +78,7 @@ mod tests {
         AccessPolicy {
             status_only,
             tokens: tokens.into_iter().collect(),
+            requires_token: with_token && !status_only,
         }
     }
 

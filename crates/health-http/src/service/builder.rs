@@ -14,7 +14,20 @@ use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
 use crate::metrics::prometheus::MetricsEndpoint;
 
-/// The options of a health service; made by [`HealthService::builder`].
+/// Configures the health endpoints: their paths, their format, and what clients may see.
+///
+/// Create one with [`HealthService::builder`]. `with_health` and `HealthMiddleware::new` accept the builder itself.
+///
+/// # Access
+///
+/// | option | a client without a token sees |
+/// |---|---|
+/// | [`details`](Self::details) | everything |
+/// | [`status_only`](Self::status_only) | the status of the probes, `/health` and the groups |
+/// | [`details_with_token`](Self::details_with_token) | the status of the probes, `/health` and the groups |
+/// | [`require_token`](Self::require_token) | the status of the probes |
+///
+/// Once a token is set, `details` and `status_only` make no difference. A client with the token sees everything.
 #[derive(Clone, Debug)]
 #[must_use = "mount it, or call `build`"]
 pub struct HealthServiceBuilder {
@@ -41,6 +54,7 @@ impl HealthServiceBuilder {
             access: AccessPolicy {
                 status_only: true,
                 tokens: Vec::new(),
+                requires_token: false,
             },
             has_own_server: false,
             #[cfg(feature = "prometheus")]
@@ -50,18 +64,19 @@ impl HealthServiceBuilder {
         }
     }
 
-    /// Fails liveness as soon as the node is stopping. Off by default, because an orchestrator
-    /// that restarts on failed liveness would cut the drain short.
+    /// Fails the liveness probe as soon as a shutdown begins.
+    ///
+    /// Use this for a load balancer that can only poll the liveness path. It is off by default, because an
+    /// orchestrator that restarts the process would interrupt the drain.
     pub fn live_fails_while_stopping(mut self) -> Self {
         self.live_fails_while_stopping = true;
         self
     }
 
-    /// Sets the format for requests that select none; [`Format::Native`] by default. Use it for
-    /// clients that expect another format and cannot be changed.
+    /// Sets the format for requests that do not select one. The default is [`Format::Native`].
     ///
-    /// `?format=` and `Accept` still choose another format, but `application/json` means this one if
-    /// it is JSON.
+    /// Use this for a client that expects another format and cannot be changed. `?format=` and `Accept` can still
+    /// select any format. If the default format is JSON, `Accept: application/json` selects it.
     ///
     /// # Examples
     ///
@@ -69,7 +84,7 @@ impl HealthServiceBuilder {
     /// # use health_core::Health;
     /// use health_http::{Format, HealthService};
     ///
-    /// // `/health` answers `{"status":"UP"}`.
+    /// // `/health` responds with `{"status":"UP"}`.
     /// let service = HealthService::builder(&Health::new())
     ///     .default_format(Format::Actuator)
     ///     .build();
@@ -79,32 +94,37 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Puts `prefix` before all paths: with `/internal` they are `/internal/health`, `/internal/readyz`,
-    /// `/internal/metrics`, and so on. Slashes around it do not matter.
+    /// Moves all endpoints under `prefix`, so that they do not collide with the application's routes.
+    ///
+    /// With `/internal`, the paths are `/internal/health`, `/internal/readyz`, `/internal/metrics` and so on. Leading
+    /// and trailing slashes are optional.
     pub fn prefix(mut self, prefix: &str) -> Self {
         let segments = prefix.split('/').filter(|segment| !segment.is_empty());
         self.prefix = segments.flat_map(|segment| ["/", segment]).collect();
         self
     }
 
-    /// Shows the details: the checks with their messages at `/health`, the page, the events and the metrics. Every
-    /// client sees them, unless a [`token`](Self::token) is set. This is the default of a `HealthServer`.
+    /// Shows the details to every client: the checks with their messages, the status page, the events and the metrics.
+    ///
+    /// Use this on a port that only trusted clients can reach. It is the default of a `HealthServer`. It does not
+    /// override a token: if one is set, the details still require it.
     pub fn details(mut self) -> Self {
         self.access.status_only = false;
         self
     }
 
-    /// Shows the status only: the codes, and bodies without names, messages and values. This is the default,
-    /// except in a `HealthServer`.
+    /// Shows only the status: responses contain no names, messages or values.
     ///
-    /// The paths of checks, histories, summary, metrics, events and page do not exist then (404),
-    /// unless the client has a [`token`](Self::token). `exclude` is ignored.
+    /// Use this on a public port. It is the default, except for a `HealthServer`. Unless a token is set, the paths of
+    /// the details respond with 404, and `?exclude=` is ignored.
     pub fn status_only(mut self) -> Self {
         self.access.status_only = true;
         self
     }
 
-    /// Does not serve `/metrics`, for an application that has its own: see
+    /// Turns off `/metrics`.
+    ///
+    /// Use this if the application serves that path itself. It can include the node's metrics with a
     /// [`HealthCollector`](crate::HealthCollector).
     #[cfg(feature = "prometheus")]
     pub fn without_metrics(mut self) -> Self {
@@ -112,12 +132,12 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Shows the details to clients that send this bearer token. Other clients get 401, or 404 for the groups and
-    /// checks of Spring Boot's paths.
+    /// Shows the details only to clients that send `token` as a bearer token. The status stays public.
     ///
-    /// The probes show clients without a token the status only, and do not let them exclude checks. So do `/health`
-    /// and the groups, unless [`details`](Self::details) is set: then they require the token too.
-    /// Each call adds a valid token, so that clients can change to a new one at any time.
+    /// Use this on a port that untrusted clients can reach. They see the status of the probes, `/health` and the
+    /// groups. The other paths and `?exclude=` respond with 401, or with 404 for a check under `/actuator/health`.
+    ///
+    /// Each call adds a valid token. To rotate a token, set both the old and the new one.
     ///
     /// # Examples
     ///
@@ -125,23 +145,34 @@ impl HealthServiceBuilder {
     /// # use health_core::Health;
     /// # use health_http::{HealthService, Token};
     /// let token = Token::new("Zm9vYmFy0123456789")?;
-    /// let service = HealthService::builder(&Health::new()).token(token).build();
+    /// let service = HealthService::builder(&Health::new()).details_with_token(token).build();
     /// # Ok::<(), health_http::TokenError>(())
     /// ```
-    pub fn token(mut self, token: Token) -> Self {
+    pub fn details_with_token(mut self, token: Token) -> Self {
         self.access.tokens.push(token);
         self
     }
 
-    /// Serves the application's `registry` at `/metrics` too, which needs [`details`](Self::details) or a
-    /// [`token`](Self::token). A metric whose name is taken is left out.
+    /// Requires `token` for everything except the status of the probes.
+    ///
+    /// This is [`details_with_token`](Self::details_with_token), but `/health` and the groups also refuse clients
+    /// without a token. Use it if even the names of the groups are private, and no load balancer polls `/health`.
+    pub fn require_token(mut self, token: Token) -> Self {
+        self.access.requires_token = true;
+        self.details_with_token(token)
+    }
+
+    /// Adds the application's `registry` to `/metrics`, so that one scrape returns all metrics.
+    ///
+    /// `/metrics` is one of the details, so it needs [`details`](Self::details) or a
+    /// [token](Self::details_with_token). If two metrics have the same name, only the first is served.
     ///
     /// # Examples
     ///
     /// ```
     /// # use health_core::Health;
     /// # use health_http::HealthServer;
-    /// let registry = prometheus::Registry::new();
+    /// let registry = health_http::prometheus::Registry::new();
     /// let builder = HealthServer::builder(&Health::new())
     ///     .service(|service| service.registry(registry.clone()));
     /// ```
@@ -151,12 +182,14 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Builds the service. Logs a warning if the options hide a registry from all clients.
+    /// Builds the service.
+    ///
+    /// Logs a warning if a [registry](Self::registry) was added, but `/metrics` is not served.
     pub fn build(self) -> HealthService {
         #[cfg(feature = "prometheus")]
         let metrics = if self.has_metrics && self.access.has_details() {
             MetricsEndpoint::new(&self.health, self.registries)
-                .inspect_err(|error| tracing::error!(%error, "there are no metrics"))
+                .inspect_err(|error| tracing::error!(%error, "cannot serve /metrics"))
                 .ok()
         } else {
             if !self.registries.is_empty() {

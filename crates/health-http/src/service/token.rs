@@ -2,17 +2,18 @@
 
 use std::fmt;
 
+use health_core::integration::debug_as_sentence;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use subtle::{Choice, ConstantTimeEq};
 use thiserror::Error;
 
 /// The longest token, in bytes.
-pub const MAX_TOKEN: usize = 256;
+const MAX_TOKEN: usize = 256;
 
-/// A secret with which a client may see everything.
+/// A bearer token that gives a client access to the details.
 ///
-/// The secret appears in no `Debug` output, error or log line. To replace a token, set the old and
-/// the new one: each is valid.
+/// Pass it to [`details_with_token`](crate::HealthServiceBuilder::details_with_token). Tokens are compared in constant
+/// time, and never appear in `Debug` output, errors or log lines.
 ///
 /// # Examples
 ///
@@ -28,28 +29,32 @@ pub struct Token {
     padded: Box<[u8; MAX_TOKEN]>,
 }
 
-/// Why a token is invalid. The error does not contain it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+/// The error returned by [`Token::new`]. It never contains the token.
+#[derive(Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TokenError {
     /// The token is empty.
-    #[error("the token is empty; set a secret")]
+    #[error("the token is empty")]
     Empty,
-    /// The token has more than [`MAX_TOKEN`] bytes.
+    /// The token has more than 256 bytes. The field is its length.
     #[error("the token has {0} bytes; at most {MAX_TOKEN} are allowed")]
     TooLong(usize),
     /// The token has a character that is not allowed in an `Authorization` header.
-    #[error("the token has a character other than a-z A-Z 0-9 - . _ ~ + / =; remove it")]
+    #[error("the token contains a character other than a-z A-Z 0-9 - . _ ~ + / =")]
     Character,
 }
 
+debug_as_sentence!(TokenError);
+
 impl Token {
-    /// A token of the characters that RFC 6750 (section 2.1) allows. White space around it is removed, such
-    /// as the line break at the end of a file.
+    /// Creates a token from `secret`.
+    ///
+    /// Surrounding whitespace is removed, so the contents of a file can be passed as they are.
     ///
     /// # Errors
     ///
-    /// Fails if the token is empty, longer than 256 bytes, or has another character.
+    /// Fails if the secret is empty, is longer than 256 bytes, or contains a character that RFC 6750 (section 2.1)
+    /// does not allow in a bearer token.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
         let secret = secret.trim().as_bytes();
         match secret.len() {
@@ -167,6 +172,7 @@ mod tests {
         ] {
             let refused = Token::new(secret).unwrap_err();
             assert_eq!(refused, error, "{secret}");
+            assert_eq!(format!("{refused:?}"), refused.to_string());
             assert!(secret.trim().is_empty() || !refused.to_string().contains(secret));
         }
         assert!(Token::new(&"x".repeat(256)).is_ok());

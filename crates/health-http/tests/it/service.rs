@@ -46,7 +46,7 @@ impl Reply {
 }
 
 async fn send(service: &HealthService, request: Request<()>) -> Reply {
-    let response = service.answer(&request);
+    let response = service.respond(&request);
     let (parts, body) = response.into_parts();
     let bytes = body.collect().await.unwrap().to_bytes();
     Reply {

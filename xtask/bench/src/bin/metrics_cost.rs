@@ -29,7 +29,7 @@ async fn main() -> Result<()> {
     let mut total = Duration::ZERO;
     for _ in 0..RESPONSES {
         sleep(INTERVAL).await;
-        let (status, time) = cpu_time_of(|| service.answer(&request).status());
+        let (status, time) = cpu_time_of(|| service.respond(&request).status());
         ensure!(status == StatusCode::OK, "/metrics responded with {status}");
         total += time;
     }

@@ -74,7 +74,7 @@ fn errors_come_at_bind_and_name_the_address() {
     let error = Listener::bind(&address.to_string()).unwrap_err();
     assert!(matches!(error, BindError::InUse { .. }));
     assert!(error.to_string().contains(&address.to_string()), "{error}");
-    assert!(error.to_string().ends_with("is in use"), "{error}");
+    assert_eq!(format!("{error:?}"), error.to_string());
 
     let error = Listener::bind("192.0.2.1:0").unwrap_err();
     assert!(matches!(error, BindError::NotLocal { .. }), "{error}");

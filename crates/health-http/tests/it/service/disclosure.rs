@@ -89,7 +89,7 @@ async fn status_only_shows_only_the_status_in_every_format() {
 #[tokio::test]
 async fn details_require_a_token_and_probes_do_not() {
     let [old, new] = ["old", "new"].map(|token| Token::new(token).unwrap());
-    let service = service(|service| service.token(old).token(new));
+    let service = service(|service| service.require_token(old).require_token(new));
     for authorization in [
         &[][..],
         &["Bearer wrong"],
@@ -148,18 +148,35 @@ async fn details_require_a_token_and_probes_do_not() {
 }
 
 #[tokio::test]
-async fn status_only_with_tokens_keeps_the_status_public() {
-    let token = Token::new("secret").unwrap();
-    let service = service(|service| service.status_only().token(token));
-    let reply = request(&service, "/health", &[]).await;
-    assert_eq!(reply.status, 503);
-    assert_shows_no_names(&reply, "/health");
-    assert_eq!(request(&service, "/health/checks", &[]).await.status, 401);
-    let reply = request(&service, "/health/checks", &["Bearer secret"]).await;
-    assert_eq!(
-        (reply.status, reply.text.contains("gone-away")),
-        (200, true)
-    );
+async fn a_token_for_the_details_keeps_the_status_public_in_any_order() {
+    let token = || Token::new("secret").unwrap();
+    for service in [
+        service(|service| service.status_only().details_with_token(token())),
+        service(|service| service.details().details_with_token(token())),
+        service(|service| service.details_with_token(token()).details()),
+    ] {
+        let reply = request(&service, "/health", &[]).await;
+        assert_eq!(reply.status, 503);
+        assert_shows_no_names(&reply, "/health");
+        assert_eq!(request(&service, "/health/checks", &[]).await.status, 401);
+        let reply = request(&service, "/health/checks", &["Bearer secret"]).await;
+        assert_eq!(
+            (reply.status, reply.text.contains("gone-away")),
+            (200, true)
+        );
+    }
+}
+
+#[tokio::test]
+async fn no_later_option_weakens_a_required_token() {
+    let token = || Token::new("secret").unwrap();
+    for service in [
+        service(|service| service.require_token(token()).status_only()),
+        service(|service| service.require_token(token()).details()),
+        service(|service| service.require_token(token()).details_with_token(token())),
+    ] {
+        assert_eq!(request(&service, "/health", &[]).await.status, 401);
+    }
 }
 
 /// Without access, a component on Spring Boot's paths looks as if it did not exist.
@@ -173,14 +190,12 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
         "liveness/nonexistent",
     ];
     for (status_only, with_token) in [(false, false), (true, false), (false, true), (true, true)] {
-        let service = service(|mut service| {
-            if status_only {
-                service = service.status_only();
-            }
-            if with_token {
-                service = service.token(Token::new("secret").unwrap());
-            }
-            service
+        let token = Token::new("secret").unwrap();
+        let service = service(|service| match (status_only, with_token) {
+            (false, false) => service,
+            (true, false) => service.status_only(),
+            (false, true) => service.require_token(token),
+            (true, true) => service.details_with_token(token),
         });
         for (authorization, good) in [
             (&[][..], false),
@@ -222,7 +237,8 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
 #[tokio::test]
 async fn no_token_is_shown_by_debug() {
     let token = Token::new("hunter2-hunter2").unwrap();
-    let builder = HealthServer::builder(&Health::new()).service(|service| service.token(token));
-    let service = service(|service| service.token(Token::new("hunter2-hunter2").unwrap()));
+    let builder =
+        HealthServer::builder(&Health::new()).service(|service| service.require_token(token));
+    let service = service(|service| service.require_token(Token::new("hunter2-hunter2").unwrap()));
     assert!(!format!("{builder:?} {service:?}").contains("hunter2"));
 }

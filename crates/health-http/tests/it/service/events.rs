@@ -10,7 +10,7 @@ use hyper::Request;
 fn events(health: &Health) -> (hyper::HeaderMap, Body) {
     let service = HealthService::builder(health).details().build();
     let request = Request::get("/health/events").header("host", "node");
-    let response = service.answer(&request.body(()).unwrap());
+    let response = service.respond(&request.body(()).unwrap());
     assert_eq!(response.status(), 200);
     let (parts, body) = response.into_parts();
     (parts.headers, body)
@@ -77,7 +77,7 @@ async fn a_slow_reader_gets_the_number_of_missed_events() {
 async fn head_has_only_the_headers() {
     let service = HealthService::builder(&Health::new()).details().build();
     let request = Request::head("/health/events").header("host", "node");
-    let response = service.answer(&request.body(()).unwrap());
+    let response = service.respond(&request.body(()).unwrap());
     assert_eq!(response.headers()["content-type"], "text/event-stream");
     let body = response.into_body().collect().await.unwrap().to_bytes();
     assert!(body.is_empty());

@@ -99,7 +99,10 @@ async fn requests_are_counted_by_route_and_code() {
         r#"health_http_requests_total{code="503",route="ready"} 2"#,
         r#"health_http_requests_total{code="404",route="other"} 1"#,
     ] {
-        assert!(scrape.lines().any(|it| it == line), "{line}\n{scrape}");
+        assert!(
+            scrape.lines().any(|found| found == line),
+            "{line}\n{scrape}"
+        );
     }
 }
 
@@ -112,7 +115,7 @@ async fn the_requests_to_all_services_of_a_node_are_collected() {
     let metrics = health_http::metrics::collect(&health);
     let requests = metrics
         .iter()
-        .find(|it| it.name == "health_http_requests_total");
+        .find(|metric| metric.name == "health_http_requests_total");
     let expected = Metric::counter("", "").series(["code", "route"], [(["503", "ready"], 2.0)]);
     assert_eq!(requests.unwrap().samples, expected.samples);
 }
@@ -146,7 +149,10 @@ async fn an_extension_that_is_attached_later_adds_its_valid_series() {
     health.attach("standby", Standby).unwrap();
     let collected = TextEncoder::new().encode_to_string(&registry.gather());
     for text in [collected.unwrap(), samples(&service).await] {
-        let added: Vec<_> = text.lines().filter(|it| it.ends_with(" 12.3")).collect();
+        let added: Vec<_> = text
+            .lines()
+            .filter(|line| line.ends_with(" 12.3"))
+            .collect();
         assert_eq!(added, ["standby_lag 12.3"]);
     }
 }

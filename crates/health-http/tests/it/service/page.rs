@@ -67,8 +67,10 @@ async fn node_timeline(service: &HealthService) -> Vec<String> {
     let state = get(service, "/health/ui/state").await.json();
     let entries = state["transitions"].as_array().unwrap().iter().rev();
     entries
-        .filter(|it| it["subject"] == "the node")
-        .map(|it| format!("{} {} {}", it["from"], it["to"], it["message"]).replace('"', ""))
+        .filter(|entry| entry["subject"] == "the node")
+        .map(|entry| {
+            format!("{} {} {}", entry["from"], entry["to"], entry["message"]).replace('"', "")
+        })
         .collect()
 }
 

@@ -43,7 +43,9 @@ async fn uptime_and_timestamp_advance_between_results() {
         std::thread::sleep(Duration::from_millis(2));
         let after = get(&service, path).await.json();
         assert_ne!(after["timestamp"], before["timestamp"], "{path}");
-        let later = before["uptime"].as_u64().map(|it| it + 60_000_000_000);
+        let later = before["uptime"]
+            .as_u64()
+            .map(|uptime| uptime + 60_000_000_000);
         assert_eq!(after["uptime"].as_u64(), later, "{path}");
     }
 }

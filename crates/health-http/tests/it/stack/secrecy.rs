@@ -88,13 +88,13 @@ fn serve(runtime: &Runtime, placement: Placement) -> (ServerHandle, String) {
     }
     let service = HealthService::builder(&health)
         .details()
-        .token(valid(0))
-        .token(valid(1));
+        .require_token(valid(0))
+        .require_token(valid(1));
     write!(output, "{service:?} {service:#?}").unwrap();
     write!(output, "{:?}", service.build()).unwrap();
     let mut server = HealthServer::builder(&health)
         .max_connections(8)
-        .service(|service| service.token(valid(0)).token(valid(1)));
+        .service(|service| service.require_token(valid(0)).require_token(valid(1)));
     if let Placement::OwnThread = placement {
         server = server.own_thread();
     }

@@ -136,17 +136,17 @@ fn stalls_in_the_timeline(address: SocketAddr, probe: &str) -> Vec<String> {
     let state = get(address, "/health/ui/state").json();
     let transitions = state["transitions"].as_array().unwrap().iter();
     transitions
-        .filter(|it| it["subject"] == probe && it["from"] != "starting")
-        .inspect(|it| {
-            let message = it["message"].as_str().unwrap();
+        .filter(|entry| entry["subject"] == probe && entry["from"] != "starting")
+        .inspect(|entry| {
+            let message = entry["message"].as_str().unwrap();
             let stall = message.starts_with("the application has not responded for");
-            assert!(stall || it["to"] == "healthy", "{it}");
+            assert!(stall || entry["to"] == "healthy", "{entry}");
         })
-        .map(|it| {
+        .map(|entry| {
             format!(
                 "{}>{}",
-                it["from"].as_str().unwrap(),
-                it["to"].as_str().unwrap()
+                entry["from"].as_str().unwrap(),
+                entry["to"].as_str().unwrap()
             )
         })
         .collect()

@@ -53,7 +53,7 @@ fn the_page_is_accessible() {
 #[test]
 fn the_login_form_is_accessible() {
     let token = Token::new("Zm9vYmFy0123456789").unwrap();
-    let served = Served::new(|service| service.token(token));
+    let served = Served::new(|service| service.require_token(token));
     browse(async |browser| {
         for dark in [false, true] {
             if dark {

@@ -92,7 +92,7 @@ fn the_page_follows_the_dark_scheme() {
 #[test]
 fn the_console_stays_empty_in_every_state() {
     let token = Token::new("Zm9vYmFy0123456789").unwrap();
-    let guarded = Served::new(|service| service.token(token));
+    let guarded = Served::new(|service| service.require_token(token));
     let start = |listen: &str, rest: &[&str]| {
         let arguments = ["--listen", listen, "--checks", "1000"];
         Node::start_as(&[&arguments[..], rest].concat())

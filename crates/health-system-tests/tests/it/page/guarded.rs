@@ -9,7 +9,8 @@ use super::served::Served;
 
 #[test]
 fn nothing_is_shown_without_a_token() {
-    let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
+    let served =
+        Served::new(|service| service.require_token(Token::new("Zm9vYmFy0123456789").unwrap()));
     let queue = served
         .health
         .register_reporter(ReporterSpec::new("queue"))
@@ -56,7 +57,8 @@ fn nothing_is_shown_without_a_token() {
 /// As after a restart of the node with another token.
 #[test]
 fn a_revoked_token_clears_the_page() {
-    let served = Served::new(|service| service.token(Token::new("Zm9vYmFy0123456789").unwrap()));
+    let served =
+        Served::new(|service| service.require_token(Token::new("Zm9vYmFy0123456789").unwrap()));
     let queue = served
         .health
         .register_reporter(ReporterSpec::new("queue"))

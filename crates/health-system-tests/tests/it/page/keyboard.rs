@@ -81,7 +81,7 @@ fn tab_reaches_every_control() {
 #[test]
 fn tab_reaches_the_login_form() {
     let token = health_http::Token::new("Zm9vYmFy0123456789").unwrap();
-    let served = Served::new(|service| service.token(token));
+    let served = Served::new(|service| service.require_token(token));
     browse(async |browser| {
         browser.go_to(&served.address).await;
         browser.until("document.activeElement.id === 'token'").await;

@@ -1,64 +1,84 @@
-//! The errors of parsing and binding an address.
+//! The errors of binding an address and starting a server.
 
 use std::io;
 
-/// Why a server could not be bound.
-#[derive(Debug, thiserror::Error)]
+use health_core::integration::debug_as_sentence;
+
+/// The error returned when an address cannot be parsed or bound.
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum BindError {
     /// The address is malformed.
-    #[error("`{address}` is not an address; write HOST:PORT, [IPV6]:PORT or unix:PATH")]
+    #[error("`{address}` is not an address; expected HOST:PORT, [IPV6]:PORT or unix:PATH")]
+    #[non_exhaustive]
     Invalid {
         /// The address as given.
         address: String,
     },
-    /// The host name has no address.
-    #[error("the host of {address} is unknown")]
+    /// The host name cannot be resolved.
+    #[error("cannot resolve the host of {address}")]
+    #[non_exhaustive]
     Unresolved {
         /// The address as given.
         address: String,
         /// The error of the lookup.
         source: io::Error,
     },
-    /// Another socket listens there.
+    /// Another socket is listening on the address.
     #[error("{address} is in use")]
+    #[non_exhaustive]
     InUse {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
     },
-    /// The process may not listen there.
+    /// The process has no permission to listen on the address.
     #[error("no permission to listen on {address}")]
+    #[non_exhaustive]
     Denied {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
     },
     /// The machine does not have the address.
-    #[error("{address} is not an address of this machine; 0.0.0.0 or [::] listens on all it has")]
+    #[error(
+        "{address} is not an address of this machine; use 0.0.0.0 or [::] to listen on all addresses"
+    )]
+    #[non_exhaustive]
     NotLocal {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
     },
     /// There is a file at the path, and it is not a socket.
     #[error("{address} exists and is not a socket")]
+    #[non_exhaustive]
     NotASocket {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
     },
     /// This system has no Unix sockets.
     #[error("{address} is a Unix socket, which this system does not support; choose a TCP address")]
+    #[non_exhaustive]
     Unsupported {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
     },
-    /// Anything else.
+    /// The operating system reported another error.
     #[error("cannot listen on {address}: {source}")]
+    #[non_exhaustive]
     Io {
-        /// The address.
+        /// The address that could not be bound.
         address: String,
-        /// The error of the system.
+        /// The error of the operating system.
         source: io::Error,
     },
 }
+
+/// The error returned when a bound server cannot start, for example outside a tokio runtime.
+#[derive(thiserror::Error)]
+#[error("cannot start the server: {0}")]
+pub struct ServeError(pub(crate) io::Error);
+
+debug_as_sentence!(BindError);
+debug_as_sentence!(ServeError);
 
 impl BindError {
     pub(crate) fn from_io(address: &impl ToString, source: io::Error) -> Self {
