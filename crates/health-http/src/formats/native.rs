@@ -154,7 +154,7 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
             .map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
-        check_scores: check_map(&report.checks, |check| check.score()),
+        check_scores: check_map(&report.checks, CheckState::score),
         key_metrics: KeyMetricsJson {
             degraded_checks: degraded,
             disabled_checks: report.checks.len() - enabled().count(),
