@@ -36,7 +36,7 @@ fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
     Ok(vec![
         // Uses the memory limit of the container, if there is one.
         MemoryCheck::new().into(),
-        DiskCheck::new(std::env::temp_dir())?.into(),
+        DiskCheck::new(std::env::temp_dir()).into(),
         DescriptorCheck::new().into(),
     ])
 }

@@ -45,8 +45,8 @@ pub(crate) fn check(flag: &CheckFlag) -> Result<Registration, InvalidRemote> {
 
 fn connect(url: &str) -> Result<Registration, Box<dyn Error>> {
     Ok(match url.split_once("://").unwrap_or_default() {
-        ("tcp", address) => TcpCheck::new(address)?.into(),
-        ("http" | "https", _) => HttpCheck::new(url)?.into(),
+        ("tcp", address) => TcpCheck::new(address).into(),
+        ("http" | "https", _) => HttpCheck::new(url).into(),
         #[cfg(feature = "databases")]
         ("postgres" | "postgresql", _) => PostgresCheck::connect(url)?.into(),
         #[cfg(feature = "databases")]

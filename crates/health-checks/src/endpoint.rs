@@ -3,8 +3,6 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
-use crate::invalid::InvalidCheck;
-
 /// The longest name of DNS, RFC 1035 section 2.3.4.
 const MAX_NAME: usize = 253;
 const MAX_LABEL: usize = 63;
@@ -17,14 +15,11 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Reads `host:port`, `1.2.3.4:port`, `[::1]:port`.
-    pub(crate) fn parse(check: &'static str, text: &str) -> Result<Self, InvalidCheck> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         Self::try_parse(text).ok_or_else(|| {
-            InvalidCheck::new(
-                check,
-                format!(
-                    "{} is not an endpoint; give `host:port`, with an IPv6 address in brackets",
-                    Quoted(text)
-                ),
+            let text = Quoted(text);
+            format!(
+                "{text} is not an endpoint; expected `host:port`, with an IPv6 address in brackets"
             )
         })
     }
@@ -123,7 +118,7 @@ mod tests {
             ("[::ffff:127.0.0.1]:80", "::ffff:127.0.0.1", 80),
             ("[fe80::1%eth0]:80", "fe80::1%eth0", 80),
         ] {
-            let endpoint = Endpoint::parse("tcp", text).unwrap();
+            let endpoint = Endpoint::parse(text).unwrap();
             assert_eq!((endpoint.host(), endpoint.port()), (host, port), "{text}");
             assert_eq!(endpoint.to_string(), text);
         }
@@ -162,14 +157,11 @@ mod tests {
             &long_label,
             &long_name,
         ] {
-            let error = Endpoint::parse("tcp", text).unwrap_err().to_string();
-            assert!(error.ends_with("give `host:port`, with an IPv6 address in brackets"));
+            let error = Endpoint::parse(text).unwrap_err();
+            assert!(error.contains("`host:port`"));
             assert!(!error.contains("hunter2"), "{error}");
         }
-        let error = Endpoint::parse("tcp", "db").unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "tcp: `db` is not an endpoint; give `host:port`, with an IPv6 address in brackets"
-        );
+        let error = Endpoint::parse("db").unwrap_err();
+        assert!(error.contains("`db`"), "{error}");
     }
 }

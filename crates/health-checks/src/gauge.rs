@@ -17,25 +17,26 @@
 //!     let seconds = Duration::from_secs;
 //!
 //!     // Connections: degraded below 3, unhealthy below 1.
-//!     health.register(gauge("peers", || node.peers()).lower_limits(3, 1)?)?;
+//!     health.register(gauge("peers", || node.peers()).lower_limits(3, 1))?;
 //!
 //!     // A leader is known: without one the value is `None`, which is unhealthy.
 //!     let heartbeat_age = || node.leader_seen().map(|seen| seen.elapsed());
-//!     health.register(gauge("leader-heartbeat-age", heartbeat_age).limits(seconds(5), seconds(15))?)?;
+//!     health.register(gauge("leader-heartbeat-age", heartbeat_age).limits(seconds(5), seconds(15)))?;
 //!
 //!     // Replication lag. An error is unhealthy, too.
 //!     let lag = || Ok(node.replication_lag()?);
-//!     health.register(gauge("replication-lag", lag).limits(seconds(10), seconds(60))?.critical())?;
+//!     health.register(gauge("replication-lag", lag).limits(seconds(10), seconds(60)).critical())?;
 //!
 //!     // Convergence: operations that are not applied yet.
-//!     health.register(gauge("pending-operations", || node.pending_operations()).limits(1000, 10_000)?)?;
+//!     health.register(gauge("pending-operations", || node.pending_operations()).limits(1000, 10_000))?;
 //!
 //!     // A task queue: degraded from 800 tasks, unhealthy from 1000.
-//!     health.register(gauge("queued-tasks", || node.queue().len()).limits(800, 1000)?)?;
+//!     health.register(gauge("queued-tasks", || node.queue().len()).limits(800, 1000))?;
 //!     Ok(())
 //! }
 //! ```
 
+use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -44,17 +45,21 @@ use std::time::Duration;
 use health_core::{BoxError, Outcome, Registration, Status, blocking_fn, check_fn};
 
 use crate::duration::HumanDuration;
-use crate::invalid::InvalidCheck;
 use crate::limits::{HumanNumber, StatusLimits};
+use crate::validation::{Validated, Validation};
 
-/// A check for the number that `read` returns: an integer, a float or a [`Duration`], an `Option`
-/// of these, or a `Result`, in which `?` works with any error.
+/// Creates a check of the number that `read` returns.
+///
+/// Use it for a value that the service already has, such as the length of a queue.
+///
+/// `read` may return an integer, a float or a [`Duration`], an `Option` of these, or a `Result` in which `?` works with
+/// any error.
 ///
 /// `None`, an error, a panic and a float that is not finite are always unhealthy. Without limits
 /// any number is healthy.
 ///
-/// Each run calls `read` on a thread of its own, so it may block. The number is in the detail
-/// `value`, or `value_seconds` for a [`Duration`].
+/// Each run calls `read` on a dedicated thread, so it may block. The number is in the detail `value`, or
+/// `value_seconds` for a [`Duration`].
 ///
 /// # Examples
 ///
@@ -68,9 +73,8 @@ use crate::limits::{HumanNumber, StatusLimits};
 ///
 /// let check = {
 ///     let node = node.clone();
-///     gauge("peers", move || node.peers()).lower_limits(3, 1)? // "2 peers; at least 3 are expected"
+///     gauge("peers", move || node.peers()).lower_limits(3, 1) // "2 peers; at least 3 are expected"
 /// };
-/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 pub fn gauge<R: Reading>(
     name: impl Into<String>,
@@ -82,7 +86,9 @@ pub fn gauge<R: Reading>(
     )
 }
 
-/// The same as [`gauge()`] for a number that an async closure returns.
+/// Creates a check of the number that an async closure returns.
+///
+/// Use it instead of [`gauge()`] if reading the number needs `await`.
 ///
 /// # Examples
 ///
@@ -96,8 +102,7 @@ pub fn gauge<R: Reading>(
 ///     let orders = orders.clone();
 ///     async move { orders.lock().await.len() }
 /// })
-/// .limits(1000, 10_000)?;
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// .limits(1000, 10_000);
 /// ```
 pub fn gauge_async<R, F>(
     name: impl Into<String>,
@@ -114,7 +119,7 @@ where
     Gauge::new(name, Reader::Async(Box::new(read)))
 }
 
-/// A number with limits; see [`gauge()`].
+/// A check that compares a number with limits. Create one with [`gauge()`] or [`gauge_async`].
 #[must_use = "a check does nothing until it is registered"]
 pub struct Gauge<N> {
     name: String,
@@ -142,44 +147,55 @@ impl<N: Number> Gauge<N> {
         Self { name, read, rules }
     }
 
-    /// Makes the check degraded from the first value up, and unhealthy from the second.
+    /// Sets the values from which the check is degraded and unhealthy. Use it where a high value is bad, such as the
+    /// length of a queue.
     ///
-    /// # Errors
-    ///
-    /// Fails unless `degraded` ≤ `unhealthy`.
-    pub fn limits(mut self, degraded: N, unhealthy: N) -> Result<Self, InvalidCheck> {
-        self.rules.upper = Some(self.validate(StatusLimits::rising(degraded, unhealthy))?);
-        Ok(self)
+    /// Registration fails unless `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: N, unhealthy: N) -> Self {
+        self.rules.upper = Some(StatusLimits::rising(degraded, unhealthy));
+        self
     }
 
-    /// Makes the check degraded below the first value, and unhealthy below the second. A gauge may have both these
-    /// and [`limits`](Self::limits).
+    /// Sets the values below which the check is degraded and unhealthy. Use it where a low value is bad, such as the
+    /// number of peers. A gauge may have both these and [`limits`](Self::limits).
     ///
-    /// # Errors
-    ///
-    /// Fails unless `degraded` ≥ `unhealthy`.
-    pub fn lower_limits(mut self, degraded: N, unhealthy: N) -> Result<Self, InvalidCheck> {
-        self.rules.lower = Some(self.validate(StatusLimits::falling(degraded, unhealthy))?);
-        Ok(self)
+    /// Registration fails unless `degraded` ≥ `unhealthy`.
+    pub fn lower_limits(mut self, degraded: N, unhealthy: N) -> Self {
+        self.rules.lower = Some(StatusLimits::falling(degraded, unhealthy));
+        self
     }
 
-    /// The unit of the number in messages, such as `MB`.
+    /// Sets the unit that messages show after the number, such as `MB`. Without a unit, an integer is shown as a count:
+    /// `3 peers`.
     pub fn unit(mut self, unit: impl Into<String>) -> Self {
         self.rules.unit = Some(unit.into());
         self
     }
 
-    fn validate(&self, limits: StatusLimits<N>) -> Result<StatusLimits<N>, InvalidCheck> {
-        if limits.is_ordered() {
-            return Ok(limits);
+    fn validate(&self) -> Validation {
+        for (option, limits) in [
+            ("limits", self.rules.upper),
+            ("lower_limits", self.rules.lower),
+        ] {
+            if let Some(limits) = limits.filter(|limits| !limits.is_ordered()) {
+                return Err(limits.refusal(option, N::text));
+            }
         }
-        let problem = format!("{} {}", self.name, limits.refusal(N::text));
-        Err(InvalidCheck::new("gauge", problem))
+        Ok(())
+    }
+}
+
+impl<N> fmt::Debug for Gauge<N> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gauge")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }
 
 impl<N: Number> From<Gauge<N>> for Registration {
     fn from(gauge: Gauge<N>) -> Self {
+        let validation = gauge.validate();
         let Gauge { name, read, rules } = gauge;
         match read {
             Reader::Blocking(read) => blocking_fn(name, move |_| rules.outcome(read())),
@@ -191,6 +207,7 @@ impl<N: Number> From<Gauge<N>> for Registration {
                 })
             }
         }
+        .validated(validation)
     }
 }
 
@@ -258,15 +275,16 @@ impl<N: Number> Rules<N> {
     note = "a gauge reads an integer, a float, a `Duration`, an `Option` of these, or a `Result` with a `BoxError`",
     note = "`?` converts any other error: write `Ok(function()?)` in place of `function()`"
 )]
+/// A value that the closure of a [`gauge()`] can return: a [`Number`], an `Option` of one, or a `Result` of either.
 pub trait Reading {
     /// The type of the number.
     type Number: Number;
 
-    /// The number, `None` if there is none, or why it cannot be read.
+    /// Returns the number, or `None` if there is none.
     ///
     /// # Errors
     ///
-    /// The error of the measurement, which fails the check.
+    /// Returns the error of the measurement, which fails the check.
     fn into_result(self) -> Result<Option<Self::Number>, BoxError>;
 }
 
@@ -296,28 +314,34 @@ impl<R: Reading> Reading for Result<R, BoxError> {
 }
 
 /// A number that a [`gauge()`] can read: an integer, a float or a [`Duration`].
-pub trait Number: Copy + PartialOrd + Send + Sync + 'static {
-    #[doc(hidden)]
-    const IS_INTEGER: bool;
+///
+/// This trait is sealed. Convert any other type to one of these in the closure.
+pub trait Number: sealed::Sealed + Copy + PartialOrd + Send + Sync + 'static {}
 
-    #[doc(hidden)]
-    fn is_finite(self) -> bool;
+mod sealed {
+    use health_core::Outcome;
 
-    /// Formats the number for a message.
-    #[doc(hidden)]
-    fn text(self) -> String;
+    pub trait Sealed {
+        const IS_INTEGER: bool;
 
-    /// Adds the number as a detail.
-    #[doc(hidden)]
-    fn add_to(self, outcome: Outcome) -> Outcome;
+        fn is_finite(&self) -> bool;
+
+        /// Formats the number for a message.
+        fn text(self) -> String;
+
+        /// Adds the number as a detail.
+        fn add_to(self, outcome: Outcome) -> Outcome;
+    }
 }
 
 macro_rules! integers {
     ($($integer:ty)*) => {
-        $(impl Number for $integer {
+        $(impl Number for $integer {}
+
+        impl sealed::Sealed for $integer {
             const IS_INTEGER: bool = true;
 
-            fn is_finite(self) -> bool {
+            fn is_finite(&self) -> bool {
                 true
             }
 
@@ -336,11 +360,13 @@ integers!(u8 u16 u32 u64 usize i8 i16 i32 i64 isize);
 
 macro_rules! floats {
     ($($float:ty)*) => {
-        $(impl Number for $float {
+        $(impl Number for $float {}
+
+        impl sealed::Sealed for $float {
             const IS_INTEGER: bool = false;
 
-            fn is_finite(self) -> bool {
-                <$float>::is_finite(self)
+            fn is_finite(&self) -> bool {
+                <$float>::is_finite(*self)
             }
 
             fn text(self) -> String {
@@ -356,10 +382,12 @@ macro_rules! floats {
 
 floats!(f32 f64);
 
-impl Number for Duration {
+impl Number for Duration {}
+
+impl sealed::Sealed for Duration {
     const IS_INTEGER: bool = false;
 
-    fn is_finite(self) -> bool {
+    fn is_finite(&self) -> bool {
         true
     }
 
@@ -377,6 +405,7 @@ mod tests {
     use Status::{Degraded, Healthy, Unhealthy};
 
     use super::*;
+    use crate::validation::problem;
 
     #[allow(clippy::needless_pass_by_value, reason = "shorter calls")]
     fn outcome<N: Number>(gauge: Gauge<N>) -> (Status, String) {
@@ -393,14 +422,14 @@ mod tests {
 
     #[test]
     fn limits_and_their_messages() {
-        let peers = |n: usize| outcome(gauge("peers", move || n).lower_limits(3, 1).unwrap());
+        let peers = |n: usize| outcome(gauge("peers", move || n).lower_limits(3, 1));
         assert_eq!(peers(3), is(Healthy, "3 peers"));
         assert_eq!(peers(2), is(Degraded, "2 peers; at least 3 are expected"));
         assert_eq!(peers(0), is(Unhealthy, "0 peers; at least 1 is required"));
 
         let tasks = |n: u64| {
             let gauge = gauge("queued-tasks", move || n);
-            outcome(gauge.limits(800, 1000).unwrap())
+            outcome(gauge.limits(800, 1000))
         };
         assert_eq!(tasks(799), is(Healthy, "799 queued tasks"));
         let message = "800 queued tasks; fewer than 800 are expected";
@@ -411,16 +440,13 @@ mod tests {
         let lag = |ms| {
             let gauge = gauge("lag", move || Duration::from_millis(ms));
             let limit = Duration::from_secs(10);
-            outcome(gauge.limits(limit, limit).unwrap())
+            outcome(gauge.limits(limit, limit))
         };
         assert_eq!(lag(9_999), is(Healthy, "lag is 9.999 s"));
         let message = "lag is 12.5 s; less than 10 s is required";
         assert_eq!(lag(12_500), is(Unhealthy, message));
 
-        let space = gauge("free_space", || 50)
-            .unit("MB")
-            .lower_limits(200, 100)
-            .unwrap();
+        let space = gauge("free_space", || 50).unit("MB").lower_limits(200, 100);
         let message = "free space is 50 MB; at least 100 MB is required";
         assert_eq!(outcome(space), is(Unhealthy, message));
     }
@@ -434,12 +460,8 @@ mod tests {
             (8, Degraded),
             (10, Unhealthy),
         ] {
-            let gauge = gauge("workers", move || workers).limits(8, 10).unwrap();
-            assert_eq!(
-                outcome(gauge.lower_limits(2, 1).unwrap()).0,
-                status,
-                "{workers}"
-            );
+            let gauge = gauge("workers", move || workers).limits(8, 10);
+            assert_eq!(outcome(gauge.lower_limits(2, 1)).0, status, "{workers}");
         }
     }
 
@@ -447,13 +469,13 @@ mod tests {
     fn nan_and_the_wrong_order_are_refused() {
         let load = || gauge("load", || 1.0);
         for (first, second) in [(2.0, 1.0), (f64::NAN, 1.0), (1.0, f64::NAN)] {
-            assert!(load().limits(first, second).is_err());
-            assert!(load().lower_limits(second, first).is_err());
+            assert!(problem(load().limits(first, second)).is_some());
+            assert!(problem(load().lower_limits(second, first)).is_some());
         }
-        assert_eq!(
-            load().lower_limits(1.0, 3.0).err().unwrap().to_string(),
-            "gauge: load cannot be degraded at 1 and unhealthy at 3; give degraded >= unhealthy"
-        );
+        let problem = problem(load().lower_limits(1.0, 3.0)).unwrap();
+        for fact in ["load", "lower_limits", "1, 3"] {
+            assert!(problem.contains(fact), "{problem}");
+        }
     }
 
     #[test]

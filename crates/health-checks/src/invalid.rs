@@ -1,32 +1,38 @@
-//! The error of an invalid check.
+//! The error for connection settings that cannot be used.
 
-use health_core::integration::truncate;
+use health_core::integration::{debug_as_sentence, truncate};
 use thiserror::Error;
 
 const MAX_PROBLEM_BYTES: usize = 512;
 
-/// Why the options of a check are invalid, and the remedy. It contains no credentials, and is one line of
-/// bounded length.
+/// The error for connection settings that cannot be used, such as a malformed URL or an unreadable certificate.
+///
+/// The `connect` constructors of the server crates and the TLS settings return it. The message is one short line
+/// without credentials, so it is safe to log.
 ///
 /// # Examples
 ///
 /// ```
-/// # #[cfg(feature = "system")] {
-/// use health_checks::system::MemoryCheck;
-/// let refused = MemoryCheck::new().limits(0.9, 0.5).unwrap_err();
-/// assert!(refused.to_string().starts_with("memory: "));
+/// # #[cfg(feature = "tls")] {
+/// use health_checks::tls::Tls;
+///
+/// let error = Tls::with_roots_pem("not a certificate").unwrap_err();
+/// assert!(error.to_string().contains("expected PEM"));
 /// # }
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{check}: {problem}")]
-pub struct InvalidCheck {
-    check: &'static str,
-    problem: String,
+#[derive(Clone, PartialEq, Eq, Error)]
+#[error("{subject}: {problem}")]
+pub struct InvalidSettings {
+    subject: &'static str,
+    pub(crate) problem: String,
 }
 
-impl InvalidCheck {
-    /// An error for a check of this name. The text must not contain credentials.
-    pub fn new(check: &'static str, problem: impl Into<String>) -> Self {
+debug_as_sentence!(InvalidSettings);
+
+impl InvalidSettings {
+    /// Creates an error about `subject`, such as `postgres`. The text must not contain credentials.
+    #[doc(hidden)]
+    pub fn new(subject: &'static str, problem: impl Into<String>) -> Self {
         let problem = problem.into();
         let mut shown: String = truncate(&problem, MAX_PROBLEM_BYTES)
             .chars()
@@ -36,7 +42,7 @@ impl InvalidCheck {
             shown.push('…');
         }
         Self {
-            check,
+            subject,
             problem: shown,
         }
     }
@@ -56,7 +62,9 @@ mod tests {
             ),
             ("é".repeat(9_999), format!("x: {}…", "é".repeat(256))),
         ] {
-            assert_eq!(InvalidCheck::new("x", problem).to_string(), expected);
+            let error = InvalidSettings::new("x", problem);
+            assert_eq!(error.to_string(), expected);
+            assert_eq!(format!("{error:?}"), expected);
         }
     }
 }

@@ -13,11 +13,11 @@
 //!
 //! let health = Health::new();
 //! health.register(MemoryCheck::new())?;
-//! health.register(DiskCheck::new("/var/lib/service")?.require_writable().critical())?;
-//! health.register(HttpCheck::new("https://api.example.com/status")?.named("api"))?;
+//! health.register(DiskCheck::new("/var/lib/service").require_writable().critical())?;
+//! health.register(HttpCheck::new("https://api.example.com/status").named("api"))?;
 //!
 //! // A number that the service already has: degraded below 3, unhealthy below 1.
-//! health.register(gauge("peers", move || node.peers()).lower_limits(3, 1)?)?;
+//! health.register(gauge("peers", move || node.peers()).lower_limits(3, 1))?;
 //! # Ok(())
 //! # }
 //! # #[cfg(not(all(feature = "system", feature = "http")))] fn main() {}
@@ -26,6 +26,9 @@
 //! The defaults work in a container as well as on a laptop, so most checks need no options. If you do set some, set
 //! the check's own options first. The [common ones](health_core::CheckExt), such as `critical()` and `interval(…)`, come
 //! last because they turn the check into a [`Registration`](health_core::Registration).
+//!
+//! Constructors and setters never fail. [`Health::register`](health_core::Health::register) validates the options, and
+//! returns the first problem.
 //!
 //! # Checks
 //!
@@ -56,15 +59,14 @@
 //!
 //! let day = Duration::from_secs(24 * 3600);
 //! let age = || Ok(std::fs::metadata("/backups/latest")?.modified()?.elapsed()?);
-//! let check = gauge("backup-age", age).limits(day, 2 * day)?;
-//! # Ok::<(), health_checks::InvalidCheck>(())
+//! let check = gauge("backup-age", age).limits(day, 2 * day);
 //! ```
 //!
 //! # Limits
 //!
 //! A check that measures something takes two limits. With `limits(degraded, unhealthy)`, it changes its status when the
 //! value reaches each of them. Where a low value is bad, `lower_limits` does the same for values below the limits. Pass
-//! the same value twice to skip the degraded status. NaN, or limits in the wrong order, cause an [`InvalidCheck`] error.
+//! the same value twice to skip the degraded status. NaN, or limits in the wrong order, make registration fail.
 //!
 //! Limits on a second quantity have a prefix, as in `inode_limits`. You can also limit how long any check takes, even a
 //! closure, with [`latency_limits`](health_core::CheckExt::latency_limits).
@@ -95,6 +97,7 @@ mod invalid;
 mod limits;
 mod resolver;
 mod single_flight;
+mod validation;
 
 #[cfg(feature = "distributed")]
 pub mod distributed;
@@ -117,4 +120,4 @@ pub mod time;
 pub mod tls;
 
 pub use gauge::{gauge, gauge_async};
-pub use invalid::InvalidCheck;
+pub use invalid::InvalidSettings;

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 
 use health_core::Status;
 
-use crate::invalid::InvalidCheck;
+use crate::validation::Validation;
 
 /// The valid limits of a fraction: over 0, and at most 1.
-pub(crate) const FRACTIONS: RangeInclusive<f64> = f64::MIN_POSITIVE..=1.0;
+pub const FRACTIONS: RangeInclusive<f64> = f64::MIN_POSITIVE..=1.0;
 
 /// The values at which a check becomes degraded and unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -68,14 +68,14 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
         }
     }
 
-    /// Describes limits that are refused, and the valid order. `show` formats a limit.
-    pub(crate) fn refusal(self, show: impl Fn(N) -> String) -> String {
+    /// Describes invalid limits, and the valid order. `option` is their setter, and `show` formats a limit.
+    pub(crate) fn refusal(self, option: &str, show: impl Fn(N) -> String) -> String {
         let order = match self.direction {
             Direction::Rising => "<=",
             Direction::Falling => ">=",
         };
         format!(
-            "cannot be degraded at {} and unhealthy at {}; give degraded {order} unhealthy",
+            "invalid {option} ({}, {}): expected degraded {order} unhealthy",
             show(self.degraded),
             show(self.unhealthy)
         )
@@ -83,21 +83,14 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
 }
 
 impl StatusLimits {
-    /// Replaces the limits, if they are within `range` and in the right order.
+    /// Validates that the limits are within `range` and in the right order.
     ///
     /// # Errors
     ///
-    /// The error names `check` and the valid limits.
-    pub fn set(
-        mut self,
-        check: &'static str,
-        degraded: f64,
-        unhealthy: f64,
-        range: RangeInclusive<f64>,
-    ) -> Result<Self, InvalidCheck> {
-        (self.degraded, self.unhealthy) = (degraded, unhealthy);
-        if self.is_ordered() && range.contains(&degraded) && range.contains(&unhealthy) {
-            return Ok(self);
+    /// The problem names `option` and the valid limits.
+    pub fn validate(self, option: &str, range: RangeInclusive<f64>) -> Validation {
+        if self.is_ordered() && range.contains(&self.degraded) && range.contains(&self.unhealthy) {
+            return Ok(());
         }
         let (min, max) = range.into_inner();
         let bounds = if min > 0.0 && min <= f64::MIN_POSITIVE {
@@ -105,8 +98,8 @@ impl StatusLimits {
         } else {
             format!("both from {} to {}", HumanNumber(min), HumanNumber(max))
         };
-        let refusal = self.refusal(|limit| HumanNumber(limit).to_string());
-        Err(InvalidCheck::new(check, format!("{refusal}, {bounds}")))
+        let refusal = self.refusal(option, |limit| HumanNumber(limit).to_string());
+        Err(format!("{refusal}, {bounds}"))
     }
 }
 
@@ -215,8 +208,8 @@ mod tests {
         ] {
             assert_eq!(HumanNumber(number).to_string(), expected);
         }
-        let refused = StatusLimits::rising(0.8, 0.9).set("x", f64::MAX, f64::MIN, 0.0..=1.0);
-        assert!(refused.unwrap_err().to_string().len() < 120);
+        let refused = StatusLimits::rising(f64::MAX, f64::MIN).validate("x", 0.0..=1.0);
+        assert!(refused.unwrap_err().len() < 120);
     }
 
     #[test]
@@ -236,7 +229,12 @@ mod tests {
             (falling, 1.0, 0.5, true),
             (falling, 0.5, 1.0, false),
         ] {
-            let set = limits.set("x", degraded, unhealthy, 0.0..=1.0);
+            let set = StatusLimits {
+                degraded,
+                unhealthy,
+                ..limits
+            }
+            .validate("x", 0.0..=1.0);
             assert_eq!(set.is_ok(), good, "{degraded} {unhealthy} by {limits:?}");
         }
         for (limits, range, remedy) in [
@@ -252,11 +250,14 @@ mod tests {
                 "degraded >= unhealthy, both from 0 to 90",
             ),
         ] {
-            let refused = limits.set("disk", f64::NAN, 0.5, range).unwrap_err();
-            assert_eq!(
-                refused.to_string(),
-                format!("disk: cannot be degraded at NaN and unhealthy at 0.5; give {remedy}")
-            );
+            let limits = StatusLimits {
+                degraded: f64::NAN,
+                ..limits
+            };
+            let problem = limits.validate("inode_limits", range).unwrap_err();
+            for fact in ["inode_limits", "NaN", remedy] {
+                assert!(problem.contains(fact), "{problem}");
+            }
         }
     }
 

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 use crate::single_flight::SingleFlight;
 
-/// Resolves the names of one check, one at a time, each on a thread of its own.
+/// Resolves the names of one check, one at a time, each on a dedicated thread.
 #[derive(Debug, Default)]
 pub struct Resolver(SingleFlight<Resolution>);
 

@@ -26,12 +26,12 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::distributed::{KeyValue, Messages, PubSub};
 
-/// A key-value store in memory. Clones share the values.
+/// An in-memory key-value store for tests. Clones share the values.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryKeyValue(Arc<Mutex<BTreeMap<String, Vec<u8>>>>);
 
 impl MemoryKeyValue {
-    /// Returns all keys, in order.
+    /// Returns all keys in order, so that a test can assert that none is left behind.
     pub fn keys(&self) -> Vec<String> {
         self.values().keys().cloned().collect()
     }
@@ -58,7 +58,7 @@ impl KeyValue for MemoryKeyValue {
     }
 }
 
-/// A message broker in memory. Clones share the subscriptions.
+/// An in-memory message broker for tests. Clones share the subscriptions.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryPubSub(Arc<Mutex<Vec<Subscriber>>>);
 
@@ -69,7 +69,7 @@ struct Subscriber {
 }
 
 impl MemoryPubSub {
-    /// Returns the number of subscriptions.
+    /// Returns the number of open subscriptions, so that a test can assert that none is left behind.
     pub fn subscriptions(&self) -> usize {
         self.subscribers().len()
     }
@@ -92,7 +92,11 @@ impl PubSub for MemoryPubSub {
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
-        for subscriber in self.subscribers().iter().filter(|it| it.topic == topic) {
+        for subscriber in self
+            .subscribers()
+            .iter()
+            .filter(|subscriber| subscriber.topic == topic)
+        {
             // Fails if the subscription has just ended.
             let _ = subscriber.sender.send(message.to_vec());
         }

@@ -17,7 +17,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-use crate::invalid::InvalidCheck;
+use crate::invalid::InvalidSettings;
 
 /// The crypto providers of this crate's features, in the order of preference.
 const PROVIDERS: &[fn() -> CryptoProvider] = &[
@@ -32,7 +32,7 @@ static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
 
 /// Returns the crypto provider that the process has installed, or else that of a feature.
 #[doc(hidden)]
-pub fn provider() -> Result<Arc<CryptoProvider>, InvalidCheck> {
+pub fn provider() -> Result<Arc<CryptoProvider>, InvalidSettings> {
     let installed = CryptoProvider::get_default().cloned();
     let enabled = || PROVIDERS.first().map(|create| create().into());
     installed.or_else(enabled).ok_or_else(missing_provider)
@@ -41,14 +41,14 @@ pub fn provider() -> Result<Arc<CryptoProvider>, InvalidCheck> {
 /// Installs [`provider`] for the process, unless one is installed. Only for a client that takes no provider: it would
 /// panic in a program that is built with two.
 #[doc(hidden)]
-pub fn install_provider() -> Result<(), InvalidCheck> {
+pub fn install_provider() -> Result<(), InvalidSettings> {
     let _ = Arc::unwrap_or_clone(provider()?).install_default();
     Ok(())
 }
 
 /// The error of a client that may need TLS, but has no crypto provider.
 #[doc(hidden)]
-pub fn missing_provider() -> InvalidCheck {
+pub fn missing_provider() -> InvalidSettings {
     invalid(
         "no crypto provider; enable the feature `ring` or `aws-lc-rs` of the health crate that connects, \
          or connect without TLS (for PostgreSQL and MySQL: `sslmode=disable`)",
@@ -56,6 +56,8 @@ pub fn missing_provider() -> InvalidCheck {
 }
 
 /// The TLS settings of a client.
+///
+/// Use them for a server with a private authority, or one that requires a client certificate.
 ///
 /// By default, the server's certificate must match the host name and be issued under one of the
 /// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are read
@@ -67,17 +69,17 @@ pub fn missing_provider() -> InvalidCheck {
 /// # Examples
 ///
 /// ```no_run
-/// use health_checks::tls::Tls;
+/// use health_checks::tls::{ClientCertificate, Tls};
 ///
-/// let tls = Tls::with_roots_pem(std::fs::read("/tls/ca.crt")?)?
-///     .client_certificate_pem(std::fs::read("/tls/tls.crt")?, std::fs::read("/tls/tls.key")?)?;
+/// let certificate = ClientCertificate::from_pem(std::fs::read("/tls/tls.crt")?, std::fs::read("/tls/tls.key")?)?;
+/// let tls = Tls::with_roots_pem(std::fs::read("/tls/ca.crt")?)?.client_certificate(certificate);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Default)]
 pub struct Tls {
     trust: Trust,
     any_host_name: bool,
-    identity: Option<Arc<SingleCertAndKey>>,
+    identity: Option<ClientCertificate>,
 }
 
 #[derive(Clone, Default)]
@@ -90,12 +92,13 @@ enum Trust {
 }
 
 impl Tls {
-    /// Trusts only the certificates in `pem`: roots, or the certificate of the server itself.
+    /// Creates settings that trust only the certificates in `pem`. Pass the root of a private authority, or a server's
+    /// self-signed certificate.
     ///
     /// # Errors
     ///
     /// Fails if `pem` has no certificate, or a malformed one.
-    pub fn with_roots_pem(pem: impl AsRef<[u8]>) -> Result<Self, InvalidCheck> {
+    pub fn with_roots_pem(pem: impl AsRef<[u8]>) -> Result<Self, InvalidSettings> {
         let roots = Roots::new(certificates(pem.as_ref(), "the root certificates")?);
         if roots.store.len() < roots.certificates.len() {
             return Err(invalid("a root certificate is malformed"));
@@ -103,13 +106,14 @@ impl Tls {
         Ok(Self::trusting(Trust::Roots(roots)))
     }
 
-    /// Uses a configuration of rustls as it is.
+    /// Creates settings from a rustls configuration. Use it to share the service's own configuration, or for an option
+    /// that this type lacks.
     pub fn with_config(config: Arc<ClientConfig>) -> Self {
         Self::trusting(Trust::Config(config))
     }
 
-    /// Encrypts the connection, but trusts any certificate. An attacker on the network can pose as the
-    /// server.
+    /// Creates settings that encrypt the connection, but trust any certificate. Use them only in development: an
+    /// attacker on the network can pose as the server.
     pub fn not_verified() -> Self {
         Self::trusting(Trust::Any)
     }
@@ -128,32 +132,18 @@ impl Tls {
         self
     }
 
-    /// Presents this certificate chain to a server that requests one.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the certificate or the key is malformed, or if they do not belong together. Also fails without a
-    /// crypto provider.
-    pub fn client_certificate_pem(
-        mut self,
-        certificate: impl AsRef<[u8]>,
-        key: impl AsRef<[u8]>,
-    ) -> Result<Self, InvalidCheck> {
-        let chain = certificates(certificate.as_ref(), "the client certificate")?;
-        let key = PrivateKeyDer::from_pem_slice(key.as_ref())
-            .map_err(|_| invalid("the client key is not an unencrypted private key in PEM"))?;
-        let identity = CertifiedKey::from_der(chain, key, &*provider()?)
-            .map_err(|error| invalid(format!("cannot use the client certificate: {error}")))?;
-        self.identity = Some(Arc::new(identity.into()));
-        Ok(self)
+    /// Presents `certificate` to a server that requires mutual TLS.
+    pub fn client_certificate(mut self, certificate: ClientCertificate) -> Self {
+        self.identity = Some(certificate);
+        self
     }
 
-    /// Returns these settings as a configuration of rustls.
+    /// Builds a rustls configuration from these settings, for a client that takes one.
     ///
     /// # Errors
     ///
     /// Fails without a crypto provider, or if the system's root certificates are needed and there are none.
-    pub fn client_config(&self) -> Result<ClientConfig, InvalidCheck> {
+    pub fn client_config(&self) -> Result<ClientConfig, InvalidSettings> {
         let mut config = match &self.trust {
             Trust::System if SYSTEM_ROOTS.store.is_empty() => {
                 return Err(invalid("this system has no root certificates"));
@@ -164,12 +154,12 @@ impl Tls {
             Trust::Config(config) => ClientConfig::clone(config),
         };
         if let Some(identity) = &self.identity {
-            config.client_auth_cert_resolver = identity.clone();
+            config.client_auth_cert_resolver = identity.0.clone();
         }
         Ok(config)
     }
 
-    fn verifying(&self, roots: Option<&Arc<Roots>>) -> Result<ClientConfig, InvalidCheck> {
+    fn verifying(&self, roots: Option<&Arc<Roots>>) -> Result<ClientConfig, InvalidSettings> {
         let provider = provider()?;
         let verifier = Verifier {
             algorithms: provider.signature_verification_algorithms,
@@ -233,11 +223,42 @@ impl fmt::Debug for Tls {
     }
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidCheck {
-    InvalidCheck::new("tls", problem)
+/// A certificate chain and its private key, with which a client proves its identity. Pass it to
+/// [`Tls::client_certificate`].
+#[derive(Clone)]
+pub struct ClientCertificate(Arc<SingleCertAndKey>);
+
+impl ClientCertificate {
+    /// Parses a certificate chain and its unencrypted private key from PEM.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the certificate or the key is malformed, or if they do not belong together. Also fails without a
+    /// [crypto provider](Tls).
+    pub fn from_pem(
+        certificate: impl AsRef<[u8]>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Self, InvalidSettings> {
+        let chain = certificates(certificate.as_ref(), "the client certificate")?;
+        let key = PrivateKeyDer::from_pem_slice(key.as_ref())
+            .map_err(|_| invalid("the client key is not an unencrypted private key in PEM"))?;
+        let identity = CertifiedKey::from_der(chain, key, &*provider()?)
+            .map_err(|error| invalid(format!("cannot use the client certificate: {error}")))?;
+        Ok(Self(Arc::new(identity.into())))
+    }
 }
 
-fn certificates(pem: &[u8], what: &str) -> Result<Vec<CertificateDer<'static>>, InvalidCheck> {
+impl fmt::Debug for ClientCertificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientCertificate").finish_non_exhaustive()
+    }
+}
+
+fn invalid(problem: impl Into<String>) -> InvalidSettings {
+    InvalidSettings::new("tls", problem)
+}
+
+fn certificates(pem: &[u8], what: &str) -> Result<Vec<CertificateDer<'static>>, InvalidSettings> {
     match CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
         _ => Err(invalid(format!(
@@ -420,7 +441,7 @@ mod tests {
         let ((certificate, key), (_, other)) = (pair(), pair());
         let both = format!("{certificate}{key}");
         let with = |certificate: &str, key: &str| {
-            let tls = Tls::default().client_certificate_pem(certificate, key);
+            let tls = ClientCertificate::from_pem(certificate, key);
             tls.map(|_| ()).map_err(|error| error.to_string())
         };
         assert_eq!(with(&certificate, &key), Ok(()));

@@ -1,5 +1,5 @@
-//! An HTTP/2 channel that resolves names on threads of its own. The resolver of `etcd-client` would block the
-//! runtime's pool while a name server hangs.
+//! An HTTP/2 channel that resolves names on dedicated threads. The resolver of `etcd-client` would block the runtime's
+//! pool while a name server hangs.
 //!
 //! The channel also does the TLS handshake. tonic takes no crypto provider, and the TLS features of `etcd-client`
 //! conflict with a service that uses OpenSSL.

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use etcd_client::{Client, Error, GetOptions};
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{self, ServerError, Stage, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 use tonic::Status;
@@ -18,16 +18,17 @@ use crate::member::MemberStatus;
 /// The key that etcd's own `/health` reads. It need not exist.
 const KEY: &str = "health";
 
-/// Checks that an etcd member answers, knows a leader, can read through the quorum (a linearizable
-/// read of the key `health`, as etcd's own `/health` does), and has no alarm (`NOSPACE`,
+/// Checks that an etcd member responds, knows a leader, can read through the quorum, and has no alarm (`NOSPACE`,
 /// `CORRUPT`).
 ///
-/// Unhealthy if any of that fails. If the user has no permission for the key, the quorum has
-/// answered, and the check is healthy. Registered as `etcd`: non-critical,
-/// every 5 s, with a timeout of 5 s, unhealthy after 3 failures and healthy after 2 successes.
-/// Its details are `latency_ms` (of the read; absent if that was not answered), `version`,
-/// `is_leader` (of the member that answered), `db_size_bytes`, `db_used_bytes` (what
-/// defragmentation would leave) and `alarms` (of all members; etcd reports them since version 3.4).
+/// Like etcd's own `/health`, it makes a linearizable read of the key `health`.
+///
+/// The check is unhealthy if any of that fails. If the user has no permission for the key, the quorum has responded,
+/// and the check is healthy. The check is registered as `etcd`, is non-critical, and runs every 5 s with a timeout of
+/// 5 s. It becomes unhealthy after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the
+/// read; absent without a response), `version`, `is_leader` (of the member that responded), `db_size_bytes`,
+/// `db_used_bytes` (what defragmentation would leave) and `alarms` (of all members; etcd reports them since version
+/// 3.4).
 ///
 /// With several endpoints, the check passes while any of them has a quorum.
 /// To check each member, register a check for each.
@@ -55,19 +56,20 @@ pub struct EtcdCheck {
 }
 
 impl EtcdCheck {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the service's requests see.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the first run. Use it to
+    /// check one particular member.
     ///
     /// # Errors
     ///
     /// Fails if an endpoint is malformed. An unreachable server is not an error here.
-    pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(endpoints: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(endpoints).map(Self::new)
     }
 }
@@ -145,8 +147,8 @@ mod tests {
     fn credentials_are_not_shown() {
         for source in [
             ConnectionSource::connect("http://root:swordfish@localhost:2379"),
-            ConnectionSource::connect_with("localhost:2379", |it| {
-                it.with_user("root", "swordfish")
+            ConnectionSource::connect_with("localhost:2379", |options| {
+                options.with_user("root", "swordfish")
             }),
         ] {
             let check = EtcdCheck::new(source.unwrap());

@@ -1,11 +1,11 @@
-//! The client of the service, or a client of our own.
+//! The client of the service, or a dedicated client.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use etcd_client::{Client, ConnectOptions, Error};
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
@@ -14,8 +14,8 @@ use crate::endpoints::{Address, Endpoints};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
 
-/// The client that a check or a store uses. An `etcd_client::Client` of the service converts into one; its
-/// timeouts apply as well.
+/// The way in which a check or a store reaches etcd. The service's `etcd_client::Client` converts into one, and its
+/// timeouts then apply as well.
 ///
 /// One bad member is not an outage. If a member fails, or is silent for 100 ms (or twice the usual latency), the
 /// request is sent again, in at most 12 attempts. An expired token is renewed.
@@ -80,8 +80,8 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// A dedicated client for `[http[s]://][user:password@]host:port`, or for any of several endpoints
-    /// separated by commas. Special characters in a password are written as `%XX`.
+    /// Creates a source with a dedicated client for `[http[s]://][user:password@]host:port`, or for several endpoints
+    /// separated by commas. The first request connects. Write special characters in a password as `%XX`.
     ///
     /// `https://` uses TLS, and verifies the server against the system's root certificates. Endpoints
     /// without a scheme use TLS if another one does, or if there are parameters. The parameters follow the
@@ -104,19 +104,21 @@ impl ConnectionSource {
     /// let source = health_etcd::ConnectionSource::connect(
     ///     "https://etcd-1:2379,https://etcd-2:2379?cacert=/tls/ca.crt&cert=/tls/tls.crt&key=/tls/tls.key",
     /// )?;
-    /// # Ok::<(), health_etcd::InvalidCheck>(())
+    /// # Ok::<(), health_etcd::InvalidSettings>(())
     /// ```
-    pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(endpoints: &str) -> Result<Self, InvalidSettings> {
         Self::connect_with(endpoints, |options| options)
     }
 
-    /// Like [`connect`](Self::connect), but `configure` changes the options of each endpoint. Credentials in the
-    /// endpoints replace those in the options. `with_tls` replaces the TLS settings of the endpoints. For OpenSSL, pass
-    /// the service's client instead: `with_openssl_tls` has no effect here.
+    /// Creates a source like [`connect`](Self::connect), and lets `configure` change the options of each endpoint. Use
+    /// it for settings that a URL cannot express.
+    ///
+    /// Credentials in the endpoints replace those in the options. `with_tls` replaces the TLS settings of the
+    /// endpoints. For OpenSSL, pass the service's client instead: `with_openssl_tls` has no effect here.
     ///
     /// # Errors
     ///
-    /// As for [`connect`](Self::connect).
+    /// Fails as [`connect`](Self::connect) does.
     ///
     /// # Examples
     ///
@@ -127,12 +129,12 @@ impl ConnectionSource {
     /// let source = ConnectionSource::connect_with("https://etcd:2379", |options| {
     ///     options.with_user("health", password)
     /// })?;
-    /// # Ok::<(), health_etcd::InvalidCheck>(())
+    /// # Ok::<(), health_etcd::InvalidSettings>(())
     /// ```
     pub fn connect_with(
         endpoints: &str,
         configure: impl Fn(ConnectOptions) -> ConnectOptions,
-    ) -> Result<Self, InvalidCheck> {
+    ) -> Result<Self, InvalidSettings> {
         let endpoints = Endpoints::parse(endpoints)?;
         let endpoint = |address: &Address| {
             let mut options = configure(ConnectOptions::new());
@@ -149,7 +151,7 @@ impl ConnectionSource {
         let hosts = endpoints
             .addresses
             .iter()
-            .map(|it| it.authority.host().to_owned());
+            .map(|address| address.authority.host().to_owned());
         let members = Members {
             endpoints: endpoints.addresses.iter().map(endpoint).collect(),
             resolvers: Resolvers::new(hosts),

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{Credentials, describe_parameter};
-use health_checks::tls::Tls;
+use health_checks::tls::{ClientCertificate, Tls};
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;
 use tokio_rustls::TlsConnector;
@@ -32,19 +32,19 @@ pub(crate) struct Address {
 impl Endpoints {
     /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas, and then
     /// an optional query. The error does not repeat the text, which may contain a password.
-    pub(crate) fn parse(text: &str) -> Result<Self, InvalidCheck> {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidSettings> {
         let (list, query) = text.split_once('?').unwrap_or((text, ""));
         let (mut addresses, mut credentials) = (Vec::new(), None);
         for endpoint in list.split(',') {
             let (address, login) = parse(endpoint).ok_or_else(|| {
                 invalid(
-                    "cannot use the endpoints; give http[s]://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
+                    "cannot use the endpoints; expected http[s]://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
                 )
             })?;
             addresses.push(address);
             if credentials.is_some() && login.is_some() && credentials != login {
                 return Err(invalid(
-                    "cannot log in as several users; give all endpoints the same credentials",
+                    "cannot log in as several users; all endpoints need the same credentials",
                 ));
             }
             credentials = credentials.or(login);
@@ -74,14 +74,14 @@ impl Address {
     }
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidCheck {
-    InvalidCheck::new(NAME, problem)
+fn invalid(problem: impl Into<String>) -> InvalidSettings {
+    InvalidSettings::new(NAME, problem)
 }
 
 fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
     let scheme = [HTTP, HTTPS]
         .into_iter()
-        .find(|it| endpoint.starts_with(it));
+        .find(|scheme| endpoint.starts_with(scheme));
     let scheme = scheme.unwrap_or_default();
     let rest = endpoint.strip_prefix(scheme)?;
     let rest = rest.strip_suffix('/').unwrap_or(rest);
@@ -100,7 +100,7 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
 }
 
 /// Reads the files of `cacert=FILE&cert=FILE&key=FILE`.
-fn tls_connector(query: &str) -> Result<TlsConnector, InvalidCheck> {
+fn tls_connector(query: &str) -> Result<TlsConnector, InvalidSettings> {
     let (mut roots, mut certificate, mut key) = (None, None, None);
     for parameter in query.split_terminator('&') {
         let (name, path) = parameter.split_once('=').unwrap_or_default();
@@ -111,7 +111,7 @@ fn tls_connector(query: &str) -> Result<TlsConnector, InvalidCheck> {
             _ => {
                 let parameter = describe_parameter(name);
                 return Err(invalid(format!(
-                    "cannot use {parameter}; give cacert, cert and key"
+                    "cannot use {parameter}; expected cacert, cert and key"
                 )));
             }
         };
@@ -121,7 +121,9 @@ fn tls_connector(query: &str) -> Result<TlsConnector, InvalidCheck> {
     let tls = roots.map_or_else(|| Ok(Tls::default()), Tls::with_roots_pem)?;
     let tls = match (certificate, key) {
         (None, None) => tls,
-        (Some(certificate), Some(key)) => tls.client_certificate_pem(certificate, key)?,
+        (Some(certificate), Some(key)) => {
+            tls.client_certificate(ClientCertificate::from_pem(certificate, key)?)
+        }
         _ => return Err(invalid("cannot use only one of `cert` and `key`")),
     };
     let mut config = tls.client_config()?;
@@ -174,7 +176,7 @@ mod tests {
                 "{text}"
             );
             assert!(
-                addresses().all(|it| hosts.contains(&it.authority.host())),
+                addresses().all(|address| hosts.contains(&address.authority.host())),
                 "{text}"
             );
             let parsed = read.credentials.as_ref();

@@ -23,7 +23,7 @@ pub(crate) fn server_error(error: Error) -> ServerError {
         Error::TransportError(error) => root_cause(error),
         other => other.to_string(),
     };
-    ServerError::with_error(kind, error).quoting(words)
+    ServerError::new(kind).with_error(error).quoting(words)
 }
 
 pub(crate) fn adapter_error(error: Error) -> BoxError {
@@ -139,15 +139,15 @@ mod tests {
         for (status, message) in [
             (
                 Status::cancelled("Timeout expired"),
-                "etcd did not answer in time: Timeout expired",
+                "etcd did not respond in time: Timeout expired",
             ),
             (
                 Status::unavailable("etcdserver: request timed out"),
-                "etcd did not answer in time: etcdserver: request timed out",
+                "etcd did not respond in time: etcdserver: request timed out",
             ),
             (
                 Status::unavailable("etcdserver: no leader"),
-                "etcd answers with Unavailable: etcdserver: no leader",
+                "etcd responded with Unavailable: etcdserver: no leader",
             ),
             (
                 Status::from_error(refused.into()),

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
 use etcd_client::{LeaseGrantOptions, PutOptions};
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
 use health_core::BoxError;
 
@@ -14,7 +14,9 @@ use crate::error::{adapter_error, is_existing_lease, is_not_found};
 /// After this time the server deletes a value that its writer did not delete.
 const LEASE_SECONDS: i64 = 300;
 
-/// An etcd cluster as a key-value store. Each value expires after 300 s.
+/// An adapter that lets the `KeyValueCheck` of `health-checks` write to etcd and read the value back.
+///
+/// Each value expires after 300 s.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct EtcdKeyValue {
@@ -49,7 +51,7 @@ impl Leases {
 }
 
 impl EtcdKeyValue {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    /// Creates an adapter that uses the service's [client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -57,12 +59,12 @@ impl EtcdKeyValue {
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when it is first used.
     ///
     /// # Errors
     ///
     /// Fails if an endpoint is malformed. An unreachable server is not an error here.
-    pub fn connect(endpoints: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(endpoints: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(endpoints).map(Self::new)
     }
 }

@@ -20,7 +20,9 @@ mod store;
 
 pub use check::EtcdCheck;
 pub use connection::ConnectionSource;
-pub use health_checks::InvalidCheck;
+/// The version of `etcd-client` whose types this crate takes.
+pub use etcd_client;
+pub use health_checks::InvalidSettings;
 pub use key_value::EtcdKeyValue;
 #[cfg(feature = "cluster")]
 pub use store::EtcdStore;

@@ -42,7 +42,7 @@ impl MemberStatus {
                 "has used its space quota (alarm NOSPACE) and refuses writes",
             )
         } else {
-            (Status::Healthy, "answers, and has a leader and a quorum")
+            (Status::Healthy, "responds, and has a leader and a quorum")
         };
         Outcome::new(status, format!("etcd {message}"))
             .detail("version", self.version.as_str())

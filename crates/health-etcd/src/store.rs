@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{self, Stage, within};
 use health_cluster::{Record, Records, Store, StoreError, Version};
 use tokio::sync::Mutex;
@@ -25,7 +25,9 @@ const COMPACTION_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A longer history counts as not compacted. With a cluster's records it fills about a quarter of the default quota.
 const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 
-/// The records of a cluster in etcd, each with a key of its own. Versions are revisions of etcd.
+/// A cluster store that keeps each record under a key in etcd.
+///
+/// Use it to elect a leader if the service already has an etcd. A record's version is its etcd revision.
 ///
 /// For the cluster `shop`, the keys begin with `health-cluster/shop/`.
 /// With authentication, the role of the service needs them:
@@ -57,7 +59,7 @@ const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 /// use health_etcd::EtcdStore;
 ///
 /// let store = EtcdStore::connect("etcd-1:2379,etcd-2:2379,etcd-3:2379", "shop")?;
-/// # Ok::<(), health_etcd::InvalidCheck>(())
+/// # Ok::<(), health_etcd::InvalidSettings>(())
 /// ```
 #[derive(Debug)]
 pub struct EtcdStore {
@@ -68,7 +70,7 @@ pub struct EtcdStore {
 }
 
 impl EtcdStore {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    /// Creates a store that uses the service's [client](ConnectionSource).
     ///
     /// `cluster` is the name of the cluster. Services that share an etcd need different names. In the keys, `/` is
     /// written as `%2F`, and `%` as `%25`.
@@ -80,12 +82,13 @@ impl EtcdStore {
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`]. For `cluster` see [`new`](Self::new).
+    /// Creates a store with a [dedicated client](ConnectionSource::connect), which connects on the first call. Use it
+    /// so that a frozen etcd member does not keep delaying requests. `cluster` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if an endpoint is malformed. An unreachable server is not an error here.
-    pub fn connect(endpoints: &str, cluster: impl Into<String>) -> Result<Self, InvalidCheck> {
+    pub fn connect(endpoints: &str, cluster: impl Into<String>) -> Result<Self, InvalidSettings> {
         Ok(Self::new(ConnectionSource::connect(endpoints)?, cluster))
     }
 

@@ -1,6 +1,7 @@
 //! Creates a client of the API server.
 
-use health_checks::tls;
+use health_checks::{InvalidSettings, tls};
+use health_core::integration::error_chain;
 use kube::{Client, Config};
 
 /// Creates a client from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account. Sends no request.
@@ -11,24 +12,27 @@ use kube::{Client, Config};
 ///
 /// # Errors
 ///
-/// Neither feature is enabled, there is no kubeconfig and no mounted service account, or their content is invalid.
+/// Fails if neither feature is enabled, if there is neither a kubeconfig nor a mounted service account, or if their
+/// content is invalid.
 ///
 /// # Examples
 ///
 /// ```no_run
-/// # async fn example() -> Result<(), health_kubernetes::kube::Error> {
+/// # async fn example() -> Result<(), health_kubernetes::InvalidSettings> {
 /// let client = health_kubernetes::infer_client().await?;
 /// println!("running in the namespace {}", client.default_namespace());
 /// # Ok(()) }
 /// ```
-pub async fn infer_client() -> Result<Client, kube::Error> {
-    let installed = if cfg!(any(feature = "aws-lc-rs", feature = "ring")) {
-        tls::install_provider()
-    } else {
-        Err(tls::missing_provider())
-    };
-    installed.map_err(|error| kube::Error::Service(error.into()))?;
-    let mut config = Config::infer().await.map_err(kube::Error::InferConfig)?;
+pub async fn infer_client() -> Result<Client, InvalidSettings> {
+    if !cfg!(any(feature = "aws-lc-rs", feature = "ring")) {
+        return Err(tls::missing_provider());
+    }
+    tls::install_provider()?;
+    let mut config = Config::infer().await.map_err(|error| invalid(&error))?;
     config.default_retry = false;
-    config.try_into()
+    Client::try_from(config).map_err(|error| invalid(&error))
+}
+
+fn invalid(error: &(dyn std::error::Error + 'static)) -> InvalidSettings {
+    InvalidSettings::new("kubernetes", error_chain(error))
 }

@@ -12,7 +12,8 @@ use kube::{Api, Client};
 
 use crate::error::Access;
 
-/// Discovers the pods of a Service. It needs a [permission](crate#permissions).
+/// Discovers the pods of a Service, so that the cluster can report a pod that has not joined. It needs a
+/// [permission](crate#permissions).
 ///
 /// A pod is expected from the moment it has an address until it terminates, whether it is ready or not. Its name is
 /// its host name, which is the default node id and usually the pod's name. With `hostNetwork`, set the node id to the
@@ -35,7 +36,7 @@ pub struct EndpointSlices {
 }
 
 impl EndpointSlices {
-    /// Looks up the Service with this name.
+    /// Creates a discovery of the pods behind the Service with this name.
     pub fn new(client: Client, service: impl Into<String>) -> Self {
         Self {
             namespace: client.default_namespace().to_owned(),
@@ -44,7 +45,7 @@ impl EndpointSlices {
         }
     }
 
-    /// The namespace of the Service. The default is the client's, which in a pod is the pod's namespace.
+    /// Sets the namespace of the Service. The default is the client's, which in a pod is the pod's namespace.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = namespace.into();
         self
@@ -62,7 +63,10 @@ impl Discovery for EndpointSlices {
             resource: "endpointslices",
             namespace,
         };
-        let slices = api.list(&params).await.map_err(|it| access.explain(it))?;
+        let slices = api
+            .list(&params)
+            .await
+            .map_err(|error| access.explain(error))?;
         // A Service without pods has an empty slice.
         if slices.items.is_empty() {
             return Err(
@@ -80,8 +84,14 @@ impl Discovery for EndpointSlices {
 fn names(endpoints: impl Into<Option<Vec<Endpoint>>>) -> impl Iterator<Item = String> {
     let endpoints = endpoints.into().unwrap_or_default().into_iter();
     endpoints
-        .filter(|it| it.conditions.as_ref().and_then(|it| it.terminating) != Some(true))
-        .filter_map(|it| it.hostname.or_else(|| it.target_ref?.name))
+        .filter(|endpoint| {
+            endpoint
+                .conditions
+                .as_ref()
+                .and_then(|conditions| conditions.terminating)
+                != Some(true)
+        })
+        .filter_map(|endpoint| endpoint.hostname.or_else(|| endpoint.target_ref?.name))
 }
 
 impl fmt::Debug for EndpointSlices {

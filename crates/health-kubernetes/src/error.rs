@@ -39,7 +39,7 @@ impl Access<'_> {
             return StoreError::Unavailable(explained(&cause, error.into()));
         };
         let (code, reason) = (status.code, &*status.reason);
-        let cause = format!("the API server responds with {code}: {}", status.message);
+        let cause = format!("the API server responded with {code}: {}", status.message);
         match (code, reason) {
             (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,
             (_, "NotFound") if matches!(verb, "patch" | "delete") => StoreError::Conflict,
@@ -77,7 +77,7 @@ mod tests {
             };
             let status = Status::failure("exceeded quota", reason).with_code(code);
             let error = format!("{:?}", access.explain(kube::Error::Api(status.boxed())));
-            let quote = format!("responds with {code}: exceeded quota\"");
+            let quote = format!("{code}: exceeded quota\"");
             assert!(
                 error.starts_with(expected) && (expected == "Conflict" || error.contains(&quote)),
                 "{verb} {code}: {error}"

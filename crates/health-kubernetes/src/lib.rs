@@ -45,5 +45,7 @@ mod store;
 
 pub use client::infer_client;
 pub use discovery::EndpointSlices;
+pub use health_checks::InvalidSettings;
+/// The version of kube whose client this crate takes.
 pub use kube;
 pub use store::KubernetesStore;

@@ -50,7 +50,7 @@ fn group(key: &str) -> String {
 
 /// A DNS label that is unique to `text`: the text itself if possible, or else its words, `--` and its hash.
 fn label(text: &str) -> String {
-    let words = text.split(|it: char| !it.is_ascii_alphanumeric());
+    let words = text.split(|character: char| !character.is_ascii_alphanumeric());
     let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
     let mut label = words.join("-").to_ascii_lowercase();
     if label.is_empty() {

@@ -19,7 +19,9 @@ use crate::object;
 /// The annotation that identifies the latest write of an object.
 const WRITE_ID: &str = "health-cluster/write-id";
 
-/// The records of a cluster as objects in one namespace. It needs [permissions](crate#permissions).
+/// A cluster store that keeps its records as objects in one namespace.
+///
+/// Use it to elect a leader among pods that have no database. It needs [permissions](crate#permissions).
 ///
 /// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of the cluster
 /// `shop` are named `health.shop.*`, and have the label `health-cluster/name=shop`.
@@ -46,7 +48,7 @@ pub struct KubernetesStore {
 }
 
 impl KubernetesStore {
-    /// The store of the cluster with this name. Services that share a namespace need different names.
+    /// Creates the store of the cluster with this name. Services that share a namespace need different names.
     ///
     /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a hash appended.
     pub fn new(client: Client, cluster: impl Into<String>) -> Self {
@@ -57,7 +59,8 @@ impl KubernetesStore {
         }
     }
 
-    /// The namespace of the objects. The default is the client's, which in a pod is the pod's namespace.
+    /// Sets the namespace of the objects. The default is the client's, which in a pod is the pod's namespace. A
+    /// separate namespace keeps the store's Role away from the objects of other programs.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = namespace.into();
         self
@@ -109,7 +112,7 @@ impl Store for KubernetesStore {
         let found = found.map_err(|error| self.explain("list", prefix, error))?;
         let records = found
             .iter()
-            .filter_map(|it| object::decode(&self.cluster, it));
+            .filter_map(|object| object::decode(&self.cluster, object));
         Ok(records.filter(|(key, _)| key.starts_with(prefix)).collect())
     }
 

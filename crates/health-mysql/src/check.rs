@@ -4,9 +4,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+#[cfg(feature = "mysql_async")]
+use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
+    StatusLimits, Validated, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
@@ -15,8 +17,9 @@ use crate::availability::Variables;
 use crate::connection::{ConnectionSource, is_off, unexpected_answer};
 use crate::replication::Channel;
 
-/// Checks that a MySQL or MariaDB server answers `SELECT 1`. Optionally it also checks that the server
-/// accepts writes, its role, and how many of its connections are in use.
+/// Checks that a MySQL or MariaDB server responds to `SELECT 1`.
+///
+/// It can also check the server's role, that it accepts writes, and how many of its connections are in use.
 ///
 /// It sends `SELECT 1` and not `COM_PING`, which a proxy may answer by itself.
 ///
@@ -24,11 +27,11 @@ use crate::replication::Channel;
 /// ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group is
 /// checked if the user has `SELECT` on `performance_schema.replication_group_members`.
 ///
-/// The check is unhealthy if there is no connection or no answer. The message says what was observed.
-/// It is registered as `mysql`: non-critical, every 5 s, with a timeout
-/// of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are `latency_ms` (of
-/// `SELECT 1` alone; absent if that was not answered), and, if requested, `writable`, `role`,
-/// `replicating` (of a replica), `connections_used`, `connections_limit` and `connections_used_percent`.
+/// The check is unhealthy if there is no connection or no response. The check is registered as `mysql`, is
+/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2
+/// successes. Its details are `latency_ms` (of `SELECT 1` alone; absent without a response), and, if requested,
+/// `writable`, `role`, `replicating` (of a replica), `connections_used`, `connections_limit` and
+/// `connections_used_percent`.
 ///
 /// # Examples
 ///
@@ -53,7 +56,8 @@ pub struct MysqlCheck {
 }
 
 impl MysqlCheck {
-    /// Queries through a pool of the service, or a connection of its own: see [`ConnectionSource`].
+    /// Creates a check that queries through the service's [pool](ConnectionSource), and so sees what the service's
+    /// queries see.
     ///
     /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
     /// are then not checked. A closed pool is unhealthy.
@@ -65,7 +69,8 @@ impl MysqlCheck {
         }
     }
 
-    /// Queries through a connection of its own: see [`ConnectionSource::connect`].
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first run opens. Use it if
+    /// load on the service's pool must not affect the check.
     ///
     /// # Errors
     ///
@@ -79,17 +84,17 @@ impl MysqlCheck {
     ///
     /// let reports = MysqlCheck::connect("mysql://health:secret@reports/shop")?
     ///     .expect_role(DatabaseRole::Replica)
-    ///     .limits(0.7, 0.9)?
+    ///     .limits(0.7, 0.9)
     ///     .named("mysql-reports");
-    /// # Ok::<(), health_mysql::InvalidCheck>(())
+    /// # Ok::<(), health_mysql::InvalidSettings>(())
     /// ```
     #[cfg(feature = "mysql_async")]
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Unhealthy unless the server accepts writes of an ordinary user: `read_only` and
-    /// `innodb_read_only` are off, and commits are not blocked.
+    /// Makes the check unhealthy unless the server accepts an ordinary user's writes. Use it for the database that the
+    /// service writes to. `read_only` and `innodb_read_only` must be off, and commits must not be blocked.
     ///
     /// Commits are blocked if they wait for a semi-synchronous replica or for Galera's flow control
     /// from one run to the next. A missing semi-synchronous replica counts at once if the server would
@@ -99,8 +104,9 @@ impl MysqlCheck {
         self
     }
 
-    /// Unhealthy unless the server has this role. It is a replica while replication is configured, until
-    /// `RESET REPLICA ALL`. If a replica is expected, all its replication threads must run.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
+    /// server after a failover. A server is a replica while replication is configured, until `RESET REPLICA ALL`. If a
+    /// replica is expected, all its replication threads must run.
     ///
     /// The user needs `REPLICATION CLIENT`, or on MariaDB `SLAVE MONITOR`.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
@@ -108,22 +114,20 @@ impl MysqlCheck {
         self
     }
 
-    /// Checks how many connections are in use, with [`limits`](Self::limits) of 0.8
-    /// and 0.95.
-    pub fn connections(mut self) -> Self {
+    /// Also checks how much of `max_connections` is in use, so that you are warned before the server refuses clients.
+    /// The default [`limits`](Self::limits) are 0.8 and 0.95.
+    pub fn watch_connections(mut self) -> Self {
         self.expectations.watch_connections();
         self
     }
 
-    /// Degraded and unhealthy when these fractions of `max_connections` are in use.
+    /// Sets the fractions of the server's connections from which the check is degraded and unhealthy, and implies
+    /// [`watch_connections`](Self::watch_connections). The defaults are 0.8 and 0.95.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.expectations
-            .limit_connections(NAME, degraded, unhealthy)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.expectations.connections = Some(StatusLimits::rising(degraded, unhealthy));
+        self
     }
 
     async fn query(&self, deadline: Instant) -> Result<ServerState, ServerError> {
@@ -197,7 +201,8 @@ impl MysqlCheck {
 
 impl From<MysqlCheck> for Registration {
     fn from(check: MysqlCheck) -> Self {
-        server::registration(NAME, "a MySQL or MariaDB server", check)
+        let validation = check.expectations.validate();
+        server::registration(NAME, "a MySQL or MariaDB server", check).validated(validation)
     }
 }
 

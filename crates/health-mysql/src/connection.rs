@@ -1,4 +1,4 @@
-//! Sends queries to a server, through a pool of the service or on a connection of its own.
+//! Sends queries to a server, through the service's pool or on a dedicated connection.
 
 #[cfg(feature = "mysql_async")]
 mod address;
@@ -22,21 +22,22 @@ use health_checks::server::{ErrorKind, Ping, ServerError};
 const MARIADB_LOCK_TIMEOUT: &str =
     "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */";
 
-/// The source of connections for a check or a lag source. These types convert into it:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
+/// it:
 ///
 /// | from | connection | feature |
 /// |---|---|---|
 /// | `sqlx::MySqlPool` | from the pool | `sqlx` for 0.9, `sqlx08` for 0.8 |
 /// | `mysql_async::Pool` | from the pool | `mysql_async` |
-/// | `mysql_async::Opts` | one of its own, kept for the next query | `mysql_async` |
+/// | `mysql_async::Opts` | dedicated, kept for the next query | `mysql_async` |
 ///
 /// Any other client needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.
 ///
-/// A connection whose query gets no answer in time is closed, not returned to its pool. So is a
-/// connection to a read-only server where a primary is expected.
+/// A connection whose query gets no response in time is closed, not returned to its pool. So is a connection to a
+/// read-only server where a primary is expected.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
@@ -65,8 +66,8 @@ impl ConnectionSource {
             let read_only = result
                 .as_ref()
                 .ok()
-                .and_then(|it| it.value::<String>(0).ok());
-            read_only.is_none_or(|it| is_off(&it))
+                .and_then(|rows| rows.value::<String>(0).ok());
+            read_only.is_none_or(|value| is_off(&value))
         };
         self.0.query(sql, deadline, keep).await
     }

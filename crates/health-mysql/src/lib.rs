@@ -5,7 +5,7 @@
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "mysql_async"))]
-//! # fn checks(sqlx: sqlx::MySqlPool, pool: mysql_async::Pool) -> Result<(), health_mysql::InvalidCheck> {
+//! # fn checks(sqlx: sqlx::MySqlPool, pool: mysql_async::Pool) -> Result<(), health_mysql::InvalidSettings> {
 //! use health_mysql::MysqlCheck;
 //!
 //! let check = MysqlCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
@@ -29,8 +29,11 @@ mod replication;
 pub use check::MysqlCheck;
 pub use connection::ConnectionSource;
 pub use connection::custom::Row;
-pub use health_checks::InvalidCheck;
+pub use health_checks::InvalidSettings;
 pub use health_checks::server::{DatabaseRole, Query, QueryResult};
+/// The version of `mysql_async` whose types this crate takes.
+#[cfg(feature = "mysql_async")]
+pub use mysql_async;
 
 /// The name of the check, and of the server in messages.
 const NAME: &str = "mysql";

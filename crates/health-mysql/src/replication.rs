@@ -52,7 +52,9 @@ impl Channel {
         let number = |name, legacy_name| row.named::<u64>(name).or_else(|| row.named(legacy_name));
         let runs = |name, legacy_name| Some(text(name, legacy_name)? == "Yes");
         // Without GTID the column keeps its last value.
-        let gtid_mode = row.named::<String>("Using_Gtid").filter(|it| it != "No");
+        let gtid_mode = row
+            .named::<String>("Using_Gtid")
+            .filter(|mode| mode != "No");
         let error = |name| row.named::<u64>(name).filter(|number| *number != 0);
         let state = text("Replica_SQL_Running_State", "Slave_SQL_Running_State");
         Some(Self {
@@ -65,11 +67,11 @@ impl Channel {
             } else {
                 "Retrieved_Gtid_Set"
             }),
-            uses_current_pos: gtid_mode.is_some_and(|it| it == "Current_Pos"),
+            uses_current_pos: gtid_mode.is_some_and(|mode| mode == "Current_Pos"),
             error: error("Last_SQL_Errno").or_else(|| error("Last_IO_Errno")),
             delay: row.named("SQL_Delay").unwrap_or(0),
             waits_for_lock: state
-                .is_some_and(|it| it.starts_with("Waiting") && it.ends_with(" lock")),
+                .is_some_and(|state| state.starts_with("Waiting") && state.ends_with(" lock")),
             seconds_behind: number("Seconds_Behind_Source", "Seconds_Behind_Master"),
         })
     }

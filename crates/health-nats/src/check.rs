@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{self, ServerError, Stage, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
 
@@ -12,17 +12,17 @@ use crate::connection::ConnectionSource;
 use crate::error::server_error;
 use crate::jetstream;
 
-/// Checks that a NATS server can be reached, delivers an empty message to a new inbox, and is not
-/// about to shut down (lame duck mode). A service that uses streams adds
-/// [`expect_jetstream`](Self::expect_jetstream).
+/// Checks that a NATS server delivers an empty message to a new inbox, and is not about to shut down (lame duck mode).
 ///
-/// Unhealthy if the message does not arrive, degraded in lame duck mode. A client of the check's
-/// own notices that mode at once, one of the service only if it connects while the mode is on. The
-/// user must be allowed to publish and subscribe to its inboxes (`_INBOX.>`), as for requests;
-/// otherwise the message does not arrive in time. Registered as `nats`: non-critical,
-/// every 5 s, with a timeout of 5 s, unhealthy after 3 failures and healthy after 2
-/// successes. Its details are `latency_ms` (until the message arrived; absent if it did not),
-/// `version` and `lame_duck`.
+/// If the service uses streams, add [`expect_jetstream`](Self::expect_jetstream).
+///
+/// The check is unhealthy if the message does not arrive, and degraded in lame duck mode. A dedicated client notices
+/// that mode at once; the service's client only if it connects while the mode is on. As for requests, the user must be
+/// allowed to publish and subscribe to its inboxes (`_INBOX.>`).
+///
+/// The check is registered as `nats`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
+/// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (absent if the message did not
+/// arrive), `version` and `lame_duck`.
 ///
 /// # Examples
 ///
@@ -48,7 +48,7 @@ pub struct NatsCheck {
 }
 
 impl NatsCheck {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the service sees.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -56,17 +56,18 @@ impl NatsCheck {
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the first run. Use it to
+    /// notice lame duck mode at once.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(urls: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(urls).map(Self::new)
     }
 
-    /// Unhealthy unless JetStream is enabled for the account and, in a cluster, has a leader. The
-    /// leaders of individual streams are not checked.
+    /// Makes the check unhealthy unless JetStream is enabled for the account and, in a cluster, has a leader. Use it if
+    /// the service uses streams. The leaders of individual streams are not checked.
     ///
     /// The user must be allowed to publish to `$JS.API.INFO`.
     pub fn expect_jetstream(mut self) -> Self {
@@ -117,9 +118,9 @@ struct NatsState {
 impl NatsState {
     fn outcome(self) -> Outcome {
         let outcome = if self.lame_duck {
-            Outcome::degraded("nats server is about to shut down (lame duck mode)")
+            Outcome::degraded("nats is about to shut down (lame duck mode)")
         } else {
-            Outcome::healthy().with_message("nats delivers a message")
+            Outcome::healthy().with_message("nats delivers messages")
         };
         outcome
             .detail("latency_ms", self.latency_ms)
@@ -150,10 +151,7 @@ mod tests {
         ] {
             let refused = NatsCheck::connect(urls).unwrap_err();
             let text = format!("{refused} {refused:?}");
-            assert!(
-                text.starts_with("nats: cannot use the URL; give "),
-                "{text}"
-            );
+            assert!(text.starts_with("nats: cannot use the URL"), "{text}");
             assert!(!text.contains("swordfish"), "{text}");
         }
         let refused = NatsCheck::connect("nats://localhost?tls=true").unwrap_err();

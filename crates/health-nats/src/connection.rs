@@ -1,4 +1,4 @@
-//! The client of the service, or a client of our own.
+//! The client of the service, or a dedicated client.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_nats::connection::State;
 use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
 use futures_util::StreamExt;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{
     Credentials, ErrorKind, IdleConnections, Resolver, ServerError, connect_to_any,
     describe_parameter, timed,
@@ -22,7 +22,7 @@ use crate::error::{ClientError, server_error};
 /// An address at which nothing can listen.
 const UNREACHABLE_ADDRESS: &str = "nats://127.0.0.1:0";
 
-/// The client that a check or a broker uses. An `async_nats::Client` of the service converts into one.
+/// The way in which a check or an adapter reaches the server. The service's `async_nats::Client` converts into one.
 ///
 /// If the compiler reports that it does not convert, the service uses another version of `async-nats` than
 /// `health-nats`: `cargo tree --duplicates` lists both.
@@ -75,10 +75,11 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// A client of its own, to `nats://[user:password@]host[:port]` or `nats://token@host[:port]`. Of several
-    /// URLs separated by commas, the first server that accepts the connection is used; each has a head start
-    /// of 250 ms over the next. Special characters in a password are written as `%XX`.
-    /// Other servers that a server announces are not used.
+    /// Creates a source with a dedicated client for `nats://[user:password@]host[:port]` or `nats://token@host[:port]`.
+    /// It connects when it is first used. Write special characters in a password as `%XX`.
+    ///
+    /// Of several URLs separated by commas, the first server that accepts the connection is used; each has a head start
+    /// of 250 ms over the next. Other servers that a server announces are not used.
     ///
     /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The server is
     /// verified against the system's root certificates. TLS needs a crypto provider: one that the process has
@@ -88,12 +89,13 @@ impl ConnectionSource {
     ///
     /// Fails if the URL is malformed, or begins with `tls://` and there is no provider or no root certificate. An
     /// unreachable server is not an error here. One that requires TLS fails the check with the same error.
-    pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(urls: &str) -> Result<Self, InvalidSettings> {
         Connector::parse(urls, None).map(Self::dedicated)
     }
 
-    /// Like [`connect`](Self::connect), with options such as a private authority or a client certificate.
-    /// Credentials in a URL replace those in the options. The options for reconnecting and for events have no effect.
+    /// Creates a source like [`connect`](Self::connect), with these options. Use it for a private authority, a client
+    /// certificate or a credentials file. Credentials in a URL replace those in the options. The options for
+    /// reconnecting and for events have no effect.
     ///
     /// `async-nats` takes no crypto provider with these options, so the first connection installs that of the feature
     /// if the process has none.
@@ -102,7 +104,7 @@ impl ConnectionSource {
     ///
     /// Fails if the URL is malformed, or begins with `tls://` and there is no provider. An unreachable server is not
     /// an error here.
-    pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidCheck> {
+    pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidSettings> {
         Connector::parse(urls, Some(options)).map(Self::dedicated)
     }
 
@@ -160,24 +162,24 @@ impl Connection {
 }
 
 impl Connector {
-    fn parse(urls: &str, options: Option<ConnectOptions>) -> Result<Self, InvalidCheck> {
+    fn parse(urls: &str, options: Option<ConnectOptions>) -> Result<Self, InvalidSettings> {
         // The client would ignore a parameter such as `tls=true`.
         if let Some((_, query)) = urls.split_once('?') {
             // Before an `@`, the text is part of a password.
             let parameter = query.split_once('=').filter(|_| !query.contains('@'));
             let (name, _) = parameter.unwrap_or_default();
             let problem = format!(
-                "cannot use the URL; give it without {}, and write `?` in a password as %3F",
+                "cannot use the URL; remove {}, and write `?` in a password as %3F",
                 describe_parameter(name)
             );
-            return Err(InvalidCheck::new(NAME, problem));
+            return Err(InvalidSettings::new(NAME, problem));
         }
         // The error must not repeat the URL, which may contain a password.
         let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
         let servers = servers.ok_or_else(|| {
-            InvalidCheck::new(
+            InvalidSettings::new(
                 NAME,
-                "cannot use the URL; give nats://[user:password@]host[:port], nats://token@host or tls://…, or several separated by commas; write special characters in a password as %XX",
+                "cannot use the URL; expected nats://[user:password@]host[:port], nats://token@host or tls://…, or several separated by commas; write special characters in a password as %XX",
             )
         })?;
         if requires_tls(&servers) {
@@ -190,7 +192,7 @@ impl Connector {
     }
 
     /// Returns the options for a connection, or why TLS is unavailable.
-    fn options_with_tls(&self) -> Result<ConnectOptions, InvalidCheck> {
+    fn options_with_tls(&self) -> Result<ConnectOptions, InvalidSettings> {
         let Some(options) = &self.options else {
             return Ok(ConnectOptions::new().tls_client_config(Tls::default().client_config()?));
         };

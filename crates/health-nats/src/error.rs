@@ -18,7 +18,7 @@ pub(crate) enum ClientError {
     Subscribe(#[from] SubscribeError),
     #[error("cannot publish to an inbox: {0}")]
     Publish(#[from] PublishError),
-    #[error("the connection ended before the message came back")]
+    #[error("the connection ended before the message arrived")]
     Lost,
 }
 
@@ -31,7 +31,9 @@ pub(crate) fn server_error(error: ClientError) -> ServerError {
 }
 
 fn connect_error(error: &ConnectError) -> ServerError {
-    let io = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+    let io = error
+        .source()
+        .and_then(|source| source.downcast_ref::<io::Error>());
     let is_tls =
         matches!(io.and_then(io::Error::get_ref), Some(inner) if inner.is::<rustls::Error>());
     let kind = match error.kind() {
@@ -57,11 +59,11 @@ mod tests {
         for (error, message) in [
             (
                 io(io::ErrorKind::ConnectionRefused.into()),
-                "nats accepts no connection: connection refused",
+                "nats is not accepting connections: connection refused",
             ),
             (
                 io(io::Error::other(rustls::Error::DecryptError)),
-                "nats: no TLS connection: cannot decrypt peer's message",
+                "nats has no TLS connection: cannot decrypt peer's message",
             ),
             (
                 ConnectError::with_source(ConnectErrorKind::Io, "maximum connections").into(),

@@ -9,9 +9,11 @@ mod error;
 mod jetstream;
 mod pub_sub;
 
+/// The version of `async-nats` whose types this crate takes.
+pub use async_nats;
 pub use check::NatsCheck;
 pub use connection::ConnectionSource;
-pub use health_checks::InvalidCheck;
+pub use health_checks::InvalidSettings;
 pub use pub_sub::NatsPubSub;
 
 /// The name of the check, and of the server in messages.

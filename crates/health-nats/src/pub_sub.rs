@@ -3,14 +3,14 @@
 use async_nats::{Client, Subscriber};
 use async_trait::async_trait;
 use futures_util::StreamExt;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::distributed::{Messages, PubSub};
 use health_core::BoxError;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
 
-/// The subjects of a NATS server as topics.
+/// An adapter that lets the `PubSubCheck` of `health-checks` send a message through a NATS subject.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct NatsPubSub {
@@ -18,19 +18,19 @@ pub struct NatsPubSub {
 }
 
 impl NatsPubSub {
-    /// Uses a client of the service, or one of its own: see [`ConnectionSource`].
+    /// Creates an adapter that uses the service's [client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
         }
     }
 
-    /// Connects with a client of its own: see [`ConnectionSource::connect`].
+    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when it is first used.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(urls: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(urls: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(urls).map(Self::new)
     }
 }

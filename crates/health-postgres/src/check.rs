@@ -5,9 +5,11 @@ mod synchronous;
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+#[cfg(feature = "tokio-postgres")]
+use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
+    StatusLimits, Validated, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 
@@ -15,22 +17,22 @@ use self::synchronous::SynchronousCommits;
 use crate::NAME;
 use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 
-/// Checks that a PostgreSQL server answers a query. Optionally it also checks that the server
-/// accepts writes, its role, and how many of its connections are in use.
+/// Checks that a PostgreSQL server responds to a query.
+///
+/// It can also check the server's role, that it accepts writes, and how many of its connections are in use.
 ///
 /// Everything is read with one query, in one round trip and without a prepared statement. So the
 /// check works through a pooler such as `PgBouncer`, which it then checks as well.
 ///
-/// The check is unhealthy if there is no connection or no answer. The message says what was observed.
-/// It is registered as `postgres`: non-critical, every 5 s, with
-/// a timeout of 5 s, unhealthy after 3 failures and healthy after 2 successes. Its details are
-/// `latency_ms` (of the query; absent without an answer), `tls` (of a connection of its own: `as
-/// configured` or `none`), and, if requested, `writable`, `role`, `connections_used`,
-/// `connections_limit` and `connections_used_percent`.
+/// The check is unhealthy if there is no connection or no response. The check is registered as `postgres`, is
+/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2
+/// successes. Its details are `latency_ms` (of the query; absent without a response), `tls` (of a dedicated connection:
+/// `as configured` or `none`), and, if requested, `writable`, `role`, `connections_used`, `connections_limit` and
+/// `connections_used_percent`.
 ///
-/// If the check is critical, an outage of the database takes all replicas of the service out of
-/// readiness at once, and the load balancer has nowhere to send requests. Make it critical only if
-/// the service cannot answer anything useful without the database.
+/// If the check is critical, an outage of the database takes all replicas of the service out of readiness at once, and
+/// the load balancer has nowhere to send requests. Make it critical only if the service can do nothing useful without
+/// the database.
 ///
 /// # Examples
 ///
@@ -54,7 +56,8 @@ pub struct PostgresCheck {
 }
 
 impl PostgresCheck {
-    /// Queries through a pool or client of the service: see [`ConnectionSource`].
+    /// Creates a check that queries through the service's [pool or client](ConnectionSource), and so sees what the
+    /// service's queries see.
     ///
     /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
     /// are then not checked. A closed pool is unhealthy.
@@ -66,7 +69,8 @@ impl PostgresCheck {
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first run opens. Use it if
+    /// load on the service's pool must not affect the check.
     ///
     /// # Errors
     ///
@@ -80,20 +84,21 @@ impl PostgresCheck {
     ///
     /// let reports = PostgresCheck::connect("postgres://health:secret@reports/shop")?
     ///     .expect_role(DatabaseRole::Replica)
-    ///     .limits(0.7, 0.9)?
+    ///     .limits(0.7, 0.9)
     ///     .named("postgres-reports");
-    /// # Ok::<(), health_postgres::InvalidCheck>(())
+    /// # Ok::<(), health_postgres::InvalidSettings>(())
     /// ```
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(address).map(Self::new)
     }
 
-    /// Unhealthy unless the server accepts writes: it is not a replica,
-    /// `default_transaction_read_only` is off for the connection of the check, and the synchronous standbys
-    /// that its commits require are connected. A connected standby that hangs is noticed once two runs see the
-    /// same commit wait. No privilege is needed; without `pg_monitor` standbys count by their names, and only
-    /// the commits of the same user are seen.
+    /// Makes the check unhealthy unless the server accepts writes. Use it for the database that the service writes to.
+    ///
+    /// The server must not be a replica, `default_transaction_read_only` must be off for the check's connection, and
+    /// the synchronous standbys that commits require must be connected. A connected standby that hangs is noticed once
+    /// two runs see the same commit wait. No privilege is needed. Without `pg_monitor`, standbys count by their names,
+    /// and only the commits of the same user are visible.
     ///
     /// A value set for a database or a role applies to new connections. A kept or pooled connection
     /// shows it only after it was replaced.
@@ -102,30 +107,29 @@ impl PostgresCheck {
         self
     }
 
-    /// Unhealthy unless the server has this role. A standby is a replica, whether or not it is
-    /// connected to a primary.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
+    /// server after a failover. A standby is a replica even if it is not connected to a primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.expectations.role = Some(role);
         self
     }
 
-    /// Checks how many connections are in use, with [`limits`](Self::limits) of 0.8 and 0.95.
-    pub fn connections(mut self) -> Self {
+    /// Also checks how many of the server's connections are in use, so that you are warned before it refuses clients.
+    /// The default [`limits`](Self::limits) are 0.8 and 0.95.
+    pub fn watch_connections(mut self) -> Self {
         self.expectations.watch_connections();
         self
     }
 
-    /// Degraded and unhealthy when these fractions of the connections are in use. 100 % is where
-    /// the server refuses the service: `max_connections` without the reserved ones. No privilege is
-    /// needed; without `pg_monitor`, parallel workers of other users count as connections.
+    /// Sets the fractions of the server's connections from which the check is degraded and unhealthy, and implies
+    /// [`watch_connections`](Self::watch_connections). The defaults are 0.8 and 0.95. 100 % is where the server refuses
+    /// the service: `max_connections` without the reserved connections. No privilege is needed, but without
+    /// `pg_monitor` the parallel workers of other users count as connections.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.expectations
-            .limit_connections(NAME, degraded, unhealthy)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.expectations.connections = Some(StatusLimits::rising(degraded, unhealthy));
+        self
     }
 
     /// Parses the response; `None` if it is malformed.
@@ -141,7 +145,8 @@ impl PostgresCheck {
 
 impl From<PostgresCheck> for Registration {
     fn from(check: PostgresCheck) -> Self {
-        server::registration(NAME, "a PostgreSQL server", check)
+        let validation = check.expectations.validate();
+        server::registration(NAME, "a PostgreSQL server", check).validated(validation)
     }
 }
 
@@ -198,7 +203,7 @@ fn target(expectations: Expectations) -> Target {
         _ if expectations.writable => Target::Writable,
         Some(DatabaseRole::Primary) => Target::Primary,
         Some(DatabaseRole::Replica) => Target::Standby,
-        None => Target::Any,
+        _ => Target::Any,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The ways to reach a server: a pool or a client of the service, or a connection of our own.
+//! The ways to reach a server: a pool or a client of the service, or a dedicated connection.
 
 #[cfg(feature = "tokio-postgres")]
 mod address;
@@ -28,10 +28,12 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// The only query that takes no lock.
 pub(crate) const PING: &str = "SELECT 1";
 
-pub(crate) const READ_ONLY: ErrorKind =
-    ErrorKind::Specific("takes no writes: it is a standby, or its transactions are read-only");
+pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
+    "does not accept writes: it is a standby, or its transactions are read-only",
+);
 
-/// The source of connections for a check or a lag source. These types convert into it:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
+/// it:
 ///
 /// | from | feature |
 /// |---|---|
@@ -44,9 +46,8 @@ pub(crate) const READ_ONLY: ErrorKind =
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-postgres`: `cargo tree --duplicates` lists both.
 ///
-/// A connection of a pool whose query gets no answer in time is closed, not returned. A client
-/// cannot be replaced: it has at most one query in flight, and once its connection has ended,
-/// every query fails.
+/// A connection of a pool whose query gets no response in time is closed, not returned. A client cannot be replaced: it
+/// has at most one query in flight, and once its connection has ended, every query fails.
 ///
 /// The server waits at most 500 ms for a lock; no setting outlasts the query. A connection to a
 /// server in another role than expected is closed, so that the next one follows a failover.
@@ -84,7 +85,8 @@ impl ConnectionSource {
 /// They end with the implicit transaction that the statements of one query share.
 pub(crate) fn timeouts(lock: Duration, statement: Duration) -> String {
     // Zero disables a timeout.
-    let [lock, statement] = [lock, statement].map(|it| it.as_millis().clamp(1, i32::MAX as u128));
+    let [lock, statement] =
+        [lock, statement].map(|limit| limit.as_millis().clamp(1, i32::MAX as u128));
     format!("SET LOCAL lock_timeout = {lock}; SET LOCAL statement_timeout = {statement}")
 }
 
@@ -113,7 +115,7 @@ impl Target {
     pub(crate) fn is_missed(self, result: &Result<ResultSet, ServerError>) -> bool {
         match result {
             Ok(response) => {
-                matches!(response.rows.last().map(Vec::as_slice), Some([Some(it)]) if it == "f")
+                matches!(response.rows.last().map(Vec::as_slice), Some([Some(value)]) if value == "f")
             }
             Err(error) => *error.kind() == self.mismatch(),
         }

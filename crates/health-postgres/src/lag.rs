@@ -67,7 +67,7 @@ pub use slots::PostgresSlots;
 pub use standby::PostgresStandby;
 pub use write_position::write_position;
 
-/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has its own timeout, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn query(

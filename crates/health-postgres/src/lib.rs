@@ -5,7 +5,7 @@
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "deadpool"))]
-//! # fn checks(sqlx: sqlx::PgPool, deadpool: deadpool_postgres::Pool, client: tokio_postgres::Client) -> Result<(), health_postgres::InvalidCheck> {
+//! # fn checks(sqlx: sqlx::PgPool, deadpool: deadpool_postgres::Pool, client: tokio_postgres::Client) -> Result<(), health_postgres::InvalidSettings> {
 //! use health_postgres::PostgresCheck;
 //!
 //! let check = PostgresCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
@@ -35,10 +35,13 @@ pub use check::PostgresCheck;
 pub use connection::ConnectionSource;
 #[cfg(feature = "cluster")]
 pub use connection::dedicated::PostgresConnector;
-pub use health_checks::InvalidCheck;
+pub use health_checks::InvalidSettings;
 pub use health_checks::server::{DatabaseRole, Query, QueryResult};
 #[cfg(feature = "cluster")]
 pub use store::PostgresStore;
+/// The version of `tokio-postgres` whose types this crate takes.
+#[cfg(feature = "tokio-postgres")]
+pub use tokio_postgres;
 
 /// The name of the server in messages, and the default name of the check.
 const NAME: &str = "postgres";

@@ -10,7 +10,7 @@ use health_cluster::{Record, Records, Store, StoreError, Version, keys};
 #[cfg(feature = "tokio-postgres")]
 use {
     crate::connection::own::HostConnector,
-    health_checks::InvalidCheck,
+    health_checks::InvalidSettings,
     tokio_postgres::tls::{MakeTlsConnect, TlsConnect},
     tokio_postgres::{Config, Socket},
 };
@@ -42,7 +42,9 @@ const WRONG_SCHEMA: [&str; 7] = [
     "3F000", "22003", "23502", "42703", "42804", "42883", "42P10",
 ];
 
-/// The records of a cluster in PostgreSQL. Each call is one round trip.
+/// A cluster store that keeps its records in a PostgreSQL table.
+///
+/// Use it to elect a leader through the database that the service already has. Each call is one round trip.
 ///
 /// # Connections
 ///
@@ -145,7 +147,7 @@ pub struct PostgresStore {
 }
 
 impl PostgresStore {
-    /// Connects with the settings of the service's pool: see [`PostgresConnector`].
+    /// Creates a store that opens its connections with the [settings of the service's pool](PostgresConnector).
     ///
     /// `cluster` is the name of the cluster. Services that share a database need different names.
     pub fn new(pool: impl Into<PostgresConnector>, cluster: impl Into<String>) -> Self {
@@ -157,21 +159,21 @@ impl PostgresStore {
         }
     }
 
-    /// Connects in the first call, to the primary among the hosts of
-    /// `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`. For TLS see
-    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect). For `cluster` see [`new`](Self::new).
+    /// Creates a store from `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`. Use it
+    /// to follow a failover: the store connects on its first call, to the primary among the hosts. TLS is as for
+    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect), and `cluster` as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str, cluster: impl Into<String>) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str, cluster: impl Into<String>) -> Result<Self, InvalidSettings> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self::new(PostgresConnector(connector), cluster))
     }
 
-    /// Like [`connect`](Self::connect), with a TLS connector as for
-    /// [`ConnectionSource::connect_with`](crate::ConnectionSource::connect_with).
+    /// Creates a store like [`connect`](Self::connect), but from the service's configuration and TLS connector. Use it
+    /// for settings that a URL cannot express, or for another TLS library.
     ///
     /// # Errors
     ///
@@ -181,7 +183,7 @@ impl PostgresStore {
         config: Config,
         tls: T,
         cluster: impl Into<String>,
-    ) -> Result<Self, InvalidCheck>
+    ) -> Result<Self, InvalidSettings>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
         T::Stream: Send,

@@ -31,7 +31,8 @@ impl Availability {
         if info.as_ref().is_none_or(is_cluster) {
             cluster = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
         }
-        let [info, cluster] = [info, cluster].map(|it| it.unwrap_or_else(|| InfoDict::new("")));
+        let [info, cluster] =
+            [info, cluster].map(|response| response.unwrap_or_else(|| InfoDict::new("")));
         let mut settings: Option<HashMap<String, u64>> = None;
         if info.contains_key(&"min_slaves_good_slaves") {
             let get = ["GET", "min-replicas-to-write"];
@@ -40,7 +41,7 @@ impl Availability {
         Ok(Self {
             info,
             cluster,
-            min_replicas: settings.and_then(|it| it.into_values().next()),
+            min_replicas: settings.and_then(|settings| settings.into_values().next()),
         })
     }
 
@@ -55,7 +56,7 @@ impl Availability {
             } else {
                 Status::Degraded
             };
-            return Some((status, format!("redis takes no writes: {reason}")));
+            return Some((status, format!("redis does not accept writes: {reason}")));
         } else if slots("cluster_slots_fail").is_some_and(|failed| failed > 0)
             || slots("cluster_slots_assigned").is_some_and(|assigned| assigned < SLOTS)
         {
@@ -108,7 +109,8 @@ impl Availability {
 }
 
 fn has(info: &InfoDict, field: &str, value: &str) -> bool {
-    info.get::<String>(field).is_some_and(|it| it == value)
+    info.get::<String>(field)
+        .is_some_and(|actual| actual == value)
 }
 
 /// `None` if the user may not send the command, or the server does not support it.

@@ -1,9 +1,10 @@
 //! The check of one server: whether it answers, its role, its memory.
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, ServerError, StatusLimits, percent, to_f64, worst,
+    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, Validated,
+    percent, to_f64, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
@@ -16,8 +17,9 @@ use crate::info::{LinkStatus, Memory, Replication, info};
 /// Fractions of `maxmemory` that may be used.
 const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
-/// Checks that a Redis server can serve, and optionally its role, and its memory against its
-/// `maxmemory`.
+/// Checks that a Redis server can serve commands.
+///
+/// It can also check the server's role, and how much of `maxmemory` is in use.
 ///
 /// | state | status |
 /// |---|---|
@@ -31,10 +33,9 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
 /// the server refuses is skipped, unless an option needs it.
 ///
-/// Registered as `redis`: non-critical, every 5 s, with a timeout of 5 s,
-/// unhealthy after 3 failures and healthy after 2
-/// successes. Its details are `latency_ms` (of the `PING`; absent if that was not answered), and, as
-/// far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
+/// The check is registered as `redis`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
+/// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the `PING`; absent without a
+/// response), and, as far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
 /// `max_memory_bytes`, `used_memory_percent` and `eviction_policy`.
 ///
 /// # Examples
@@ -57,7 +58,7 @@ pub struct RedisCheck {
 }
 
 impl RedisCheck {
-    /// Uses a connection or a pool of the service, or a `redis::Client`: see [`ConnectionSource`].
+    /// Creates a check that uses the service's [connection, pool or client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -66,41 +67,39 @@ impl RedisCheck {
         }
     }
 
-    /// Connects to a `redis://` or `rediss://` URL in the first run, and keeps one connection: see
-    /// [`ConnectionSource::connect`].
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect) to a `redis://` or `rediss://` URL,
+    /// which the first run opens. Use it if load on the service's connections must not affect the check.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Unhealthy unless the server has this role. A primary must also accept writes, and a replica
-    /// must have a link to its primary.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
+    /// server after a failover. A primary must also accept writes, and a replica must have a link to its primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.role = Some(role);
         self
     }
 
-    /// Checks how much of `maxmemory` is used, with [`limits`](Self::limits) of 0.8 and 0.95.
+    /// Also checks how much of `maxmemory` is in use. The default [`limits`](Self::limits) are 0.8 and 0.95.
     ///
-    /// Without `memory` or `limits` it is not checked: a cache that evicts is full by design. A server
-    /// without `maxmemory` is degraded, as its limit is unknown.
-    pub fn memory(mut self) -> Self {
+    /// Use it for a server that must not lose data; a cache that evicts is full by design. A server without `maxmemory`
+    /// is degraded, because its limit is unknown.
+    pub fn watch_memory(mut self) -> Self {
         self.memory.get_or_insert(LIMITS);
         self
     }
 
-    /// Degraded and unhealthy when these fractions of `maxmemory` are in use. Implies
-    /// [`memory`](Self::memory).
+    /// Sets the fractions of `maxmemory` from which the check is degraded and unhealthy, and implies
+    /// [`watch_memory`](Self::watch_memory). The defaults are 0.8 and 0.95.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.memory = Some(LIMITS.set(NAME, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?);
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.memory = Some(StatusLimits::rising(degraded, unhealthy));
+        self
     }
 
     /// Fills in each answer as it arrives.
@@ -121,7 +120,7 @@ impl RedisCheck {
     }
 
     fn outcome(&self, state: &RedisState) -> Outcome {
-        let mut assessments = vec![(Status::Healthy, "redis answers".to_owned())];
+        let mut assessments = vec![(Status::Healthy, "redis responds".to_owned())];
         assessments.extend(state.problem.clone());
         if let (Some(expected), Some(found)) = (self.role, &state.replication) {
             assessments.push(judge_role(expected, found));
@@ -135,7 +134,10 @@ impl RedisCheck {
 
 impl From<RedisCheck> for Registration {
     fn from(check: RedisCheck) -> Self {
-        server::registration(NAME, "a Redis server", check)
+        let validation = check
+            .memory
+            .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS));
+        server::registration(NAME, "a Redis server", check).validated(validation)
     }
 }
 
@@ -196,23 +198,23 @@ impl RedisState {
 }
 
 fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
-    use DatabaseRole::{Primary, Replica};
+    use DatabaseRole::Primary;
     let (status, text) = match (expected, found) {
         (Primary, Replication::Primary { .. }) => (Status::Healthy, "is a primary"),
-        (Replica, Replication::Replica(LinkStatus::Up)) => (Status::Healthy, "is a replica"),
         (Primary, Replication::Replica(_)) => (
             Status::Unhealthy,
             "redis is a replica where a primary is expected",
         ),
-        (Replica, Replication::Primary { .. }) => (
+        (_, Replication::Replica(LinkStatus::Up)) => (Status::Healthy, "is a replica"),
+        (_, Replication::Primary { .. }) => (
             Status::Unhealthy,
             "redis is a primary where a replica is expected",
         ),
-        (Replica, Replication::Replica(LinkStatus::Synchronising)) => (
+        (_, Replication::Replica(LinkStatus::Synchronising)) => (
             Status::Unhealthy,
             "redis replica is loading its primary's data",
         ),
-        (Replica, Replication::Replica(LinkStatus::Down(_))) => (
+        (_, Replication::Replica(LinkStatus::Down(_))) => (
             Status::Unhealthy,
             "redis replica has no link to its primary",
         ),
@@ -321,8 +323,7 @@ mod tests {
         let check = RedisCheck::connect("redis://:swordfish@db01/")
             .unwrap()
             .expect_role(DatabaseRole::Replica)
-            .limits(0.5, 0.9)
-            .unwrap();
+            .limits(0.5, 0.9);
         let state = |replication, used| RedisState {
             latency_ms: Some(0.5),
             problem: None,
@@ -334,7 +335,7 @@ mod tests {
             (fine.status(), fine.message()),
             (
                 Status::Healthy,
-                "redis answers, is a replica, memory 10 % used, limit 50 %"
+                "redis responds, is a replica, memory 10 % used, limit 50 %"
             )
         );
         let full = check.outcome(&state(Replication::Replica(LinkStatus::Up), 60));
@@ -363,7 +364,8 @@ mod tests {
     fn limits() {
         for (degraded, unhealthy) in [(0.9, 0.8), (0.0, 0.5), (0.5, 1.1), (f64::NAN, 0.5)] {
             let check = RedisCheck::connect("redis://localhost").unwrap();
-            assert!(check.limits(degraded, unhealthy).is_err());
+            let health = health_core::Health::new();
+            assert!(health.register(check.limits(degraded, unhealthy)).is_err());
         }
     }
 }

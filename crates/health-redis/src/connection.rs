@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 #[cfg(feature = "deadpool")]
 use deadpool::managed::Manager as _;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{
     ErrorKind, IdleConnections, InFlight, Ping, QueryFuture, ServerError, Stage, timed,
 };
@@ -21,22 +21,21 @@ use crate::error::{extra_login_error, pool_error};
 /// How many redirections of a cluster a command follows.
 const MAX_REDIRECTS: usize = 5;
 
-/// Where commands are sent: a connection or a pool that the service has, or a client that says where
-/// to connect. Each of these converts into one:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
+/// it:
 ///
 /// | from | connection | after an outage |
 /// |---|---|---|
 /// | `redis::aio::ConnectionManager` | shared with the service | connects again |
 /// | `redis::aio::MultiplexedConnection` | shared with the service | stays broken, as it does for the service |
 /// | `deadpool_redis::Pool` (feature `deadpool`) | from the pool | connects again |
-/// | `redis::Client` | one of its own, kept for the next time | connects again |
+/// | `redis::Client` | dedicated, kept for the next time | connects again |
 ///
-/// On a shared connection at most one command is in flight: while a command is not answered, no other
-/// is sent. The timeouts of a shared connection apply as well; by default the crate `redis` waits
-/// 500 ms for an answer.
+/// On a shared connection at most one command is in flight: while a command awaits its response, no other is sent. The
+/// timeouts of a shared connection apply as well; by default the crate `redis` waits 500 ms for a response.
 ///
-/// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A connection or a
-/// pool of the service reaches the keys of one node.
+/// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A connection or the service's
+/// pool reaches the keys of one node.
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate: `cargo tree --duplicates` lists both.
@@ -94,7 +93,8 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// A dedicated connection to `redis://[[user]:password@]host[:port][/database]`.
+    /// Creates a source with a dedicated connection to `redis://[[user]:password@]host[:port][/database]`. The first
+    /// command opens the connection.
     ///
     /// `rediss://` uses TLS, and verifies the server against the system's root certificates. With
     /// `#insecure` at the end of the URL, any certificate is accepted.
@@ -104,15 +104,16 @@ impl ConnectionSource {
     /// Fails if the URL is malformed, or needs root certificates and the system has none. TLS also fails without a
     /// crypto provider: one that the process has installed, or that of the feature `ring` or `aws-lc-rs`. An
     /// unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         Ok(Self::dedicated(Connector::parse(url, None)?.into()))
     }
 
-    /// Like [`connect`](Self::connect), with a private authority or a client certificate.
+    /// Creates a source like [`connect`](Self::connect), with these TLS settings. Use it for a private authority or a
+    /// client certificate.
     ///
     /// # Errors
     ///
-    /// Also fails unless the URL is `rediss://` without `#insecure`.
+    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without `#insecure`.
     ///
     /// # Examples
     ///
@@ -123,7 +124,7 @@ impl ConnectionSource {
     /// let check = RedisCheck::new(ConnectionSource::connect_with("rediss://cache", tls)?);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidCheck> {
+    pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidSettings> {
         Ok(Self::dedicated(Connector::parse(url, Some(tls))?.into()))
     }
 
@@ -264,7 +265,9 @@ impl Dedicated {
             Ok(response)
         };
         idle.renew(Box::pin(self.connect_and_ping(node))).await?;
-        if let Some(connection) = idle.take().filter(|it| it.node.as_ref() == node)
+        if let Some(connection) = idle
+            .take()
+            .filter(|connection| connection.node.as_ref() == node)
             && let Ok(response) = send(connection).await
         {
             return Ok(response);

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
 use health_checks::tls::Tls;
 use redis::aio::{MultiplexedConnection, PubSub};
@@ -24,7 +24,7 @@ use crate::NAME;
 use crate::error::server_error;
 
 const EXPECTED: &str =
-    "give redis://[[user]:password@]host[:port][/database], or rediss://…[#insecure] for TLS";
+    "expected redis://[[user]:password@]host[:port][/database], or rediss://…[#insecure] for TLS";
 
 /// The host and port of a server.
 pub(crate) type Node = (String, u16);
@@ -57,8 +57,8 @@ impl From<Client> for Connector {
 
 impl Connector {
     /// The error does not repeat the URL, which may contain a password.
-    pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidCheck> {
-        let invalid = || InvalidCheck::new(NAME, format!("cannot use the URL; {EXPECTED}"));
+    pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidSettings> {
+        let invalid = || InvalidSettings::new(NAME, format!("cannot use the URL; {EXPECTED}"));
         let mut url = redis::parse_redis_url(url).ok_or_else(invalid)?;
         let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
         // The client would ignore a parameter such as `ssl=true`, and send the password in plain text.
@@ -75,7 +75,7 @@ impl Connector {
                 "cannot use {} of the URL; {EXPECTED}",
                 describe_parameter(&name)
             );
-            return Err(InvalidCheck::new(NAME, problem));
+            return Err(InvalidSettings::new(NAME, problem));
         }
         let tls = match (is_tls, url.fragment(), tls) {
             (false, _, None) => None,
@@ -84,7 +84,7 @@ impl Connector {
             (true, Some(_), None) => return Err(invalid()),
             (_, _, Some(_)) => {
                 let problem = "TLS settings need a rediss:// URL without #insecure";
-                return Err(InvalidCheck::new(NAME, problem));
+                return Err(InvalidSettings::new(NAME, problem));
             }
         };
         if is_tls {
@@ -264,10 +264,7 @@ mod tests {
         ] {
             let refused = Connector::parse(url, None).err().unwrap();
             let text = format!("{refused} {refused:?}");
-            assert!(
-                text.starts_with("redis: cannot use the URL; give "),
-                "{text}"
-            );
+            assert!(text.starts_with("redis: cannot use the URL"), "{text}");
             assert!(!text.contains("swordfish"), "{text}");
         }
     }

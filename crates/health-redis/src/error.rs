@@ -54,7 +54,7 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
         PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
         _ => ErrorKind::Pool,
     };
-    ServerError::with_error(kind, error)
+    ServerError::new(kind).with_error(error)
 }
 
 /// Converts the error of a new connection to a server to which a pool has other connections.
@@ -87,7 +87,7 @@ mod tests {
         for (error, message) in [
             (
                 io(io::ErrorKind::TimedOut),
-                "redis did not answer the query in time: timed out",
+                "redis did not respond to the query in time: timed out",
             ),
             (
                 io(io::ErrorKind::BrokenPipe),
@@ -99,22 +99,22 @@ mod tests {
             ),
             (
                 reply("NOAUTH", "Authentication required."),
-                "redis refuses the login: NOAUTH Authentication required.",
+                "redis rejected the login: NOAUTH Authentication required.",
             ),
             (
                 reply("NOPERM", "No access"),
-                "redis denies this user the permission: NOPERM No access",
+                "redis denied permission: NOPERM No access",
             ),
             (
                 reply("BUSY", "Redis is busy"),
-                "redis answers with BUSY: Redis is busy",
+                "redis responded with BUSY: Redis is busy",
             ),
             (
                 reply(
                     "ERR",
                     "unknown command 'AUTH', with args beginning with: 'swordfish'",
                 ),
-                "redis answers with ERR: unknown command 'AUTH'",
+                "redis responded with ERR: unknown command 'AUTH'",
             ),
         ] {
             assert_eq!(server_error(error).outcome(NAME).message(), message);

@@ -1,7 +1,7 @@
 //! Redis as a key-value store, for `KeyValueCheck`.
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
 use health_checks::server::{ErrorKind, ServerError, Stage};
 use health_core::BoxError;
@@ -12,7 +12,9 @@ use crate::error::adapter_error;
 /// After this time the server deletes a value that its writer did not delete.
 const EXPIRY_SECONDS: u64 = 300;
 
-/// A Redis server as a key-value store. Each value expires after 300 s.
+/// An adapter that lets the `KeyValueCheck` of `health-checks` write to a Redis server and read the value back.
+///
+/// Each value expires after 300 s.
 ///
 /// For a cluster, [`connect`](Self::connect) to any node. Each run of `KeyValueCheck` uses a new key, and
 /// so tests a random shard. Once a run has met a dead shard, the check fails until that shard's slots are
@@ -24,19 +26,19 @@ pub struct RedisKeyValue {
 }
 
 impl RedisKeyValue {
-    /// Uses a connection or a pool of the service, or a `redis::Client`: see [`ConnectionSource`].
+    /// Creates an adapter that uses the service's [connection, pool or client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
         }
     }
 
-    /// Connects to a URL as [`RedisCheck::connect`](crate::RedisCheck::connect) does.
+    /// Creates an adapter with a [dedicated connection](ConnectionSource::connect), which the first command opens.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(url).map(Self::new)
     }
 }

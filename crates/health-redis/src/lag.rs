@@ -22,13 +22,13 @@
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
 //!
 //! A replica counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
-//! give the primary an address that follows a failover.
+//! use an address for the primary that follows a failover.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
 use health_lag::{Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError};
 use redis::InfoDict;
@@ -37,7 +37,7 @@ use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::info::{LinkStatus, Replication, field, info};
 
-/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has its own timeout, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A working replica acknowledges each second, and Redis rounds that time.
 const ACKNOWLEDGEMENT_SECONDS: u64 = 2;
@@ -51,10 +51,12 @@ const PRIMARY_NOT_REPLICA: &str = "redis is a primary where a replica is expecte
 const NOT_LINKED: &str = "the replica has no link to its primary";
 const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 
-/// The lag of all connected replicas, as their primary reports it in `INFO replication`.
+/// A lag source for all connected replicas of a primary.
 ///
-/// What each replica has acknowledged is compared with `master_repl_offset`. The name of a replica is
-/// its address and port. Detail: `state`.
+/// Use it to monitor replication through a connection to the primary alone. It reads `INFO replication`.
+///
+/// What each replica has acknowledged is compared with `master_repl_offset`. The name of a replica is its address and
+/// port. Its detail is `state`.
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
 /// present one. The primary lists only connected replicas, so the source is told how many there should be.
@@ -76,7 +78,7 @@ pub struct RedisPrimary {
 }
 
 impl RedisPrimary {
-    /// Uses a connection or a pool of the service, or a `redis::Client`: see [`ConnectionSource`].
+    /// Creates a source that queries the primary through the service's [connection, pool or client](ConnectionSource).
     ///
     /// `replicas` is the number of replicas that should be connected: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, replicas: usize) -> Self {
@@ -86,20 +88,23 @@ impl RedisPrimary {
         }
     }
 
-    /// Connects to a URL: see [`ConnectionSource::connect`] and [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
+    /// opens. `replicas` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(url: &str, replicas: usize) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str, replicas: usize) -> Result<Self, InvalidSettings> {
         Ok(Self::new(ConnectionSource::connect(url)?, replicas))
     }
 }
 
-/// The lag of one replica, by what it has applied (`slave_repl_offset`).
+/// A lag source for one replica.
 ///
-/// With its [primary](Self::primary) the lag is known also while the two are not connected. A replica
-/// without a link is stalled at once, even if it has everything.
+/// Use it to route reads, because it sees at once what the replica has applied (`slave_repl_offset`).
+///
+/// With its [primary](Self::primary) the lag is known even while the two are not connected. A replica without a link is
+/// stalled at once, even if it has everything.
 ///
 /// Without its primary, the replica is compared with what it has received. That is only a lower bound:
 /// it misses a slow link, and a silent one until `repl-timeout`.
@@ -112,7 +117,7 @@ impl RedisPrimary {
 ///
 /// let replica = RedisReplica::connect("cache2", "redis://:secret@cache2:6379")?
 ///     .primary(ConnectionSource::connect("redis://:secret@cache1:6379")?);
-/// # Ok::<(), health_redis::InvalidCheck>(())
+/// # Ok::<(), health_redis::InvalidSettings>(())
 /// ```
 #[derive(Debug)]
 pub struct RedisReplica {
@@ -122,8 +127,8 @@ pub struct RedisReplica {
 }
 
 impl RedisReplica {
-    /// Uses a connection or a pool of the service, or a `redis::Client`: see [`ConnectionSource`].
-    /// `name` is the name of the follower.
+    /// Creates a source that queries the replica through the service's [connection, pool or client](ConnectionSource).
+    /// `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
@@ -132,16 +137,18 @@ impl RedisReplica {
         }
     }
 
-    /// Connects to the URL of the replica: see [`ConnectionSource::connect`].
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the replica, which the first poll
+    /// opens. `name` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(name: impl Into<String>, url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(name: impl Into<String>, url: &str) -> Result<Self, InvalidSettings> {
         Ok(Self::new(name, ConnectionSource::connect(url)?))
     }
 
-    /// Compares the replica with its primary. In a cascade, give the server at the top.
+    /// Sets the primary to compare the replica with, which turns a lower bound into a proven lag. In a cascade, pass
+    /// the server at the top.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
@@ -152,8 +159,10 @@ impl RedisReplica {
         let (Ok(own), Some(primary)) = (primary_position(replica), &self.primary) else {
             return false;
         };
-        let primary = query(primary).await.and_then(|it| primary_position(&it));
-        primary.is_ok_and(|it| it.replication_id == own.replication_id)
+        let primary = query(primary)
+            .await
+            .and_then(|info| primary_position(&info));
+        primary.is_ok_and(|primary| primary.replication_id == own.replication_id)
     }
 }
 
@@ -188,7 +197,7 @@ impl LagSource for RedisReplica {
         if let LinkStatus::Down(_) = replica.link {
             reading = reading.remark(NOT_LINKED);
         } else if replica.silent_seconds > PING_SECONDS {
-            reading = reading.remark("it receives nothing from its primary");
+            reading = reading.remark("the replica receives nothing from its primary");
         }
         let readings = Readings::new().follower(reading);
         Ok(match primary {
@@ -206,11 +215,11 @@ impl LagSource for RedisReplica {
 ///
 /// # Errors
 ///
-/// The server is a replica, or the query fails or takes more than a minute.
+/// Fails if the server is a replica, or if the query fails or takes more than a minute.
 ///
 /// # Cancel safety
 ///
-/// Cancel safe.
+/// This function is cancel safe.
 ///
 /// # Examples
 ///
@@ -308,7 +317,7 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     if overdue.is_zero() {
         return Some(reading);
     }
-    Some(reading.remark("it acknowledges nothing"))
+    Some(reading.remark("the replica has stopped acknowledging"))
 }
 
 /// What a replica reports about itself.
@@ -423,11 +432,11 @@ mod tests {
         for (lines, words) in [
             (
                 format!("{primary}slave0:ip=a,port=1"),
-                "gives an unexpected answer",
+                "sent an unexpected response",
             ),
             (
                 "role:master\r\nconnected_slaves:0\r\nmaster_repl_offset:-1".to_owned(),
-                "gives an unexpected answer",
+                "sent an unexpected response",
             ),
             (
                 "role:slave\r\nmaster_link_status:up".to_owned(),

@@ -5,7 +5,7 @@
 //!
 //! ```
 //! # #[cfg(feature = "deadpool")]
-//! # fn checks(manager: redis::aio::ConnectionManager, pool: deadpool_redis::Pool) -> Result<(), health_redis::InvalidCheck> {
+//! # fn checks(manager: redis::aio::ConnectionManager, pool: deadpool_redis::Pool) -> Result<(), health_redis::InvalidSettings> {
 //! use health_redis::RedisCheck;
 //!
 //! let check = RedisCheck::new(manager); // `redis::aio::ConnectionManager`
@@ -32,11 +32,13 @@ mod pub_sub;
 
 pub use check::RedisCheck;
 pub use connection::ConnectionSource;
-pub use health_checks::InvalidCheck;
+pub use health_checks::InvalidSettings;
 pub use health_checks::server::DatabaseRole;
-pub use health_checks::tls::Tls;
+pub use health_checks::tls::{ClientCertificate, Tls};
 pub use key_value::RedisKeyValue;
 pub use pub_sub::RedisPubSub;
+/// The version of `redis` whose types this crate takes.
+pub use redis;
 
 /// The name of the check, and of the server in messages.
 const NAME: &str = "redis";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::StreamExt;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::distributed::{Messages, PubSub};
 use health_checks::tls::Tls;
 use health_core::BoxError;
@@ -16,10 +16,10 @@ use crate::connection::ConnectionSource;
 use crate::connector::Connector;
 use crate::error::{adapter_error, server_error};
 
-/// The channels of a Redis server as topics.
+/// An adapter that lets the `PubSubCheck` of `health-checks` send a message through a Redis channel.
 ///
-/// It keeps one connection for publishing. Each subscription has a connection of its own, as Redis
-/// requires; dropping the subscription closes it. In a cluster, both use the node of the URL.
+/// It keeps one connection for publishing. Each subscription has a dedicated connection, as Redis requires; dropping
+/// the subscription closes it. In a cluster, both use the node of the URL.
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     connector: Arc<Connector>,
@@ -27,26 +27,27 @@ pub struct RedisPubSub {
 }
 
 impl RedisPubSub {
-    /// Connects with the settings of `client`.
+    /// Creates an adapter that opens its connections with the settings of the service's `client`.
     pub fn new(client: Client) -> Self {
         Self::with_connector(client.into())
     }
 
-    /// Connects to a URL as [`RedisCheck::connect`](crate::RedisCheck::connect) does.
+    /// Creates an adapter from a URL as for [`ConnectionSource::connect`]. It connects when it is first used.
     ///
     /// # Errors
     ///
     /// Fails if the URL is malformed. An unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         Connector::parse(url, None).map(Self::with_connector)
     }
 
-    /// Like [`connect`](Self::connect), with a private authority or a client certificate.
+    /// Creates an adapter like [`connect`](Self::connect), with these TLS settings. Use it for a private authority or a
+    /// client certificate.
     ///
     /// # Errors
     ///
-    /// Also fails unless the URL is `rediss://` without `#insecure`.
-    pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidCheck> {
+    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without `#insecure`.
+    pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidSettings> {
         Connector::parse(url, Some(tls)).map(Self::with_connector)
     }
 

@@ -18,9 +18,9 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Checks that a database file can be opened and read. Optionally it also checks that the file can be
 /// written, and that it is not damaged.
 ///
-/// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates
-/// the file. Registered as `sqlite`: non-critical, every 5 s, with a timeout of 5 s, unhealthy after 3
-/// failures and healthy after 2 successes. Its detail is `latency_ms`.
+/// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates the file. The
+/// check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
+/// after 3 failures, and recovers after 2 successes. Its detail is `latency_ms`.
 ///
 /// Whether the disk has space left is checked by `DiskCheck` of `health-checks`.
 ///
@@ -34,7 +34,7 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// let shop = SqliteCheck::new("/var/lib/shop/shop.db").expect_writable().critical();
 /// let damage = SqliteCheck::new("/var/lib/shop/shop.db")
-///     .quick_check()
+///     .enable_quick_check()
 ///     .named("sqlite-damage")
 ///     .interval(Duration::from_hours(1))
 ///     // An unhealthy check is retried sooner, and each run reads the whole file.
@@ -56,7 +56,7 @@ struct DatabaseFile {
 }
 
 impl SqliteCheck {
-    /// Checks the database in the file at `path`.
+    /// Creates a check of the database in the file at `path`.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             file: DatabaseFile {
@@ -68,18 +68,20 @@ impl SqliteCheck {
         }
     }
 
-    /// Unhealthy unless a transaction can write within half of the timeout, at most 30 s. The transaction is rolled back. Like every write, it needs
-    /// a writable directory for its journal.
+    /// Makes the check unhealthy unless a transaction can write. Use it for a database that the service writes to.
+    ///
+    /// The transaction is rolled back. It waits for a lock for half of the check's timeout, and at most 30 s. Like
+    /// every write, it needs a writable directory for its journal.
     pub fn expect_writable(mut self) -> Self {
         self.file.expect_writable = true;
         self
     }
 
-    /// Searches for damage with [`PRAGMA quick_check`], which reads the whole file. Give it a check of
-    /// its own that runs rarely and has a long timeout.
+    /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so use a separate check
+    /// that runs rarely and has a long timeout.
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
-    pub fn quick_check(mut self) -> Self {
+    pub fn enable_quick_check(mut self) -> Self {
         self.file.quick_check = true;
         self
     }
@@ -120,7 +122,7 @@ impl DatabaseFile {
         match damage {
             None => Ok(()),
             Some(damage) => Err(
-                ServerError::new(ErrorKind::Specific("finds damage in the file")).quoting(damage),
+                ServerError::new(ErrorKind::Specific("found damage in the file")).quoting(damage),
             ),
         }
     }
@@ -152,10 +154,10 @@ impl DatabaseFile {
 
     fn healthy_message(&self) -> &'static str {
         match (self.expect_writable, self.quick_check) {
-            (false, false) => "sqlite reads the file",
-            (true, false) => "sqlite reads the file, takes writes",
-            (false, true) => "sqlite reads the file, finds no damage",
-            (true, true) => "sqlite reads the file, takes writes, finds no damage",
+            (false, false) => "sqlite is readable",
+            (true, false) => "sqlite is readable and writable",
+            (false, true) => "sqlite is readable and undamaged",
+            (true, true) => "sqlite is readable, writable and undamaged",
         }
     }
 }

@@ -39,7 +39,7 @@ const PUT: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, version,
 const DELETE: &str = "DELETE FROM health_cluster \
     WHERE cluster = ?1 AND key = ?2 AND version = CAST(?3 AS INTEGER) RETURNING key, version, x''";
 
-/// The records of a cluster in a SQLite file, for several processes on one machine.
+/// A cluster store that keeps its records in a SQLite file. Use it to elect a leader among processes on one machine.
 ///
 /// - The store has two dedicated connections, with one thread each. It creates its table `health_cluster`
 ///   whenever that is missing.
@@ -82,8 +82,8 @@ impl SqliteStore {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a network file system.
-    /// [`StoreError::Unavailable`] if the disk fails, or a lock prevents the setup for 10 s.
+    /// Returns [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a network file
+    /// system. Returns [`StoreError::Unavailable`] if the disk fails, or if a lock prevents the setup for 10 s.
     pub async fn open(
         path: impl Into<PathBuf>,
         cluster: impl Into<String>,

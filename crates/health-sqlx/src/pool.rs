@@ -115,7 +115,7 @@ pub fn server_error(error: Error, classify: Classify) -> ServerError {
         Error::Io(error) => error.into(),
         Error::Tls(error) => ServerError::new(ErrorKind::Tls).quoting(error),
         // The text may contain bytes of another protocol.
-        Error::Protocol(_) => ServerError::with_error(ErrorKind::UnexpectedAnswer, error),
+        Error::Protocol(_) => ServerError::new(ErrorKind::UnexpectedAnswer).with_error(error),
         Error::PoolTimedOut => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
         Error::PoolClosed => ServerError::new(ErrorKind::PoolClosed),
         _ => ServerError::new(ErrorKind::Other).quoting(error),

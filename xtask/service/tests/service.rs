@@ -53,23 +53,28 @@ async fn its_reqwest_and_our_plain_http_work() {
     let server = server.unwrap().serve().unwrap();
     let url = format!("http://{}/livez", server.local_addr());
     assert_eq!(reqwest::get(&url).await.unwrap().status(), 200);
-    passes(HttpCheck::new(&url).unwrap()).await;
+    passes(HttpCheck::new(&url)).await;
 }
 
 #[test]
-fn a_constructor_that_may_need_tls_fails() {
+fn a_check_that_may_need_tls_fails_at_startup() {
+    let text = |error: health_checks::InvalidSettings| error.to_string();
+    let register = |check: health_core::Registration| {
+        let error = Health::new().register(check).err();
+        error.map(|error| error.to_string())
+    };
     for error in [
-        CertificateCheck::new("api:443").err(),
-        HttpCheck::new("https://api").err(),
-        MysqlCheck::connect("mysql://db").err(),
-        MysqlCheck::connect("mysql://db?ssl-mode=PREFERRED").err(),
-        NatsCheck::connect("tls://broker").err(),
-        PostgresCheck::connect("postgres://db").err(),
-        PostgresCheck::connect("postgres://db?sslmode=allow").err(),
-        PostgresCheck::connect("postgres://db?sslmode=prefer").err(),
-        RedisCheck::connect("rediss://cache").err(),
+        register(CertificateCheck::new("api:443").into()),
+        register(HttpCheck::new("https://api").into()),
+        MysqlCheck::connect("mysql://db").err().map(text),
+        MysqlCheck::connect("mysql://db?ssl-mode=PREFERRED").err().map(text),
+        NatsCheck::connect("tls://broker").err().map(text),
+        PostgresCheck::connect("postgres://db").err().map(text),
+        PostgresCheck::connect("postgres://db?sslmode=allow").err().map(text),
+        PostgresCheck::connect("postgres://db?sslmode=prefer").err().map(text),
+        RedisCheck::connect("rediss://cache").err().map(text),
     ] {
-        let error = error.unwrap().to_string();
+        let error = error.unwrap();
         assert!(error.contains(FEATURES), "{error}");
         assert!(error.contains("sslmode=disable"), "{error}");
     }
@@ -79,7 +84,8 @@ fn a_constructor_that_may_need_tls_fails() {
 
 #[test]
 fn plain_connections_and_lent_clients_need_no_provider() {
-    assert!(HttpCheck::with_client(reqwest::Client::new(), "https://api").is_ok());
+    let lent = HttpCheck::with_client(reqwest::Client::new(), "https://api");
+    assert!(Health::new().register(lent).is_ok());
     assert!(MysqlCheck::connect("mysql://db?sslmode=disable").is_ok());
     assert!(PostgresCheck::connect("postgres://db?sslmode=disable").is_ok());
     assert!(PostgresCheck::connect("host=/run/postgresql").is_ok());

@@ -1,5 +1,6 @@
 //! Key-value stores, and their check: puts a value, gets it, and deletes it.
 
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -10,8 +11,8 @@ use tokio::time::{sleep, timeout_at};
 use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "key-value";
 const PREFIX: &str = "health-probe";
@@ -24,7 +25,7 @@ const READS: u32 = 10;
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// A key-value store.
+/// A key-value store that [`KeyValueCheck`] can test. Implement it for a client that no server crate covers.
 ///
 /// Every method may be dropped at any await. Its operation may then take effect or not. Methods may hang
 /// or panic, which the check reports.
@@ -34,25 +35,26 @@ pub trait KeyValue: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError>;
 
-    /// The value of `key`; `None` if the key does not exist.
+    /// Returns the value of `key`, or `None` if the key does not exist.
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Deletes `key`. Deleting a key that does not exist succeeds.
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn delete(&self, key: &str) -> Result<(), BoxError>;
 
-    /// Whether the client's pool has no free connection although the server responds; false by default. The check
-    /// calls this after an operation has failed or timed out, and is then only degraded.
+    /// Returns whether the client's pool has no free connection although the server responds. Override it for a pooled
+    /// client, so that load only degrades the check. The check calls it after an operation has failed or timed out. The
+    /// default returns `false`.
     async fn is_busy(&self) -> bool {
         false
     }
@@ -77,7 +79,10 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
     }
 }
 
-/// Puts a unique value under a new key, waits until the store returns it, and deletes the key.
+/// Checks that a key-value store returns what was written to it.
+///
+/// Each run puts a unique value under a new key, waits until the store returns it, and deletes the key. Use it where a
+/// ping would miss a store that has stopped accepting writes.
 ///
 /// | event | status |
 /// |---|---|
@@ -93,15 +98,14 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 ///
 /// # Remaining keys
 ///
-/// Each run deletes its key. If a run is dropped, the next run deletes the key before it puts another, so
-/// there is at most one such key for each registered check. If the process ends during a run, its key
-/// remains, unless the store lets keys expire. Such a key has a name like
-/// `health-probe/1760000000/0123456789abcdef`, with the Unix time of the run in seconds. It may be deleted
-/// when it is older than the timeout of the check.
+/// Each run deletes its key. If a run is dropped, the next run deletes the key before it puts another, so there is at
+/// most one such key for each registered check. If the process exits during a run, its key remains, unless the store
+/// lets keys expire. Such a key has a name like `health-probe/1760000000/0123456789abcdef`, with the Unix time of the
+/// run in seconds. It may be deleted when it is older than the timeout of the check.
 ///
-/// Registered as `key-value`, every 90 s, with a timeout of 20 s. Its details are
-/// `result` (`ok`, `corrupt`, `timeout`, `failed`, `busy`), `looks` (how often the value was read), and those of
-/// the [module](super). `latency_ms` is the time from the put until the value was returned.
+/// The check is registered as `key-value`, and runs every 90 s with a timeout of 20 s. Its details are `result` (`ok`,
+/// `corrupt`, `timeout`, `failed`, `busy`), `looks` (how often the value was read), and those of the [module](super).
+/// `latency_ms` is the time from the put until the value was returned.
 ///
 /// # Examples
 ///
@@ -109,11 +113,10 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 /// use std::time::Duration;
 /// use health_checks::distributed::{KeyValue, KeyValueCheck};
 ///
-/// # fn check(store: impl KeyValue) -> Result<(), health_checks::InvalidCheck> {
+/// # fn check(store: impl KeyValue) {
 /// let check = KeyValueCheck::new(store)
-///     .prefix("orders-probe")?
+///     .prefix("orders-probe")
 ///     .propagation(Duration::from_millis(500));
-/// # Ok(())
 /// # }
 /// ```
 #[must_use = "a check does nothing until it is registered"]
@@ -125,7 +128,7 @@ pub struct KeyValueCheck {
 }
 
 impl KeyValueCheck {
-    /// Checks `store`, which may be shared as an [`Arc`].
+    /// Creates a check of `store`. Pass an [`Arc`] to share the store with other code.
     pub fn new(store: impl KeyValue) -> Self {
         Self {
             store: Arc::new(store),
@@ -135,38 +138,38 @@ impl KeyValueCheck {
         }
     }
 
-    /// The prefix of the keys, instead of `health-probe`: 1 to 128 visible ASCII characters.
+    /// Sets the prefix of the keys. The default is `health-probe`. Change it if the service may only write keys with a
+    /// certain prefix.
     ///
-    /// # Errors
-    ///
-    /// Fails for any other prefix.
-    pub fn prefix(mut self, prefix: impl Into<String>) -> Result<Self, InvalidCheck> {
+    /// Registration fails unless it has 1 to 128 visible ASCII characters.
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
-        let visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
-        if self.prefix.is_empty() || self.prefix.len() > MAX_PREFIX || !visible {
-            return Err(InvalidCheck::new(
-                NAME,
-                format!("cannot use this prefix; give 1 to {MAX_PREFIX} visible ASCII characters"),
-            ));
-        }
-        Ok(self)
+        self
     }
 
-    /// How long after the put the store may take to return the value, instead of 100 ms. With zero it must
-    /// return the value at once.
+    /// Sets how long the store may take to return a value after it was put. The default is 100 ms. Raise it for an
+    /// eventually consistent store. With zero, the first read must return the value.
     pub fn propagation(mut self, wait: Duration) -> Self {
         self.propagation = wait;
         self
     }
 
-    /// Degraded and unhealthy from these times of the round trip, instead of 1 s and never (`Duration::MAX`).
+    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are 1 s and never
+    /// (`Duration::MAX`).
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy`.
-    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
-        self.limits = round_trip::limits(NAME, degraded, unhealthy)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
+    }
+
+    fn validate(&self) -> Validation {
+        let is_visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
+        require(
+            is_visible && (1..=MAX_PREFIX).contains(&self.prefix.len()),
+            format!("invalid prefix: expected 1 to {MAX_PREFIX} visible ASCII characters"),
+        )?;
+        round_trip::validate_limits(self.limits)
     }
 
     /// `result` is the latency of the round trip.
@@ -187,8 +190,17 @@ impl KeyValueCheck {
     }
 }
 
+impl fmt::Debug for KeyValueCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyValueCheck")
+            .field("prefix", &self.prefix)
+            .finish_non_exhaustive()
+    }
+}
+
 impl From<KeyValueCheck> for Registration {
     fn from(check: KeyValueCheck) -> Self {
+        let validation = check.validate();
         let runner = KeyValueRunner {
             check,
             leftover: Mutex::default(),
@@ -197,6 +209,7 @@ impl From<KeyValueCheck> for Registration {
             .description("puts a value and gets it back")
             .interval(Duration::from_secs(90))
             .timeout(Duration::from_secs(20))
+            .validated(validation)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Message brokers, and their check: publishes a message, and waits until it arrives.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,8 @@ use tokio::time::timeout_at;
 use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
-use crate::duration::{MAX_DURATION, MIN_DURATION, validate_duration};
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "pub-sub";
 const TOPIC: &str = "health-probe";
@@ -25,7 +25,7 @@ const CLOSE_TIME_DIVISOR: u32 = 4;
 /// After this many other messages the task yields.
 const YIELD_AFTER: u64 = 32;
 
-/// A message broker with topics.
+/// A message broker that [`PubSubCheck`] can test. Implement it for a client that no server crate covers.
 ///
 /// Every method may be dropped at any await, and must then not leak resources. Methods may hang or panic,
 /// which the check reports.
@@ -36,34 +36,34 @@ pub trait PubSub: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError>;
 
     /// Publishes `message` on `topic`.
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError>;
 }
 
-/// The messages of a subscription.
+/// The incoming messages of one subscription, which [`PubSub::subscribe`] returns.
 #[async_trait]
 pub trait Messages: Send {
-    /// The next message; `Ok(None)` if the subscription has ended. Must be cancel safe: no message is
-    /// lost.
+    /// Waits for the next message, or returns `Ok(None)` if the subscription has ended. It must be cancel safe:
+    /// dropping the future must not lose a message.
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError>;
 
-    /// Ends the subscription, and waits until the server has removed it. Dropping it must end it too, as
-    /// far as possible. By default, it is only dropped.
+    /// Ends the subscription, and waits until the server has removed it. The default only drops the subscription, which
+    /// must end it too, as far as possible.
     ///
     /// # Errors
     ///
-    /// The client's error.
+    /// Returns the client's error.
     async fn close(self: Box<Self>) -> Result<(), BoxError> {
         Ok(())
     }
@@ -80,7 +80,10 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
     }
 }
 
-/// Subscribes to a topic, publishes a unique message on it, and waits until the message arrives.
+/// Checks that a message broker delivers messages.
+///
+/// Each run subscribes to a topic, publishes a unique message on it, and waits until the message arrives. Use it where
+/// a ping would miss a broker that loses messages.
 ///
 /// | event | status |
 /// |---|---|
@@ -90,13 +93,13 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 /// | the message does not arrive within 10 s | unhealthy, cause `timeout` |
 /// | an error, or the subscription ends | unhealthy |
 ///
-/// Other messages on the topic, such as those of other replicas, are ignored and counted. Use a topic that
-/// nothing else uses. A duplicate is noticed if it has arrived by the time the first copy is read; to wait
-/// for it, see [`linger`](Self::linger). The subscription ends with the run, also if the run is dropped.
+/// Other messages on the topic, such as those of other replicas, are ignored and counted. Use a topic that nothing else
+/// uses. A duplicate is noticed if it has arrived by the time the first copy is read. The subscription ends with the
+/// run, even if the run is dropped.
 ///
-/// Registered as `pub-sub`, every 60 s, with a timeout of 15 s. Its details are
-/// `result` (`ok`, `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other messages),
-/// and those of the [module](super). `latency_ms` is the time from publishing to arrival.
+/// The check is registered as `pub-sub`, and runs every 60 s with a timeout of 15 s. Its details are `result` (`ok`,
+/// `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other messages), and those of the
+/// [module](super). `latency_ms` is the time from publishing to arrival.
 ///
 /// # Examples
 ///
@@ -104,9 +107,8 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 /// use std::time::Duration;
 /// use health_checks::distributed::{PubSub, PubSubCheck};
 ///
-/// # fn check(broker: impl PubSub) -> Result<(), health_checks::InvalidCheck> {
-/// let check = PubSubCheck::new(broker).topic("probes")?.wait(Duration::from_secs(2))?;
-/// # Ok(())
+/// # fn check(broker: impl PubSub) {
+/// let check = PubSubCheck::new(broker).topic("probes").max_wait(Duration::from_secs(2));
 /// # }
 /// ```
 #[must_use = "a check does nothing until it is registered"]
@@ -115,71 +117,63 @@ pub struct PubSubCheck {
     topic: String,
     wait: Duration,
     limits: StatusLimits<Duration>,
-    linger: Duration,
 }
 
 impl PubSubCheck {
-    /// Checks `pub_sub`, which may be shared as an [`Arc`].
+    /// Creates a check of `pub_sub`. Pass an [`Arc`] to share the broker with other code.
     pub fn new(pub_sub: impl PubSub) -> Self {
         Self {
             pub_sub: Arc::new(pub_sub),
             topic: TOPIC.to_owned(),
             wait: WAIT,
             limits: round_trip::LIMITS,
-            linger: Duration::ZERO,
         }
     }
 
-    /// The topic, instead of `health-probe`: 1 to 256 bytes.
+    /// Sets the topic. The default is `health-probe`. Change it if the service may only use certain topics.
     ///
-    /// # Errors
-    ///
-    /// Fails if the topic is empty or too long.
-    pub fn topic(mut self, topic: impl Into<String>) -> Result<Self, InvalidCheck> {
+    /// Registration fails unless it has 1 to 256 bytes.
+    pub fn topic(mut self, topic: impl Into<String>) -> Self {
         self.topic = topic.into();
-        if self.topic.is_empty() || self.topic.len() > MAX_TOPIC {
-            let bytes = self.topic.len();
-            return Err(InvalidCheck::new(
-                NAME,
-                format!("cannot use a topic of {bytes} bytes; give 1 to {MAX_TOPIC}"),
-            ));
-        }
-        Ok(self)
-    }
-
-    /// How long subscribing, publishing and the arrival may take together, instead of 10 s. At most three
-    /// quarters of the timeout of the check are used.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the duration is zero, or over 100 years.
-    pub fn wait(mut self, wait: Duration) -> Result<Self, InvalidCheck> {
-        self.wait = validate_duration(NAME, "a wait", wait, MIN_DURATION..=MAX_DURATION)?;
-        Ok(self)
-    }
-
-    /// Degraded and unhealthy from these times of the round trip, instead of 1 s and never (`Duration::MAX`).
-    ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy`.
-    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
-        self.limits = round_trip::limits(NAME, degraded, unhealthy)?;
-        Ok(self)
-    }
-
-    /// How long to wait for a duplicate after the message has arrived. By default the check does not wait.
-    pub fn linger(mut self, linger: Duration) -> Self {
-        self.linger = linger;
         self
+    }
+
+    /// Sets how long the round trip may take, including the subscription, before the check fails. The default is 10 s.
+    /// The check never waits for more than three quarters of its timeout.
+    ///
+    /// Registration fails if `wait` is zero.
+    pub fn max_wait(mut self, wait: Duration) -> Self {
+        self.wait = wait;
+        self
+    }
+
+    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are 1 s and never
+    /// (`Duration::MAX`).
+    ///
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy`.
+    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
+    }
+
+    fn validate(&self) -> Validation {
+        let bytes = self.topic.len();
+        require(
+            (1..=MAX_TOPIC).contains(&bytes),
+            format!("the topic has {bytes} bytes; expected 1 to {MAX_TOPIC}"),
+        )?;
+        require(!self.wait.is_zero(), "max_wait must be over 0")?;
+        round_trip::validate_limits(self.limits)
     }
 
     fn outcome(&self, result: &Result<Arrival, RoundTripError>, is_unsubscribed: bool) -> Outcome {
         let outcome = match result {
-            Ok(arrival) if arrival.is_duplicate => Outcome::degraded("the message came 2 times"),
+            Ok(arrival) if arrival.is_duplicate => {
+                Outcome::degraded("the message was delivered twice")
+            }
             Ok(arrival) => match round_trip::arrived("message", arrival.latency, self.limits) {
                 outcome if is_unsubscribed || outcome.status() != Status::Healthy => outcome,
-                _ => Outcome::degraded("the subscription could not be ended"),
+                _ => Outcome::degraded("unsubscribing failed"),
             },
             Err(error) => error.outcome("message"),
         };
@@ -193,12 +187,22 @@ impl PubSubCheck {
     }
 }
 
+impl fmt::Debug for PubSubCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PubSubCheck")
+            .field("topic", &self.topic)
+            .finish_non_exhaustive()
+    }
+}
+
 impl From<PubSubCheck> for Registration {
     fn from(check: PubSubCheck) -> Self {
+        let validation = check.validate();
         Registration::new(NAME, check)
             .description("publishes a message and waits for it")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(15))
+            .validated(validation)
     }
 }
 
@@ -263,15 +267,7 @@ impl PubSubCheck {
             .await
             .unwrap_or_else(|_elapsed| Err(deadline.missed(RoundTripStep::Wait)))?;
         let now = clock::instant();
-        let again = listen(messages, token.as_bytes(), others);
-        let again = if self.linger.is_zero() {
-            // A timer with a duration of zero would still wait for its next tick.
-            again.now_or_never()
-        } else {
-            let end = now.checked_add(self.linger);
-            let end = end.map_or(deadline.at, |end| end.min(deadline.at));
-            timeout_at(end.into(), again).await.ok()
-        };
+        let again = listen(messages, token.as_bytes(), others).now_or_never();
         // The message has arrived, so a later error does not matter.
         if let Some(Err(RoundTripError::Changed)) = again {
             return Err(RoundTripError::Changed);

@@ -8,23 +8,18 @@ use health_core::{BoxError, Outcome, Status};
 use tokio::time::timeout_at;
 
 use crate::duration::{HumanDuration, millis};
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
+use crate::validation::Validation;
 
 pub(super) const LIMITS: StatusLimits<Duration> =
     StatusLimits::rising(Duration::from_secs(1), Duration::MAX);
 
-pub(super) fn limits(
-    check: &'static str,
-    degraded: Duration,
-    unhealthy: Duration,
-) -> Result<StatusLimits<Duration>, InvalidCheck> {
-    let limits = StatusLimits::rising(degraded, unhealthy);
-    if limits.is_ordered() && !degraded.is_zero() {
-        return Ok(limits);
+pub(super) fn validate_limits(limits: StatusLimits<Duration>) -> Validation {
+    if limits.is_ordered() && limits.judge(Duration::ZERO).0 == Status::Healthy {
+        return Ok(());
     }
-    let refusal = limits.refusal(|limit| HumanDuration(limit).to_string());
-    Err(InvalidCheck::new(check, format!("{refusal}, both over 0")))
+    let refusal = limits.refusal("limits", |limit| HumanDuration(limit).to_string());
+    Err(format!("{refusal}, both over 0"))
 }
 
 /// The outcome of a round trip that succeeded.
@@ -79,18 +74,17 @@ impl RoundTripError {
     pub(super) fn outcome(&self, what: &str) -> Outcome {
         match self {
             Self::Timeout(RoundTripStep::Wait, waited) => Outcome::timeout(format!(
-                "the {what} did not come within {}",
+                "the {what} did not arrive within {}",
                 HumanDuration(*waited)
             )),
-            Self::Timeout(step, waited) => Outcome::timeout(format!(
-                "{step} was not done after {}",
-                HumanDuration(*waited)
-            )),
+            Self::Timeout(step, waited) => {
+                Outcome::timeout(format!("{step} timed out after {}", HumanDuration(*waited)))
+            }
             Self::Failed(step, error) => Outcome::unhealthy(format!("{step} failed: {error}")),
             Self::Changed => {
                 Outcome::unhealthy(format!("integrity violation: the {what} came back changed"))
             }
-            Self::Ended => Outcome::unhealthy("the subscription ended before the message came"),
+            Self::Ended => Outcome::unhealthy("the subscription ended before the message arrived"),
         }
     }
 

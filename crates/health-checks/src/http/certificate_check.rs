@@ -17,11 +17,11 @@ use super::certificate::{date, days_between, unix_time};
 use super::chain::{self, ChainCertificate};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
 use crate::net::connect::{connect, deadline, failed, timed_out};
 use crate::resolver::Resolver;
 use crate::tls::{self, Tls};
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
@@ -30,10 +30,12 @@ const LIMITS: StatusLimits = StatusLimits::falling(21.0, 3.0);
 /// Ten years.
 const MAX_DAYS: f64 = 3650.0;
 
-/// Watches how many days the certificate of a TLS server is still valid.
+/// Checks how many days the certificate of a TLS server remains valid.
 ///
-/// Degraded under 21 days, unhealthy under 3, or if the certificate is not valid for this name and
-/// time. With [`Tls::not_verified`] it is at best degraded. Revocation is not checked.
+/// Use it to notice a failed renewal before clients do.
+///
+/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if the certificate is not valid for
+/// the name or the time. With [`Tls::not_verified`] it is at best degraded. Revocation is not checked.
 ///
 /// The whole chain counts: the server's certificate, the intermediate ones that it needs, and the
 /// trusted root. With [`Tls::with_config`] and [`Tls::not_verified`], the roots are not known; then
@@ -41,83 +43,82 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// `STARTTLS` is not supported.
 ///
-/// Registered as `certificate`, every hour, with a timeout of 10 s.
-/// Its details are `days_left` (negative if expired),
-/// `not_after`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`),
-/// `latency_ms`, and `expires_first`: the subject of the certificate to which `days_left` and
-/// `not_after` belong.
+/// The check is registered as `certificate`, and runs every hour with a timeout of 10 s. Its details are `days_left`
+/// (negative if expired), `not_after`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`),
+/// `latency_ms`, and `expires_first`: the subject of the certificate to which `days_left` and `not_after` belong.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_checks::http::CertificateCheck;
 ///
-/// let check = CertificateCheck::new("example.com:443")?.lower_limits(14.0, 7.0)?;
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let check = CertificateCheck::new("example.com:443").lower_limits(14.0, 7.0);
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CertificateCheck {
-    endpoint: Endpoint,
-    server_name: String,
+    endpoint: String,
+    server_name: Option<String>,
     tls: Tls,
     limits: StatusLimits,
     resolver: Resolver,
 }
 
 impl CertificateCheck {
-    /// Watches the certificate at `endpoint`, as in `example.com:443`.
+    /// Creates a check of the certificate at `endpoint`, such as `example.com:443`.
     ///
-    /// # Errors
-    ///
-    /// Fails unless `endpoint` is `host:port`, or without a [crypto provider](Tls).
-    pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
-        let endpoint = Endpoint::parse(NAME, endpoint)?;
-        tls::provider()?;
-        Ok(Self {
-            server_name: endpoint.host().to_owned(),
-            endpoint,
+    /// Registration fails unless `endpoint` is `host:port`, and there is a [crypto provider](Tls).
+    pub fn new(endpoint: &str) -> Self {
+        Self {
+            endpoint: endpoint.to_owned(),
+            server_name: None,
             tls: Tls::default(),
             limits: LIMITS,
             resolver: Resolver::default(),
-        })
-    }
-
-    /// Requests the certificate for `name`, instead of the host of the endpoint.
-    ///
-    /// # Errors
-    ///
-    /// Fails unless `name` is a host name.
-    pub fn server_name(mut self, name: &str) -> Result<Self, InvalidCheck> {
-        if !is_name(name) {
-            let problem = format!("{} is not a host name; give one", Quoted(name));
-            return Err(InvalidCheck::new(NAME, problem));
         }
-        name.clone_into(&mut self.server_name);
-        Ok(self)
     }
 
-    /// Trusts the certificates that `tls` trusts, instead of those of the system.
+    /// Sets the name whose certificate is requested and verified. The default is the endpoint's host. Set it to check
+    /// one server behind a load balancer by its IP address.
+    ///
+    /// Registration fails unless `name` is a host name.
+    pub fn server_name(mut self, name: &str) -> Self {
+        self.server_name = Some(name.to_owned());
+        self
+    }
+
+    /// Sets the TLS settings, for a server with a private authority or one that requires a client certificate. By
+    /// default the check trusts the system's root certificates.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = tls;
         self
     }
 
-    /// Sets the remaining days below which the check is degraded and unhealthy; 21 and 3 by default.
+    /// Sets the remaining days below which the check is degraded and unhealthy. The defaults are 21 and 3. Lower them
+    /// for certificates that are valid for only a few days.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
-    pub fn lower_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.limits = self.limits.set(NAME, degraded, unhealthy, 0.0..=MAX_DAYS)?;
-        Ok(self)
+    /// Registration fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
+    pub fn lower_limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.limits = StatusLimits::falling(degraded, unhealthy);
+        self
+    }
+
+    fn validate(&self) -> Validation {
+        Endpoint::parse(&self.endpoint)?;
+        tls::provider().map_err(|error| error.problem)?;
+        if let Some(name) = &self.server_name {
+            require(
+                is_name(name),
+                format!("{} is not a host name", Quoted(name)),
+            )?;
+        }
+        self.limits.validate("lower_limits", 0.0..=MAX_DAYS)
     }
 
     fn label(&self) -> String {
-        if self.server_name == self.endpoint.host() {
-            format!("certificate {}", self.endpoint)
-        } else {
-            format!("certificate of {} at {}", self.server_name, self.endpoint)
+        match &self.server_name {
+            Some(name) => format!("certificate of {name} at {}", self.endpoint),
+            None => format!("certificate of {}", self.endpoint),
         }
     }
 
@@ -128,11 +129,13 @@ impl CertificateCheck {
         deadline: Instant,
     ) -> io::Result<(Vec<CertificateDer<'static>>, SocketAddr)> {
         let connector = TlsConnector::from(Arc::new(tls.probe_config()?));
-        let name = ServerName::try_from(self.server_name.clone()).map_err(io::Error::other)?;
-        let (stream, remote) = connect(&self.resolver, &self.endpoint, |_| {}, deadline).await?;
+        let endpoint = Endpoint::parse(&self.endpoint).map_err(io::Error::other)?;
+        let name = self.server_name.as_deref().unwrap_or(endpoint.host());
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        let (stream, remote) = connect(&self.resolver, &endpoint, |_| {}, deadline).await?;
         let mut session = timeout_at(deadline.into(), connector.connect(name, stream))
             .await
-            .map_err(|_| timed_out("does not complete the TLS handshake in time"))??;
+            .map_err(|_| timed_out("the TLS handshake timed out"))??;
         // Some servers log connections that are closed without `close_notify`.
         let _ = timeout_at(deadline.into(), session.shutdown()).await;
         let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
@@ -149,7 +152,7 @@ impl CertificateCheck {
         {
             return self.outcome(&invalid, now);
         }
-        failed(&self.label(), error)
+        failed(&format!("cannot verify the {}", self.label()), error)
     }
 
     /// `first` is the certificate that expires first.
@@ -224,10 +227,12 @@ impl Check for CertificateCheck {
 
 impl From<CertificateCheck> for Registration {
     fn from(check: CertificateCheck) -> Self {
+        let validation = check.validate();
         Registration::new(NAME, check)
             .description("a TLS certificate that must not expire")
             .interval(Duration::from_secs(3600))
             .timeout(Duration::from_secs(10))
+            .validated(validation)
     }
 }
 
@@ -235,6 +240,7 @@ impl From<CertificateCheck> for Registration {
 mod tests {
     use super::super::certificate::Certificate;
     use super::*;
+    use crate::validation::problem;
 
     fn certificate_for(days: u64) -> (ChainCertificate, SystemTime) {
         let end = 1_927_843_200; // 2031-02-03T00:00:00Z
@@ -254,40 +260,34 @@ mod tests {
     #[test]
     fn messages() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let check = CertificateCheck::new("x.example:443").unwrap();
-        let strict = CertificateCheck::new("10.0.0.1:443").unwrap();
-        let strict = strict
-            .server_name("x.example")
-            .unwrap()
-            .lower_limits(90.0, 30.0)
-            .unwrap();
-        let loose = CertificateCheck::new("x.example:443")
-            .unwrap()
-            .tls(Tls::not_verified());
+        let check = CertificateCheck::new("x.example:443");
+        let strict = CertificateCheck::new("10.0.0.1:443");
+        let strict = strict.server_name("x.example").lower_limits(90.0, 30.0);
+        let loose = CertificateCheck::new("x.example:443").tls(Tls::not_verified());
         for (check, days, status, message) in [
             (
                 &check,
                 60,
                 Healthy,
-                "certificate x.example:443 is valid for 60 days",
+                "certificate of x.example:443 is valid for 60 days",
             ),
             (
                 &check,
                 21,
                 Healthy,
-                "certificate x.example:443 is valid for 21 days",
+                "certificate of x.example:443 is valid for 21 days",
             ),
             (
                 &check,
                 20,
                 Degraded,
-                "certificate x.example:443 is valid for 20 days, limit 21",
+                "certificate of x.example:443 is valid for 20 days, limit 21",
             ),
             (
                 &check,
                 2,
                 Unhealthy,
-                "certificate x.example:443 is valid for 2 days, limit 3",
+                "certificate of x.example:443 is valid for 2 days, limit 3",
             ),
             (
                 &strict,
@@ -299,7 +299,7 @@ mod tests {
                 &loose,
                 60,
                 Degraded,
-                "certificate x.example:443 is valid for 60 days, and is not verified",
+                "certificate of x.example:443 is valid for 60 days, and is not verified",
             ),
         ] {
             let (certificate, now) = certificate_for(days);
@@ -311,14 +311,14 @@ mod tests {
         let outcome = check.outcome(&certificate, now + Duration::from_secs(36 * 3_600));
         assert_eq!(
             outcome.message(),
-            "certificate x.example:443 expired 1.5 days ago"
+            "certificate of x.example:443 expired 1.5 days ago"
         );
         assert_eq!(outcome.details()["days_left"], -1.5);
     }
 
     #[test]
     fn an_authority_that_expires_first_is_named() {
-        let check = CertificateCheck::new("x.example:443").unwrap();
+        let check = CertificateCheck::new("x.example:443");
         for (days, status, message) in [
             (
                 30,
@@ -335,7 +335,7 @@ mod tests {
             first.is_leaf = false;
             first.certificate.subject = "CN=R3".into();
             let outcome = check.outcome(&first, now);
-            let message = format!("certificate x.example:443 {message}");
+            let message = format!("certificate of x.example:443 {message}");
             assert_eq!((outcome.status(), outcome.message()), (status, &*message));
             assert_eq!(outcome.details()["expires_first"], "CN=R3");
         }
@@ -345,9 +345,7 @@ mod tests {
     fn a_certificate_of_the_future_is_unhealthy() {
         let (certificate, now) = certificate_for(100);
         let now = now - Duration::from_secs(1);
-        let outcome = CertificateCheck::new("x.example:443")
-            .unwrap()
-            .outcome(&certificate, now);
+        let outcome = CertificateCheck::new("x.example:443").outcome(&certificate, now);
         assert_eq!(outcome.status(), Status::Unhealthy);
         assert!(
             outcome.message().contains("not valid before 2030-10-26"),
@@ -358,11 +356,11 @@ mod tests {
 
     #[test]
     fn invalid_options_are_refused() {
-        let check = || CertificateCheck::new("x:443").unwrap();
-        assert!(CertificateCheck::new("https://user:hunter2@x").is_err());
-        assert!(check().server_name("").is_err());
+        let check = || CertificateCheck::new("x:443");
+        assert!(problem(CertificateCheck::new("https://user:hunter2@x")).is_some());
+        assert!(problem(check().server_name("")).is_some());
         for (degraded, unhealthy) in [(3.0, 21.0), (f64::NAN, 1.0), (1.0, -1.0), (1e9, 1.0)] {
-            assert!(check().lower_limits(degraded, unhealthy).is_err());
+            assert!(problem(check().lower_limits(degraded, unhealthy)).is_some());
         }
     }
 }

@@ -97,7 +97,7 @@ impl Client {
                 });
             };
             if redirects == self.max_redirects {
-                let message = format!("is redirected more than {redirects} times");
+                let message = format!("redirected more than {redirects} times");
                 return Err(io::Error::other(message));
             }
             redirects += 1;
@@ -225,7 +225,7 @@ pub(super) async fn read(
     let mut body = Body::from(response);
     while !read.is_truncated {
         let frame = timeout_at(deadline.into(), body.frame()).await;
-        let frame = frame.map_err(|_| timed_out("the response does not end in time"))?;
+        let frame = frame.map_err(|_| timed_out("the response body timed out"))?;
         let frame = match frame.map(|frame| frame.map_err(without_url)) {
             None => break,
             // Simple servers end a body by closing the connection, without ending TLS first.

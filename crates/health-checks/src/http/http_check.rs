@@ -12,9 +12,9 @@ use super::client::{self, BufferedResponse, Client, shown};
 use super::expectation::Expectation;
 use crate::clock;
 use crate::endpoint::is_name;
-use crate::invalid::InvalidCheck;
 use crate::net::connect::{deadline, failed};
 use crate::tls::{Tls, missing_provider};
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "http";
 /// The headers that the client sets itself.
@@ -31,24 +31,23 @@ const DEFAULT_BODY_BYTES: usize = 64 << 10;
 /// Limits `max_body_bytes`, so that a mistake does not fill the memory.
 const MAX_BODY_BYTES: usize = 64 << 20;
 
-/// Sends an HTTP request, and judges the response.
+/// Checks that a URL responds as expected. Use it for an HTTP API that the service depends on.
 ///
-/// Healthy if the response has an expected status (200 to 299 by default), header and body,
-/// otherwise unhealthy. If its certificate was not verified ([`Tls::not_verified`]), it is at best
-/// degraded.
+/// The check is healthy if the response has the expected status (200 to 299 by default), headers and body. Otherwise it
+/// is unhealthy. With [`Tls::not_verified`] it is at best degraded.
 ///
 /// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no proxy.
 ///   [`with_client`](Self::with_client) uses the service's client instead.
-/// - **Redirects** are not followed by the default client; see [`redirects`](Self::redirects).
+/// - **Redirects** are not followed by the default client; see [`max_redirects`](Self::max_redirects).
 /// - **Certificates** of servers need a subject alternative name. For a client certificate, see
-///   [`Tls::client_certificate_pem`].
+///   [`Tls::client_certificate`].
 /// - **Bodies** are read up to 64 KiB.
 /// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
 ///   nowhere. The path is shown, so put secrets into a header.
 ///
-/// Registered as `http`, every 5 s, with a total timeout of 5 s. Its details are `status_code`, `latency_ms`,
-/// `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`),
-/// `body_bytes`, and `body_truncated` and `redirects` if they apply.
+/// The check is registered as `http`, and runs every 5 s with a total timeout of 5 s. Its details are `status_code`,
+/// `latency_ms`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`), `body_bytes`, and
+/// `body_truncated` and `redirects` if they apply.
 ///
 /// # Examples
 ///
@@ -56,14 +55,16 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// use health_checks::http::HttpCheck;
 /// use health_core::CheckExt;
 ///
-/// let registration = HttpCheck::new("https://api.example.com/health")?
+/// let registration = HttpCheck::new("https://api.example.com/health")
 ///     .expect_status(200)
 ///     .body_contains("\"status\":\"ok\"")
 ///     .named("api");
-/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[must_use = "a check does nothing until it is registered"]
-pub struct HttpCheck {
+pub struct HttpCheck(Result<Exchange, String>);
+
+/// A valid request, its client, and the expected response.
+struct Exchange {
     request: Request,
     expectation: Expectation,
     max_body_bytes: usize,
@@ -77,48 +78,23 @@ enum HttpClient {
 }
 
 impl HttpCheck {
-    /// Sends a `GET` request to `url`, `http` or `https`.
+    /// Creates a check that sends a `GET` request to `url`.
     ///
-    /// # Errors
-    ///
-    /// Fails if the URL is malformed, or has another scheme. `https` needs the feature `ring` or `aws-lc-rs`.
-    pub fn new(url: &str) -> Result<Self, InvalidCheck> {
-        let check = Self::parse(url, HttpClient::Own(Client::default()))?;
-        let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
-        if check.request.url().scheme() == "https" && !has_tls {
-            return Err(missing_provider());
-        }
-        Ok(check)
-    }
-
-    fn parse(url: &str, client: HttpClient) -> Result<Self, InvalidCheck> {
-        // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the host.
-        let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
-        // The errors omit the URL, which may contain a password.
-        let url = Url::parse(url).map_err(|error| invalid(format!("invalid URL: {error}")))?;
-        if !matches!(url.scheme(), "http" | "https") {
-            return Err(invalid("the URL is neither `http` nor `https`"));
-        }
-        if !has_host || !url.domain().is_none_or(is_name) || url.port() == Some(0) {
-            return Err(invalid("the URL has no valid host and port"));
-        }
-        Ok(Self {
-            request: Request::new(Method::GET, url),
-            expectation: Expectation::default(),
-            max_body_bytes: DEFAULT_BODY_BYTES,
-            client,
+    /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the feature `ring` or
+    /// `aws-lc-rs`.
+    pub fn new(url: &str) -> Self {
+        Self(Exchange::new(url, HttpClient::Own(Client::default()))).update(|exchange| {
+            let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
+            require(has_tls || !exchange.is_https(), missing_provider().problem)
         })
     }
 
-    /// Sends a `GET` request to `url` with the service's client, from reqwest 0.13.
+    /// Creates a check that sends a `GET` request to `url` with the service's reqwest client. Use it if the request
+    /// needs the service's proxy or credentials. Registration fails unless `url` is a valid `http` or `https` URL.
     ///
     /// The client keeps its settings: proxy, certificates, default headers, redirects, name resolver,
     /// connection pool and HTTP/2. The check's timeout and its limit on the body apply as well.
     /// If the client follows redirects, it also sends custom headers and the body to other origins.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the URL is malformed, or has another scheme than `http` or `https`.
     ///
     /// # Examples
     ///
@@ -127,140 +103,180 @@ impl HttpCheck {
     /// use health_core::{BoxError, CheckExt, Health};
     ///
     /// fn watch_api(health: &Health, client: &reqwest::Client) -> Result<(), BoxError> {
-    ///     let check = HttpCheck::with_client(client.clone(), "https://api.example.com/health")?;
+    ///     let check = HttpCheck::with_client(client.clone(), "https://api.example.com/health");
     ///     health.register(check.named("api"))?;
     ///     Ok(())
     /// }
     /// ```
-    pub fn with_client(client: reqwest::Client, url: &str) -> Result<Self, InvalidCheck> {
-        Self::parse(url, HttpClient::Lent(client))
+    pub fn with_client(client: reqwest::Client, url: &str) -> Self {
+        Self(Exchange::new(url, HttpClient::Lent(client)))
     }
 
-    /// Sets the method; `GET` by default. `CONNECT` is not allowed.
+    /// Sets the request method. The default is `GET`; use `HEAD` to spare the server a large body.
     ///
-    /// # Errors
-    ///
-    /// Fails if the method is malformed or not allowed.
-    pub fn method(mut self, method: &str) -> Result<Self, InvalidCheck> {
-        let method = method.parse().ok().filter(|it| *it != Method::CONNECT);
-        *self.request.method_mut() =
-            method.ok_or_else(|| invalid("the method is invalid or CONNECT"))?;
-        Ok(self)
+    /// Registration fails if the method is malformed or `CONNECT`.
+    pub fn method(self, method: &str) -> Self {
+        self.update(|exchange| {
+            let method = method
+                .parse()
+                .ok()
+                .filter(|method| *method != Method::CONNECT);
+            *exchange.request.method_mut() = method.ok_or("the method is malformed or CONNECT")?;
+            Ok(())
+        })
     }
 
-    /// Sends a header, instead of an earlier one of that name. Its value is shown nowhere. The
-    /// headers that frame the message cannot be set.
+    /// Sets a request header, such as an API key. It replaces an earlier header of that name. Its value appears in no
+    /// message or log.
     ///
-    /// # Errors
-    ///
-    /// Fails if the header is malformed or not allowed.
-    pub fn header(mut self, name: &str, value: &str) -> Result<Self, InvalidCheck> {
-        let name = header_name(name)?;
-        if FRAMING.contains(&name) {
-            return Err(invalid(format!(
-                "the client sets the header `{name}` itself"
-            )));
-        }
-        let mut value = HeaderValue::from_bytes(value.as_bytes())
-            .map_err(|_| invalid(format!("the header `{name}` has a control character")))?;
-        value.set_sensitive(true);
-        self.request.headers_mut().insert(name, value);
-        Ok(self)
+    /// Registration fails if the header is malformed, or frames the message like `Content-Length`.
+    pub fn header(self, name: &str, value: &str) -> Self {
+        self.update(|exchange| {
+            let name = header_name(name)?;
+            require(
+                !FRAMING.contains(&name),
+                format!("the client sets the header `{name}` itself"),
+            )?;
+            let mut value = HeaderValue::from_bytes(value.as_bytes())
+                .map_err(|_| format!("the header `{name}` has a control character"))?;
+            value.set_sensitive(true);
+            exchange.request.headers_mut().insert(name, value);
+            Ok(())
+        })
     }
 
-    /// Sends a body with the request. It is shown nowhere.
-    pub fn body(mut self, body: impl Into<String>) -> Self {
-        *self.request.body_mut() = Some(body.into().into());
-        self
+    /// Sets the request body, for a [`method`](Self::method) such as `POST`. The body appears in no message or log.
+    pub fn body(self, body: impl Into<String>) -> Self {
+        self.update(|exchange| {
+            *exchange.request.body_mut() = Some(body.into().into());
+            Ok(())
+        })
     }
 
-    /// Expects this status, instead of 200 to 299.
+    /// Sets the one status code that is healthy. By default, 200 to 299 are.
     pub fn expect_status(self, status: u16) -> Self {
         self.expect_statuses([status])
     }
 
-    /// Expects one of these statuses, instead of 200 to 299.
+    /// Sets the status codes that are healthy. By default, 200 to 299 are. Add 401, for example, to check an API
+    /// without credentials.
     ///
     /// # Examples
     ///
     /// ```
     /// # use health_checks::http::HttpCheck;
-    /// let check = HttpCheck::new("http://localhost/")?.expect_statuses([200, 401]);
-    /// let check = HttpCheck::new("http://localhost/")?.expect_statuses(200..=399);
-    /// # Ok::<(), health_checks::InvalidCheck>(())
+    /// let check = HttpCheck::new("http://localhost/").expect_statuses([200, 401]);
+    /// let check = HttpCheck::new("http://localhost/").expect_statuses(200..=399);
     /// ```
-    pub fn expect_statuses(mut self, statuses: impl IntoIterator<Item = u16>) -> Self {
-        self.expectation.statuses = statuses.into_iter().collect();
-        self
+    pub fn expect_statuses(self, statuses: impl IntoIterator<Item = u16>) -> Self {
+        self.update(|exchange| {
+            exchange.expectation.statuses = statuses.into_iter().collect();
+            Ok(())
+        })
     }
 
-    /// Expects a header whose value contains `part`, which may be empty.
+    /// Requires a response header whose value contains `part`. With an empty `part`, the header only has to be present.
     ///
-    /// # Errors
-    ///
-    /// Fails if the name is malformed.
-    pub fn header_contains(mut self, name: &str, part: &str) -> Result<Self, InvalidCheck> {
-        let header = (header_name(name)?, part.to_owned());
-        self.expectation.headers.push(header);
-        Ok(self)
+    /// Registration fails if `name` is malformed.
+    pub fn header_contains(self, name: &str, part: &str) -> Self {
+        self.update(|exchange| {
+            let header = (header_name(name)?, part.to_owned());
+            exchange.expectation.headers.push(header);
+            Ok(())
+        })
     }
 
-    /// Expects `text` in the part of the body that is read. Each call adds a text.
-    pub fn body_contains(mut self, text: impl Into<Vec<u8>>) -> Self {
-        self.expectation.body.push(text.into());
-        self
+    /// Requires `text` in the part of the response body that is [read](Self::max_body_bytes). Use it for a server that
+    /// responds with 200 even if it is unhealthy. Each call adds a requirement.
+    pub fn body_contains(self, text: impl Into<Vec<u8>>) -> Self {
+        self.update(|exchange| {
+            exchange.expectation.body.push(text.into());
+            Ok(())
+        })
     }
 
-    /// Reads at most `bytes` of the body, instead of 65,536; at most 64 MiB. With 0, the check does
-    /// not wait for the end of the response, such as an endless stream.
+    /// Sets how many bytes of the response body are read. The default is 64 KiB. With 0 the check does not wait for the
+    /// body, which suits an endless stream.
     ///
-    /// # Errors
-    ///
-    /// Fails above that maximum.
-    pub fn max_body_bytes(mut self, bytes: usize) -> Result<Self, InvalidCheck> {
-        if bytes > MAX_BODY_BYTES {
-            let problem =
-                format!("cannot read bodies of {bytes} bytes; give at most {MAX_BODY_BYTES}");
-            return Err(invalid(problem));
-        }
-        self.max_body_bytes = bytes;
-        Ok(self)
+    /// Registration fails above 64 MiB.
+    pub fn max_body_bytes(self, bytes: usize) -> Self {
+        self.update(|exchange| {
+            exchange.max_body_bytes = bytes;
+            require(
+                bytes <= MAX_BODY_BYTES,
+                format!("max_body_bytes is {bytes}; expected at most {MAX_BODY_BYTES}"),
+            )
+        })
     }
 
-    /// Follows up to `max` redirects, instead of none; at most 20. A redirect from HTTPS to HTTP
-    /// fails. Credentials, headers and the body are not sent to another origin.
+    /// Sets how many redirects the check follows. By default a redirect is the final response. A redirect from HTTPS to
+    /// HTTP fails, and credentials, headers and the body are not sent to another origin.
     ///
-    /// # Errors
-    ///
-    /// Fails above that maximum, or with the service's client, which has its own policy.
-    pub fn redirects(mut self, max: u8) -> Result<Self, InvalidCheck> {
-        if max > MAX_REDIRECTS {
-            let problem = format!("cannot follow {max} redirects; give at most {MAX_REDIRECTS}");
-            return Err(invalid(problem));
-        }
-        self.own_client("redirects")?.max_redirects = max;
-        Ok(self)
+    /// Registration fails above 20, or with the service's client, which has its own policy.
+    pub fn max_redirects(self, max: u8) -> Self {
+        self.update(|exchange| {
+            exchange.own_client("max_redirects")?.max_redirects = max;
+            require(
+                max <= MAX_REDIRECTS,
+                format!("max_redirects is {max}; expected at most {MAX_REDIRECTS}"),
+            )
+        })
     }
 
-    /// Trusts the certificates that `tls` trusts, instead of those of the system.
+    /// Sets the TLS settings, for a server with a private authority or one that requires a client certificate.
     ///
-    /// # Errors
-    ///
-    /// Fails if the URL is not `https`, or with the service's client, which has its own settings.
-    pub fn tls(mut self, tls: Tls) -> Result<Self, InvalidCheck> {
-        if self.request.url().scheme() != "https" {
-            return Err(invalid("TLS is configured, but the URL is not `https`"));
-        }
-        self.own_client("tls")?.tls = tls;
-        Ok(self)
+    /// Registration fails unless the URL is `https`, or with the service's client, which has its own settings.
+    pub fn tls(self, tls: Tls) -> Self {
+        self.update(|exchange| {
+            exchange.own_client("tls")?.tls = tls;
+            require(
+                exchange.is_https(),
+                "TLS is configured, but the URL is not `https`",
+            )
+        })
     }
 
-    fn own_client(&mut self, option: &str) -> Result<&mut Client, InvalidCheck> {
+    /// Applies an option, and keeps the first problem.
+    fn update(self, apply: impl FnOnce(&mut Exchange) -> Validation) -> Self {
+        Self(
+            self.0
+                .and_then(|mut exchange| apply(&mut exchange).map(|()| exchange)),
+        )
+    }
+}
+
+impl Exchange {
+    fn new(url: &str, client: HttpClient) -> Result<Self, String> {
+        // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the host.
+        let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
+        // The errors omit the URL, which may contain a password.
+        let url = Url::parse(url).map_err(|error| format!("invalid URL: {error}"))?;
+        require(
+            matches!(url.scheme(), "http" | "https"),
+            "the URL is neither `http` nor `https`",
+        )?;
+        require(
+            has_host && url.domain().is_none_or(is_name) && url.port() != Some(0),
+            "the URL has no valid host and port",
+        )?;
+        Ok(Self {
+            request: Request::new(Method::GET, url),
+            expectation: Expectation::default(),
+            max_body_bytes: DEFAULT_BODY_BYTES,
+            client,
+        })
+    }
+
+    fn is_https(&self) -> bool {
+        self.request.url().scheme() == "https"
+    }
+
+    fn own_client(&mut self, option: &str) -> Result<&mut Client, String> {
         match &mut self.client {
             HttpClient::Own(client) => Ok(client),
-            HttpClient::Lent(_) => Err(invalid(format!(
+            HttpClient::Lent(_) => Err(format!(
                 "`{option}` does not apply to the service's client; set it when building the client"
-            ))),
+            )),
         }
     }
 
@@ -285,7 +301,7 @@ impl HttpCheck {
     }
 
     fn outcome(&self, response: &BufferedResponse) -> Outcome {
-        let mut message = format!("{} answers {}", self.subject(), response.status.as_u16());
+        let mut message = format!("{} returned {}", self.subject(), response.status.as_u16());
         if response.url != shown(self.request.url()) {
             message = format!("{message} at {}", response.url);
         }
@@ -297,53 +313,67 @@ impl HttpCheck {
         self.expectation
             .outcome(&message, response, is_verified)
             .detail("tls", tls)
-            .detail_if_known("remote_address", response.remote.map(|it| it.to_string()))
-            .detail_if_known("redirects", Some(response.redirects).filter(|&it| it > 0))
+            .detail_if_known(
+                "remote_address",
+                response.remote.map(|address| address.to_string()),
+            )
+            .detail_if_known(
+                "redirects",
+                Some(response.redirects).filter(|&count| count > 0),
+            )
     }
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidCheck {
-    InvalidCheck::new(NAME, problem)
-}
-
 /// The error omits `name`, which may be a value by mistake.
-fn header_name(name: &str) -> Result<HeaderName, InvalidCheck> {
-    name.parse().map_err(|_| invalid("invalid header name"))
+fn header_name(name: &str) -> Result<HeaderName, String> {
+    name.parse().map_err(|_| "invalid header name".into())
 }
 
 #[async_trait]
 impl Check for HttpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
+        let exchange = match &self.0 {
+            Ok(exchange) => exchange,
+            Err(problem) => return Outcome::unhealthy(problem.clone()),
+        };
         let begin = clock::instant();
-        match self.fetch(deadline(cx)).await {
-            Ok(response) => self
+        match exchange.fetch(deadline(cx)).await {
+            Ok(response) => exchange
                 .outcome(&response)
                 .detail("latency_ms", clock::since_ms(begin)),
-            Err(error) => failed(&self.subject(), &error),
+            Err(error) => failed(&format!("{} failed", exchange.subject()), &error),
         }
     }
 }
 
 impl From<HttpCheck> for Registration {
     fn from(check: HttpCheck) -> Self {
-        Registration::new(NAME, check).description("a URL that must answer as expected")
+        let validation = check.0.as_ref().map(drop).map_err(String::clone);
+        Registration::new(NAME, check)
+            .description("a URL that must respond as expected")
+            .validated(validation)
     }
 }
 
 /// Omits the query, the headers and the bodies, which may contain secrets.
 impl fmt::Debug for HttpCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("HttpCheck").field(&self.subject()).finish()
+        let subject = self
+            .0
+            .as_ref()
+            .map_or_else(String::clone, Exchange::subject);
+        f.debug_tuple("HttpCheck").field(&subject).finish()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validation::problem;
 
     #[test]
     fn errors_of_invalid_options_show_no_secrets() {
-        let check = || HttpCheck::new("http://localhost/").unwrap();
+        let check = || HttpCheck::new("http://localhost/");
         for refused in [
             HttpCheck::new(""),
             HttpCheck::new("http:///health"),
@@ -364,12 +394,12 @@ mod tests {
             check().header("connection", "x"),
             check().header_contains("a b", "hunter2"),
             check().max_body_bytes(usize::MAX),
-            check().redirects(21),
+            check().max_redirects(21),
             check().tls(Tls::not_verified()),
         ] {
-            let error = refused.unwrap_err().to_string();
+            let error = problem(refused).unwrap();
             assert!(
-                error.starts_with("http: ") && !error.contains("hunter2"),
+                error.contains("`http`") && !error.contains("hunter2"),
                 "{error}"
             );
         }
@@ -378,9 +408,7 @@ mod tests {
     #[test]
     fn debug_output_has_no_secrets() {
         let check = HttpCheck::new("https://user:hunter2@host/path?token=hunter2")
-            .unwrap()
             .header("x-key", "hunter2")
-            .unwrap()
             .body("hunter2")
             .body_contains("hunter2");
         assert_eq!(format!("{check:?}"), "HttpCheck(\"GET https://host/path\")");

@@ -19,3 +19,5 @@ mod redirect;
 
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;
+/// The version of reqwest that [`HttpCheck::with_client`] takes.
+pub use reqwest;

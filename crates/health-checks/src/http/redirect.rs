@@ -15,7 +15,7 @@ pub(super) fn target(
     let location = headers.get(LOCATION).filter(|_| is_redirect)?;
     let target = url.join(&String::from_utf8_lossy(location.as_bytes())).ok();
     let target = target.filter(|target| matches!(target.scheme(), "http" | "https"));
-    Some(target.ok_or_else(|| io::Error::other("is redirected to an invalid URL")))
+    Some(target.ok_or_else(|| io::Error::other("redirected to an invalid URL")))
 }
 
 /// The request for `target`. Credentials, headers and the body stay within the origin.
@@ -25,7 +25,7 @@ pub(super) fn follow(
     mut target: Url,
 ) -> io::Result<Request> {
     if request.url().scheme() == "https" && target.scheme() == "http" {
-        let message = "is redirected from HTTPS to HTTP, which is not followed";
+        let message = "redirected from HTTPS to HTTP, which is not followed";
         return Err(io::Error::other(message));
     }
     // These fail only for a URL without a host.
@@ -66,14 +66,16 @@ mod tests {
         let headers = HeaderMap::from_iter([(LOCATION, location.parse().unwrap())]);
         let status = StatusCode::from_u16(status).unwrap();
         let target = target(request.url(), status, &headers)?;
-        Some(match target.and_then(|it| follow(request, status, it)) {
-            Ok(next) => {
-                let key = next.headers().get("x-key").map_or("", |_| " key");
-                let body = next.body().map_or("", |_| " body");
-                format!("{} {}{key}{body}", next.method(), next.url())
-            }
-            Err(error) => error.to_string(),
-        })
+        Some(
+            match target.and_then(|target| follow(request, status, target)) {
+                Ok(next) => {
+                    let key = next.headers().get("x-key").map_or("", |_| " key");
+                    let body = next.body().map_or("", |_| " body");
+                    format!("{} {}{key}{body}", next.method(), next.url())
+                }
+                Err(error) => error.to_string(),
+            },
+        )
     }
 
     #[test]
@@ -101,8 +103,8 @@ mod tests {
 
     #[test]
     fn secrets_stay_within_the_origin() {
-        let downgrade = "is redirected from HTTPS to HTTP, which is not followed";
-        let invalid = "is redirected to an invalid URL";
+        let downgrade = "redirected from HTTPS to HTTP, which is not followed";
+        let invalid = "redirected to an invalid URL";
         for (location, expected) in [
             ("/x", "PUT https://u:p%40@a/x key body"),
             ("https://v:w@A:443/x", "PUT https://u:p%40@a/x key body"),

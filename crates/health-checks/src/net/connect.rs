@@ -1,7 +1,7 @@
 //! Connects to the first address of an endpoint that accepts the connection.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use health_core::{CheckContext, Outcome};
@@ -42,8 +42,8 @@ pub(crate) async fn resolve(
 ) -> io::Result<Vec<SocketAddr>> {
     timeout_at(deadline.into(), resolver.addresses(host, port))
         .await
-        .map_err(|_| timed_out("its name is not resolved in time"))?
-        .map_err(|error| io::Error::other(format!("its name cannot be resolved: {error}")))
+        .map_err(|_| timed_out("the name lookup timed out"))?
+        .map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// Connects to the first address of `endpoint` that accepts the connection. `prepare` sets the options
@@ -58,7 +58,7 @@ pub(crate) async fn connect(
     deadline: Instant,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let addresses = resolve(resolver, endpoint.host(), endpoint.port(), deadline).await?;
-    let mut last_error = io::Error::other("its name has no address");
+    let mut last_error = io::Error::other("the name has no address");
     for (tried, &address) in addresses.iter().enumerate() {
         let now = clock::instant();
         let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
@@ -71,10 +71,15 @@ pub(crate) async fn connect(
             prepare(&socket);
             socket.connect(address).await
         };
+        // The caller names the endpoint, so only an address that came from a lookup adds anything.
+        let at = match endpoint.host().parse::<IpAddr>() {
+            Ok(_) => String::new(),
+            Err(_) => format!(" at {}", address.ip()),
+        };
         last_error = match timeout_at(share.into(), attempt).await {
             Ok(Ok(stream)) => return Ok((stream, address)),
-            Ok(Err(error)) => io::Error::other(format!("cannot connect to {address}: {error}")),
-            Err(_) => timed_out(format!("no answer from {address} in time")),
+            Ok(Err(error)) => io::Error::other(format!("{error}{at}")),
+            Err(_) => timed_out(format!("the connection timed out{at}")),
         };
     }
     Err(last_error)

@@ -9,9 +9,9 @@ use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use super::connect::{deadline, failed, resolve};
 use crate::clock;
 use crate::endpoint::{Quoted, is_name};
-use crate::invalid::InvalidCheck;
 use crate::limits::{StatusLimits, to_f64};
 use crate::resolver::Resolver;
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "dns";
 /// The system's resolver requires a port; it does not matter here.
@@ -19,22 +19,23 @@ const ANY_PORT: u16 = 1;
 /// How many addresses the details show.
 const MAX_SHOWN: usize = 10;
 
-/// Resolves a name as other programs on this machine do: by the system's resolver, with its hosts
-/// file, DNS servers and caches.
+/// Checks that this machine can resolve a name.
 ///
-/// Healthy if there are enough addresses (one by default; see [`lower_limits`](Self::lower_limits)),
-/// and all [expected](Self::expects) ones.
+/// Use it to tell a DNS failure from a failure of the server behind the name. It uses the system's resolver, with its
+/// hosts file, DNS servers and caches.
 ///
-/// Registered as `dns`, every 60 s, with a timeout of 5 s. Its details are
-/// `answers` (the first ten), `answer_count` and `latency_ms`.
+/// The check is healthy if the name has [enough addresses](Self::lower_limits), one by default, and all
+/// [expected](Self::expect_address) ones.
+///
+/// The check is registered as `dns`, and runs every 60 s with a timeout of 5 s. Its details are `answers` (the first
+/// ten addresses), `answer_count` and `latency_ms`.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_checks::net::DnsCheck;
 ///
-/// let check = DnsCheck::new("db.internal")?.lower_limits(3, 2)?;
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let check = DnsCheck::new("db.internal").lower_limits(3, 2);
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
@@ -46,42 +47,39 @@ pub struct DnsCheck {
 }
 
 impl DnsCheck {
-    /// Resolves `name`. An international name is given in its ASCII form (`xn--…`).
+    /// Creates a check that resolves `name`. Write an international name in its ASCII form (`xn--…`).
     ///
-    /// # Errors
-    ///
-    /// Fails unless `name` is a host name. An IP address is refused.
-    pub fn new(name: &str) -> Result<Self, InvalidCheck> {
-        if !is_name(name) || name.parse::<IpAddr>().is_ok() {
-            let problem = format!("{} is not a host name; give one in ASCII", Quoted(name));
-            return Err(InvalidCheck::new(NAME, problem));
-        }
-        Ok(Self {
+    /// Registration fails unless `name` is a host name. An IP address is not one.
+    pub fn new(name: &str) -> Self {
+        Self {
             name: name.to_owned(),
             limits: StatusLimits::falling(1.0, 1.0),
             expected: Vec::new(),
             resolver: Resolver::default(),
-        })
+        }
     }
 
-    /// Sets the numbers of addresses below which the check is degraded and unhealthy; both are 1 by
-    /// default.
+    /// Sets the numbers of addresses below which the check is degraded and unhealthy. Both are 1 by default. Raise them
+    /// for a name that should list several servers.
     ///
-    /// # Errors
-    ///
-    /// Fails unless `unhealthy` ≤ `degraded`.
-    pub fn lower_limits(mut self, degraded: u16, unhealthy: u16) -> Result<Self, InvalidCheck> {
-        let range = 0.0..=u16::MAX.into();
-        self.limits = self
-            .limits
-            .set(NAME, degraded.into(), unhealthy.into(), range)?;
-        Ok(self)
+    /// Registration fails unless `unhealthy` ≤ `degraded`.
+    pub fn lower_limits(mut self, degraded: u16, unhealthy: u16) -> Self {
+        self.limits = StatusLimits::falling(degraded.into(), unhealthy.into());
+        self
     }
 
-    /// Unhealthy if `address` is not among the answers. May be called several times.
-    pub fn expects(mut self, address: impl Into<IpAddr>) -> Self {
+    /// Makes the check unhealthy unless the name resolves to `address`. Each call adds an address.
+    pub fn expect_address(mut self, address: impl Into<IpAddr>) -> Self {
         self.expected.push(address.into());
         self
+    }
+
+    fn validate(&self) -> Validation {
+        require(
+            is_name(&self.name) && self.name.parse::<IpAddr>().is_err(),
+            format!("{} is not a host name in ASCII", Quoted(&self.name)),
+        )?;
+        self.limits.validate("lower_limits", 0.0..=u16::MAX.into())
     }
 
     fn outcome(&self, answers: &[IpAddr]) -> Outcome {
@@ -96,7 +94,7 @@ impl DnsCheck {
                 "{missing} is not among the {count} addresses of {name}"
             ))
         } else if status == Status::Healthy {
-            Outcome::healthy().with_message(format!("{name} is resolved"))
+            Outcome::healthy().with_message(format!("{name} resolves"))
         } else {
             let message = format!("{name} has {count} addresses; at least {limit} are required");
             Outcome::new(status, message)
@@ -118,32 +116,35 @@ impl Check for DnsCheck {
                 self.outcome(&addresses)
                     .detail("latency_ms", clock::since_ms(begin))
             }
-            Err(error) => failed(&self.name, &error),
+            Err(error) => failed(&format!("cannot resolve {}", self.name), &error),
         }
     }
 }
 
 impl From<DnsCheck> for Registration {
     fn from(check: DnsCheck) -> Self {
+        let validation = check.validate();
         Registration::new(NAME, check)
             .description("a name that this machine must resolve")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
+            .validated(validation)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validation::problem;
 
     #[test]
     fn addresses_are_counted_and_compared() {
         use Status::{Degraded, Healthy, Unhealthy};
         let address = |last: u8| IpAddr::from([10, 0, 0, last]);
-        let check = DnsCheck::new("db.internal").unwrap();
-        let check = check.lower_limits(3, 2).unwrap().expects(address(1));
+        let check = DnsCheck::new("db.internal");
+        let check = check.lower_limits(3, 2).expect_address(address(1));
         for (answers, status, message) in [
-            (&[1, 2, 3][..], Healthy, "db.internal is resolved"),
+            (&[1, 2, 3][..], Healthy, "db.internal resolves"),
             (
                 &[1, 2],
                 Degraded,
@@ -164,9 +165,9 @@ mod tests {
             let outcome = check.outcome(&answers);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
-        assert!(DnsCheck::new("db").unwrap().lower_limits(1, 2).is_err());
+        assert!(problem(DnsCheck::new("db").lower_limits(1, 2)).is_some());
         for name in ["", "a b", "10.0.0.1", "::1", "dns://me:hunter2@host"] {
-            let refused = DnsCheck::new(name).unwrap_err().to_string();
+            let refused = problem(DnsCheck::new(name)).unwrap();
             assert!(!refused.contains("hunter2"), "{refused}");
         }
     }

@@ -18,7 +18,7 @@
 //!
 //! let health = Health::new();
 //! for seed in ["a.example.com:7000", "b.example.com:7000", "c.example.com:7000"] {
-//!     health.register(TcpCheck::new(seed)?.named(seed).tag("seed"))?;
+//!     health.register(TcpCheck::new(seed).named(seed).tag("seed"))?;
 //! }
 //! health.register_group(Group::tagged("seeds", "seed").aggregation(Aggregation::Quorum(2)).critical())?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())

@@ -9,16 +9,15 @@ use tokio::net::TcpSocket;
 use super::connect::{connect, deadline, failed};
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::invalid::InvalidCheck;
 use crate::resolver::Resolver;
+use crate::validation::Validated;
 
 const NAME: &str = "tcp";
 
-/// Connects to a TCP port, and closes the connection.
+/// Checks that a TCP port accepts connections. Use it for a server that has no more specific check.
 ///
-/// Healthy if one of the addresses of the name accepts the connection, otherwise unhealthy. The kernel
-/// accepts connections also if the program behind the port does not answer. To check that it does,
-/// use `HttpCheck` (feature `http`).
+/// The check is healthy if any address of the host accepts the connection, and unhealthy otherwise. The kernel accepts
+/// connections even if the program behind the port hangs, so prefer `HttpCheck` (feature `http`) for an HTTP server.
 ///
 /// # Servers that count connections
 ///
@@ -28,7 +27,8 @@ const NAME: &str = "tcp";
 /// does not work on other systems, through a proxy, or if this machine is too busy to close the
 /// connection within 200 ms. For a database, use its own check, such as `MysqlCheck`.
 ///
-/// Registered as `tcp`, every 5 s, with a timeout of 5 s. Its details are `latency_ms` and `remote_address`.
+/// The check is registered as `tcp`, and runs every 5 s with a timeout of 5 s. Its details are `latency_ms` and
+/// `remote_address`.
 ///
 /// # Examples
 ///
@@ -36,27 +36,24 @@ const NAME: &str = "tcp";
 /// use health_checks::net::TcpCheck;
 /// use health_core::CheckExt;
 ///
-/// let registration = TcpCheck::new("smtp.example.com:25")?.named("mail");
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let registration = TcpCheck::new("smtp.example.com:25").named("mail");
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct TcpCheck {
-    endpoint: Endpoint,
+    endpoint: Result<Endpoint, String>,
     resolver: Resolver,
 }
 
 impl TcpCheck {
-    /// Connects to `endpoint`, as in `db.example.com:5432`, `10.0.0.1:80`, `[::1]:80`.
+    /// Creates a check of `endpoint`, such as `db.example.com:5432`, `10.0.0.1:80` or `[::1]:80`.
     ///
-    /// # Errors
-    ///
-    /// Fails unless `endpoint` is `host:port`.
-    pub fn new(endpoint: &str) -> Result<Self, InvalidCheck> {
-        Ok(Self {
-            endpoint: Endpoint::parse(NAME, endpoint)?,
+    /// Registration fails unless `endpoint` is `host:port`.
+    pub fn new(endpoint: &str) -> Self {
+        Self {
+            endpoint: Endpoint::parse(endpoint),
             resolver: Resolver::default(),
-        })
+        }
     }
 }
 
@@ -64,20 +61,16 @@ impl TcpCheck {
 impl Check for TcpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let begin = clock::instant();
-        let subject = format!("tcp {}", self.endpoint);
-        match connect(
-            &self.resolver,
-            &self.endpoint,
-            close_with_reset,
-            deadline(cx),
-        )
-        .await
-        {
+        let endpoint = match &self.endpoint {
+            Ok(endpoint) => endpoint,
+            Err(problem) => return Outcome::unhealthy(problem.clone()),
+        };
+        match connect(&self.resolver, endpoint, close_with_reset, deadline(cx)).await {
             Ok((_, address)) => Outcome::healthy()
-                .with_message(format!("{subject} accepts connections"))
+                .with_message(format!("{endpoint} accepts connections"))
                 .detail("latency_ms", clock::since_ms(begin))
                 .detail("remote_address", address.to_string()),
-            Err(error) => failed(&subject, &error),
+            Err(error) => failed(&format!("cannot connect to {endpoint}"), &error),
         }
     }
 }
@@ -103,8 +96,10 @@ fn close_with_reset(_: &TcpSocket) {}
 
 impl From<TcpCheck> for Registration {
     fn from(check: TcpCheck) -> Self {
+        let validation = check.endpoint.clone().map(drop);
         Registration::new(NAME, check)
             .description("a TCP port that must accept connections")
             .timeout(Duration::from_secs(5))
+            .validated(validation)
     }
 }

@@ -22,7 +22,9 @@ impl<S> Layer<S> for RateRecorder {
     }
 }
 
-/// Records each HTTP request in a [`RateRecorder`], with the time until the head of its response.
+/// A tower service that records each HTTP request in a [`RateRecorder`], with the time until the head of its response.
+///
+/// To create one, add the recorder to a router as a layer.
 ///
 /// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency only.
 ///
@@ -59,10 +61,10 @@ where
             let response = response.await;
             sample.is_ok = response
                 .as_ref()
-                .is_ok_and(|it| !it.status().is_server_error());
+                .is_ok_and(|response| !response.status().is_server_error());
             sample.is_probe = response
                 .as_ref()
-                .is_ok_and(|it| it.extensions().get::<HealthResponse>().is_some());
+                .is_ok_and(|response| response.extensions().get::<HealthResponse>().is_some());
             drop(sample);
             response
         })

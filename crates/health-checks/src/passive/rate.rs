@@ -12,8 +12,8 @@ use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_
 use super::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
 use crate::duration::{HumanDuration, millis};
-use crate::invalid::InvalidCheck;
 use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent, to_f64};
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_secs(60);
@@ -26,7 +26,9 @@ const QUANTILE: f64 = 0.95;
 /// In seconds.
 const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 
-/// Watches the error rate and the response times of the service's own work.
+/// Checks the error rate and the response times of the service's own work.
+///
+/// Use it to notice failures that no check of a dependency shows.
 ///
 /// The service records each request, or other piece of work, through a [`RateRecorder`]; the
 /// check looks at those of the last minute. The window moves in steps of a tenth of its length.
@@ -44,9 +46,9 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// An idle service is healthy. Errors expire with the window, so a node that this check took out of service
 /// returns to it without any traffic.
 ///
-/// Registered as `rate`, passive, every 15 s, with a timeout of 5 s. Its details are
-/// `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the
-/// percentiles are missing while there are no samples.
+/// The check is registered as `rate`, is passive, and runs every 15 s with a timeout of 5 s. Its details are `samples`,
+/// `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the percentiles are missing
+/// while there are no samples.
 ///
 /// # Examples
 ///
@@ -55,9 +57,9 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// use health_checks::passive::RateCheck;
 /// use health_core::Health;
 ///
-/// let check = RateCheck::with_window(Duration::from_secs(5 * 60))?
-///     .limits(0.02, 0.2)?
-///     .response_time_limits(0.99, Duration::from_millis(250), Duration::from_secs(2))?;
+/// let check = RateCheck::with_window(Duration::from_secs(5 * 60))
+///     .limits(0.02, 0.2)
+///     .response_time_limits(0.99, Duration::from_millis(250), Duration::from_secs(2));
 /// let health = Health::new();
 /// let requests = check.attach(&health)?;
 ///
@@ -83,7 +85,7 @@ impl Default for RateCheck {
 }
 
 impl RateCheck {
-    /// A check over a window of one minute.
+    /// Creates a check over a window of one minute.
     pub fn new() -> Self {
         Self {
             recorder: RateRecorder::new(WINDOW),
@@ -95,96 +97,65 @@ impl RateCheck {
         }
     }
 
-    /// A check over a window of `length`.
+    /// Creates a check over a window of `length`. A longer window suits a service with little traffic; a shorter one
+    /// reacts sooner.
     ///
-    /// # Errors
-    ///
-    /// `length` is not between 1 s and 24 h.
-    pub fn with_window(length: Duration) -> Result<Self, InvalidCheck> {
-        if !(MIN_WINDOW..=MAX_WINDOW).contains(&length) {
-            return Err(InvalidCheck::new(
-                NAME,
-                format!(
-                    "cannot watch a window of {}; give 1 s to 24 h",
-                    HumanDuration(length)
-                ),
-            ));
-        }
-        Ok(Self {
+    /// Registration fails unless `length` is from 1 s to 24 h.
+    pub fn with_window(length: Duration) -> Self {
+        Self {
             recorder: RateRecorder::new(length),
             window: length,
             ..Self::new()
-        })
-    }
-
-    /// Sets the minimum number of samples for a verdict; 20 by default.
-    ///
-    /// # Errors
-    ///
-    /// Fails for 0.
-    pub fn minimum(mut self, samples: u32) -> Result<Self, InvalidCheck> {
-        if samples == 0 {
-            return Err(InvalidCheck::new(
-                NAME,
-                "cannot judge 0 samples; give a minimum of at least 1",
-            ));
         }
+    }
+
+    /// Sets how many samples the window needs before the limits apply. The default is 20. It keeps a few errors from
+    /// making an idle service unhealthy.
+    ///
+    /// Registration fails if `samples` is 0.
+    pub fn min_samples(mut self, samples: u32) -> Self {
         self.min_samples = samples;
-        Ok(self)
+        self
     }
 
-    /// Sets the error rates from which the check is degraded and unhealthy; 0.01 and 0.05 by default.
+    /// Sets the error rates from which the check is degraded and unhealthy. The defaults are 0.01 and 0.05.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.errors = self.errors.set(NAME, degraded, unhealthy, FRACTIONS)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.errors = StatusLimits::rising(degraded, unhealthy);
+        self
     }
 
-    /// Sets the quantile of the response times, and the values from which it is degraded and unhealthy;
-    /// 0.95, 1 s and 5 s by default. Latencies are accurate to 1 %, up to an hour.
+    /// Sets which quantile of the response times is watched, and the times from which the check is degraded and
+    /// unhealthy. The defaults are 0.95, 1 s and 5 s. Response times are accurate to 1 %, up to an hour.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `quantile` ≤ 1, and 0 < `degraded` ≤ `unhealthy` ≤ 1 h.
+    /// Registration fails unless 0 < `quantile` ≤ 1, and 0 < `degraded` ≤ `unhealthy` ≤ 1 h.
     pub fn response_time_limits(
         mut self,
         quantile: f64,
         degraded: Duration,
         unhealthy: Duration,
-    ) -> Result<Self, InvalidCheck> {
-        if !FRACTIONS.contains(&quantile) {
-            return Err(InvalidCheck::new(
-                NAME,
-                format!(
-                    "cannot judge the quantile {}; give one over 0, at most 1",
-                    HumanNumber(quantile)
-                ),
-            ));
-        }
-        let (degraded, unhealthy) = (degraded.as_secs_f64(), unhealthy.as_secs_f64());
-        let range = f64::MIN_POSITIVE..=3600.0;
-        self.latency = self.latency.set(NAME, degraded, unhealthy, range)?;
+    ) -> Self {
         self.quantile = quantile;
-        Ok(self)
+        self.latency = StatusLimits::rising(degraded.as_secs_f64(), unhealthy.as_secs_f64());
+        self
     }
 
-    /// The handle through which the service records its work.
+    /// Returns the handle through which the service records its work. Call it before you register the check.
     pub fn recorder(&self) -> RateRecorder {
         self.recorder.clone()
     }
 
-    /// Makes this the check of the node's requests, by which a cluster weights and restarts its members. Returns the
-    /// recorder, which is also a tower layer.
+    /// Registers this check as the measure of the node's requests, and returns the recorder, which is also a tower
+    /// layer. Use it instead of `register` for client requests: a cluster weights and restarts its members by this
+    /// check.
     ///
     /// The check is registered as `requests`, and runs four times per window. It is not critical, because any client
     /// can provoke errors.
     ///
     /// # Errors
     ///
-    /// The node has a check or an extension named `requests`.
+    /// Fails if an option is invalid, or if the node already has a check or an extension named `requests`.
     pub fn attach(self, health: &Health) -> Result<RateRecorder, Error> {
         let recorder = self.recorder();
         let check = self.clone().named(RequestStats::CHECK);
@@ -195,6 +166,24 @@ impl RateCheck {
         };
         health.attach(RequestStats::CHECK, extension)?;
         Ok(recorder)
+    }
+
+    fn validate(&self) -> Validation {
+        let (window, quantile) = (HumanDuration(self.window), HumanNumber(self.quantile));
+        require(
+            (MIN_WINDOW..=MAX_WINDOW).contains(&self.window),
+            format!("the window is {window}; expected 1 s to 24 h"),
+        )?;
+        require(self.min_samples > 0, "min_samples must be at least 1")?;
+        self.errors.validate("limits", FRACTIONS)?;
+        require(
+            FRACTIONS.contains(&self.quantile),
+            format!("the quantile is {quantile}; expected over 0 and at most 1"),
+        )?;
+        self.latency.validate(
+            "response_time_limits in seconds",
+            f64::MIN_POSITIVE..=3600.0,
+        )
     }
 
     fn stats(&self) -> RequestStats {
@@ -252,13 +241,13 @@ impl RateCheck {
         };
         let window = HumanDuration(self.window);
         let message = match (samples, errors) {
-            (0, _) => format!("no traffic within {window}, nothing to judge"),
+            (0, _) => format!("no traffic in the last {window}"),
             (_, 0) => format!(
-                "{samples} samples within {window}, too few to judge; {} are enough",
+                "{samples} samples in the last {window}; the limits apply from {} samples",
                 self.min_samples
             ),
             _ => format!(
-                "{errors} errors in {samples} samples within {window}, too few to judge; {} are enough",
+                "{errors} errors in {samples} samples in the last {window}; the limits apply from {} samples",
                 self.min_samples
             ),
         };
@@ -268,6 +257,7 @@ impl RateCheck {
 
 impl From<RateCheck> for Registration {
     fn from(check: RateCheck) -> Self {
+        let validation = check.validate();
         // Summing up the window takes about ten microseconds, so no thread is needed.
         check_fn(NAME, move |_| {
             ready(check.outcome(&check.recorder.counts()))
@@ -276,6 +266,7 @@ impl From<RateCheck> for Registration {
         .interval(Duration::from_secs(15))
         .timeout(Duration::from_secs(5))
         .passive()
+        .validated(validation)
     }
 }
 
@@ -356,6 +347,7 @@ impl fmt::Debug for RateRecorder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validation::problem;
 
     /// `samples` of this latency, `errors` of which failed.
     fn outcome(check: &RateCheck, samples: u32, errors: u32, latency_ms: u64) -> Outcome {
@@ -370,8 +362,8 @@ mod tests {
     fn judged_by_errors_and_latency() {
         use Status::{Degraded, Healthy, Unhealthy};
         let usual = RateCheck::new();
-        let any = RateCheck::new().minimum(1).unwrap();
-        let never = RateCheck::new().limits(1.0, 1.0).unwrap();
+        let any = RateCheck::new().min_samples(1);
+        let never = RateCheck::new().limits(1.0, 1.0);
         for (check, samples, errors, latency, status) in [
             (&usual, 1000, 0, 10, Healthy),
             (&usual, 1000, 9, 10, Healthy),
@@ -405,18 +397,18 @@ mod tests {
     fn too_few_samples_are_healthy_unless_one_is_an_error() {
         use Status::{Degraded, Healthy};
         for (samples, errors, status, message) in [
-            (0, 0, Healthy, "no traffic within 60 s, nothing to judge"),
+            (0, 0, Healthy, "no traffic in the last 60 s"),
             (
                 19,
                 0,
                 Healthy,
-                "19 samples within 60 s, too few to judge; 20 are enough",
+                "19 samples in the last 60 s; the limits apply from 20 samples",
             ),
             (
                 19,
                 19,
                 Degraded,
-                "19 errors in 19 samples within 60 s, too few to judge; 20 are enough",
+                "19 errors in 19 samples in the last 60 s; the limits apply from 20 samples",
             ),
         ] {
             let outcome = outcome(&RateCheck::new(), samples, errors, 10);
@@ -449,7 +441,7 @@ mod tests {
         for refused in [
             RateCheck::with_window(ms(999)),
             RateCheck::with_window(Duration::MAX),
-            check().minimum(0),
+            check().min_samples(0),
             check().limits(0.0, 0.5),
             check().limits(0.5, 0.4),
             check().limits(f64::NAN, 0.4),
@@ -461,10 +453,10 @@ mod tests {
             check().response_time_limits(0.5, secs(0), secs(1)),
             check().response_time_limits(0.5, secs(1), secs(3601)),
         ] {
-            let refused = refused.unwrap_err().to_string();
-            assert!(refused.starts_with("rate: "), "{refused}");
+            let refused = problem(refused).unwrap();
+            assert!(refused.contains("`rate`"), "{refused}");
         }
-        assert!(RateCheck::with_window(secs(1)).is_ok());
-        assert!(check().response_time_limits(1.0, ms(1), ms(1)).is_ok());
+        assert!(problem(RateCheck::with_window(secs(1))).is_none());
+        assert!(problem(check().response_time_limits(1.0, ms(1), ms(1))).is_none());
     }
 }

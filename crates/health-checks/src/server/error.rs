@@ -1,17 +1,19 @@
 //! Errors of servers: a public message that says what was observed, and the private error for the log.
 
-use std::fmt::Display;
+use std::error::Error;
+use std::fmt::{self, Display};
 use std::future::Future;
 use std::io;
 use std::time::Instant;
 
+use health_core::integration::debug_as_sentence;
 use health_core::{BoxError, Outcome};
 
 use tokio::time::timeout_at;
 
 use crate::clock;
 
-/// What went wrong.
+/// The category of a [`ServerError`]. It selects the message and the status of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -56,7 +58,7 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// Classifies a socket error.
+    /// Returns the kind that matches a socket error.
     pub fn from_io(error: &io::Error) -> Self {
         #[cfg(feature = "tls")]
         if error
@@ -78,7 +80,7 @@ impl ErrorKind {
         }
     }
 
-    /// Whether the error lasts until an operator acts.
+    /// Returns whether the error lasts until an operator acts, so that a quick retry is pointless.
     pub fn is_permanent(&self) -> bool {
         matches!(
             self,
@@ -89,28 +91,32 @@ impl ErrorKind {
     /// What was observed of the server `name`.
     fn describe(&self, name: &str) -> String {
         let observed = match self {
-            Self::PoolClosed => return format!("{name}: the pool is closed"),
-            Self::Pool => return format!("{name}: the pool gives no connection"),
-            Self::TimedOut(Stage::Pool) => {
-                return format!("{name}: no free connection in the pool");
+            Self::PoolClosed => return format!("{name} cannot be queried: the pool is closed"),
+            Self::Pool => {
+                return format!(
+                    "{name} cannot be queried: the pool failed to provide a connection"
+                );
             }
-            Self::Tls => return format!("{name}: no TLS connection"),
-            Self::Code(code) => return format!("{name} answers with {code}"),
+            Self::TimedOut(Stage::Pool) => {
+                return format!("{name} cannot be queried: no free connection in the pool");
+            }
+            Self::Tls => return format!("{name} has no TLS connection"),
+            Self::Code(code) => return format!("{name} responded with {code}"),
             Self::PoolBusy => "responds, but the pool has no free connection",
-            Self::Permission => "denies this user the permission",
-            Self::Refused => "accepts no connection",
+            Self::Permission => "denied permission",
+            Self::Refused => "is not accepting connections",
             Self::Unreachable => "cannot be reached",
-            Self::Credentials => "refuses the login",
+            Self::Credentials => "rejected the login",
             Self::NoDatabase => "has no such database for this user",
-            Self::TooManyConnections => "has no connection left",
+            Self::TooManyConnections => "has reached its connection limit",
             Self::NotReady => "is starting, shutting down or recovering",
             Self::Ended => "closed the connection",
             Self::Cancelled => "cancelled the query",
             Self::Locked => "timed out waiting for a lock",
-            Self::UnexpectedAnswer => "gives an unexpected answer",
-            Self::TimedOut(Stage::Connect) => "accepted no connection in time",
-            Self::TimedOut(Stage::Query) => "did not answer the query in time",
-            Self::TimedOut(Stage::Answer) => "did not answer in time",
+            Self::UnexpectedAnswer => "sent an unexpected response",
+            Self::TimedOut(Stage::Connect) => "did not accept the connection in time",
+            Self::TimedOut(Stage::Query) => "did not respond to the query in time",
+            Self::TimedOut(Stage::Answer) => "did not respond in time",
             Self::Specific(observed) => observed,
             Self::Other => "cannot be checked",
         };
@@ -118,8 +124,11 @@ impl ErrorKind {
     }
 }
 
-/// Why a server did not answer.
-#[derive(Debug)]
+/// The reason why a server gave no usable response.
+///
+/// Return it from the steps of a check, and convert it with [`outcome`](Self::outcome) at the end.
+///
+/// It has a public message, and may have an underlying error that only the log shows.
 pub struct ServerError {
     kind: ErrorKind,
     /// The code and the words of the server, or of the layer that failed.
@@ -130,6 +139,20 @@ pub struct ServerError {
     latency_ms: Option<f64>,
 }
 
+impl Display for ServerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message("the server"))
+    }
+}
+
+impl Error for ServerError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self.error.as_deref()?)
+    }
+}
+
+debug_as_sentence!(ServerError);
+
 impl From<io::Error> for ServerError {
     fn from(error: io::Error) -> Self {
         Self::new(ErrorKind::from_io(&error)).quoting(error)
@@ -137,7 +160,7 @@ impl From<io::Error> for ServerError {
 }
 
 impl ServerError {
-    /// Creates an error without an underlying error.
+    /// Creates an error of this kind.
     pub fn new(kind: ErrorKind) -> Self {
         Self {
             kind,
@@ -147,15 +170,13 @@ impl ServerError {
         }
     }
 
-    /// Creates an error with an underlying error, which only the log shows.
-    pub fn with_error(kind: ErrorKind, error: impl Into<BoxError>) -> Self {
-        Self {
-            error: Some(error.into()),
-            ..Self::new(kind)
-        }
+    /// Adds the underlying error, which only the log shows. Use it for text that the public message must not quote.
+    pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
+        self.error = Some(error.into());
+        self
     }
 
-    /// Adds the server's own error code and words to the public message.
+    /// Appends the server's own error text to the public message. The text must not contain user data.
     pub fn quoting(mut self, words: impl Display) -> Self {
         self.quote = Some(words.to_string());
         self
@@ -175,28 +196,32 @@ impl ServerError {
         }
     }
 
-    /// What went wrong.
+    /// Returns the category of this error.
     pub fn kind(&self) -> &ErrorKind {
         &self.kind
     }
 
     /// Adds the latency of an answer that came before the error.
+    #[doc(hidden)]
     pub fn with_latency(self, latency_ms: Option<f64>) -> Self {
         Self { latency_ms, ..self }
     }
 
     /// The public message about the server `name`, and the error for the log.
+    #[doc(hidden)]
     pub fn into_parts(self, name: &str) -> (String, Option<BoxError>) {
         (self.message(name), self.error)
     }
 
-    /// Converts into a standard error that displays the public message. Its source is the underlying error.
+    /// Converts this into a boxed error whose message calls the server `name`. Use it in an adapter or a store. The
+    /// underlying error becomes the source.
     pub fn into_error(self, name: &str) -> BoxError {
         let (message, source) = self.into_parts(name);
         Box::new(NamedError { message, source })
     }
 
-    /// The outcome of the check of the server `name`.
+    /// Converts this into the outcome of a check, with a message that calls the server `name`. A [busy
+    /// pool](ErrorKind::PoolBusy) is degraded, and everything else is unhealthy.
     pub fn outcome(self, name: &str) -> Outcome {
         let message = self.message(name);
         let outcome = match self.kind {
@@ -213,14 +238,16 @@ impl ServerError {
 }
 
 /// A [`ServerError`] of a server whose name is known.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[error("{message}")]
 struct NamedError {
     message: String,
     source: Option<BoxError>,
 }
 
-/// What a run waits for.
+debug_as_sentence!(NamedError);
+
+/// The step of a check that timed out. The message names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stage {
@@ -234,11 +261,11 @@ pub enum Stage {
     Answer,
 }
 
-/// Awaits `work` until `deadline`, and then drops it.
+/// Awaits `work` until `deadline`. Wrap each step of a check in it, so that a timeout names its `stage`.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::TimedOut`] at the deadline.
+/// Drops `work` at the deadline, and fails with [`ErrorKind::TimedOut`].
 pub async fn within<F: Future>(
     deadline: Instant,
     stage: Stage,
@@ -273,24 +300,32 @@ mod tests {
         assert_eq!(outcome.status(), Status::Unhealthy);
         assert_eq!(
             outcome.message(),
-            "postgres refuses the login: 28000 no encryption"
+            "postgres rejected the login: 28000 no encryption"
         );
         let late = ServerError::new(ErrorKind::TimedOut(Stage::Query)).outcome("postgres");
         assert_eq!(late.cause(), Cause::Timeout);
-        assert_eq!(late.message(), "postgres did not answer the query in time");
+        assert_eq!(
+            late.message(),
+            "postgres did not respond to the query in time"
+        );
     }
 
     #[test]
     fn only_the_log_shows_the_error() {
-        let outcome = ServerError::with_error(ErrorKind::Other, "alice at db01").outcome("mysql");
+        let outcome = ServerError::new(ErrorKind::Other)
+            .with_error("alice at db01")
+            .outcome("mysql");
         assert_eq!(outcome.message(), "mysql cannot be checked");
         assert_eq!(outcome.error().unwrap().to_string(), "alice at db01");
         assert!(outcome.details().is_empty());
-        let (message, error) =
-            ServerError::with_error(ErrorKind::Other, "alice at db01").into_parts("mysql");
+        let (message, error) = ServerError::new(ErrorKind::Other)
+            .with_error("alice at db01")
+            .into_parts("mysql");
         assert_eq!(message, "mysql cannot be checked");
         assert_eq!(error.unwrap().to_string(), "alice at db01");
-        let error = ServerError::with_error(ErrorKind::Other, "alice at db01").into_error("mysql");
+        let error = ServerError::new(ErrorKind::Other)
+            .with_error("alice at db01")
+            .into_error("mysql");
         assert_eq!(error.to_string(), "mysql cannot be checked");
         assert_eq!(error.source().unwrap().to_string(), "alice at db01");
     }

@@ -4,8 +4,8 @@ use std::fmt;
 
 use health_core::{Outcome, Status};
 
-use crate::invalid::InvalidCheck;
-use crate::limits::{StatusLimits, percent, to_f64};
+use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::validation::Validation;
 
 /// Fractions of the connections that may be used.
 const CONNECTION_LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
@@ -27,20 +27,14 @@ impl Expectations {
         self.connections.get_or_insert(CONNECTION_LIMITS);
     }
 
-    /// Limits the connections in use to these fractions; `name` is the check that an error names.
+    /// Validates the limits on the connections.
     ///
     /// # Errors
     ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limit_connections(
-        &mut self,
-        name: &'static str,
-        degraded: f64,
-        unhealthy: f64,
-    ) -> Result<(), InvalidCheck> {
-        let limits = CONNECTION_LIMITS.set(name, degraded, unhealthy, f64::MIN_POSITIVE..=1.0)?;
-        self.connections = Some(limits);
-        Ok(())
+    /// Fails unless 0 < degraded ≤ unhealthy ≤ 1.
+    pub fn validate(&self) -> Validation {
+        self.connections
+            .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS))
     }
 }
 
@@ -72,7 +66,7 @@ pub struct ConnectionUsage {
 
 /// Compares the state with the expectations. An expectation without a state is not met.
 pub fn judge(name: &str, expectations: Expectations, state: &ServerState) -> Outcome {
-    let mut assessments = vec![(Status::Healthy, format!("{name} answers"))];
+    let mut assessments = vec![(Status::Healthy, format!("{name} responds"))];
     if expectations.writable {
         assessments.push(judge_writable(name, state.writable));
     }
@@ -91,12 +85,12 @@ fn unknown(name: &str, what: &str) -> Assessment {
 
 fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Assessment {
     match writable {
-        Some(Ok(())) => (Status::Healthy, "takes writes".to_owned()),
+        Some(Ok(())) => (Status::Healthy, "accepts writes".to_owned()),
         Some(Err(reason)) => (
             Status::Unhealthy,
-            format!("{name} takes no writes: {reason}"),
+            format!("{name} does not accept writes: {reason}"),
         ),
-        None => unknown(name, "whether it takes writes"),
+        None => unknown(name, "whether it accepts writes"),
     }
 }
 
@@ -104,7 +98,7 @@ fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assess
     match (state.role, state.replicating) {
         (Some(DatabaseRole::Replica), Some(false)) if expected == DatabaseRole::Replica => (
             Status::Unhealthy,
-            format!("{name} is a replica that does not follow"),
+            format!("{name} is a replica, but its replication has stopped"),
         ),
         (Some(role), _) if role == expected => (Status::Healthy, format!("is a {role}")),
         (Some(role), _) => (
@@ -166,12 +160,13 @@ fn used_fraction(connections: ConnectionUsage) -> f64 {
     to_f64(connections.used) / to_f64(connections.limit)
 }
 
-/// The role of a server in replication.
+/// The role of a server in replication. Pass it to a check's `expect_role` to notice a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum DatabaseRole {
-    /// Follows no other server. Redis calls it a master, MySQL a source.
+    /// The server follows no other. Redis calls it a master, and MySQL a source.
     Primary,
-    /// Follows another server. PostgreSQL calls it a standby.
+    /// The server follows another one. PostgreSQL calls it a standby.
     Replica,
 }
 
@@ -234,55 +229,55 @@ mod tests {
                 expecting(false, None, false),
                 bare.clone(),
                 Healthy,
-                "db answers",
+                "db responds",
             ),
             (
                 expecting(false, None, false),
                 writes(Err("x")),
                 Healthy,
-                "db answers",
+                "db responds",
             ),
             (
                 expecting(true, None, false),
                 writes(Ok(())),
                 Healthy,
-                "db answers, takes writes",
+                "db responds, accepts writes",
             ),
             (
                 expecting(true, None, false),
                 writes(Err("x")),
                 Unhealthy,
-                "db takes no writes: x",
+                "db does not accept writes: x",
             ),
             (
                 expecting(true, None, false),
                 bare.clone(),
                 Unhealthy,
-                "db does not report whether it takes writes",
+                "db does not report whether it accepts writes",
             ),
             (
                 expecting(false, Some(Primary), false),
                 role(Primary),
                 Healthy,
-                "db answers, is a primary",
+                "db responds, is a primary",
             ),
             (
                 expecting(false, Some(Replica), false),
                 follows(true),
                 Healthy,
-                "db answers, is a replica",
+                "db responds, is a replica",
             ),
             (
                 expecting(false, Some(Replica), false),
                 role(Replica),
                 Healthy,
-                "db answers, is a replica",
+                "db responds, is a replica",
             ),
             (
                 expecting(false, Some(Replica), false),
                 follows(false),
                 Unhealthy,
-                "db is a replica that does not follow",
+                "db is a replica, but its replication has stopped",
             ),
             (
                 expecting(false, Some(Primary), false),
@@ -300,7 +295,7 @@ mod tests {
                 expecting(true, Some(Replica), true),
                 bare.clone(),
                 Unhealthy,
-                "db does not report whether it takes writes, db does not report its role, db does not report its connections",
+                "db does not report whether it accepts writes, db does not report its role, db does not report its connections",
             ),
         ] {
             let outcome = judge("db", expectations, &state);
@@ -315,13 +310,13 @@ mod tests {
                 1,
                 97,
                 Healthy,
-                "db answers, 1 of 97 connections in use, 1 %, limit 80 %",
+                "db responds, 1 of 97 connections in use, 1 %, limit 80 %",
             ),
             (
                 79,
                 100,
                 Healthy,
-                "db answers, 79 of 100 connections in use, 79 %, limit 80 %",
+                "db responds, 79 of 100 connections in use, 79 %, limit 80 %",
             ),
             (
                 80,
@@ -372,16 +367,15 @@ mod tests {
             (f64::NAN, 0.5, false),
         ] {
             let mut expectations = expecting(false, None, false);
-            let refused = expectations
-                .limit_connections("db", degraded, unhealthy)
-                .err();
-            assert_eq!(refused.is_none(), is_valid, "{degraded} {unhealthy}");
-            assert_eq!(expectations.connections.is_some(), is_valid);
-            let refused = refused.map(|refused| refused.to_string());
-            assert!(refused.is_none_or(|refused| refused.starts_with("db: ")));
+            expectations.connections = Some(StatusLimits::rising(degraded, unhealthy));
+            assert_eq!(
+                expectations.validate().is_ok(),
+                is_valid,
+                "{degraded} {unhealthy}"
+            );
         }
         let mut expectations = expecting(false, None, false);
-        expectations.limit_connections("db", 0.1, 0.2).unwrap();
+        expectations.connections = Some(StatusLimits::rising(0.1, 0.2));
         let limited = expectations;
         expectations.watch_connections();
         assert_eq!(expectations, limited);
@@ -401,7 +395,10 @@ mod tests {
             tls: Some("none"),
         };
         let outcome = judge("db", expecting(true, Some(Replica), true), &state);
-        assert_eq!(outcome.message(), "db takes no writes: it is a replica");
+        assert_eq!(
+            outcome.message(),
+            "db does not accept writes: it is a replica"
+        );
         for (key, value) in [
             ("latency_ms", "0.5"),
             ("writable", "false"),

@@ -1,64 +1,44 @@
-//! Shared parts of the checks of servers: connections, deadlines, errors, and the state of a
-//! database.
+//! Building blocks for the check of a database or another server.
 //!
-//! The crates of servers, such as `health-postgres`, use it. For a check of your own,
-//! [`check_fn`](health_core::check_fn) is easier.
+//! To use an unsupported SQL client with `health-postgres` or `health-mysql`, implement [`Query`]. To check another
+//! kind of server, [`check_fn`](health_core::check_fn) is usually enough. Use this module if the check should have the
+//! defaults and the messages of the built-in server checks.
 //!
-//! # The check of a new server
+//! # Examples
 //!
 //! ```
-//! use health_checks::server::{self, IdleConnections, Resolver, ServerError, Stage, within};
-//! use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+//! use std::net::SocketAddr;
+//!
+//! use health_checks::server::{self, ServerError, Stage, within};
+//! use health_core::{Check, CheckContext, Outcome, Registration, async_trait};
 //! use tokio::{io::{AsyncReadExt, AsyncWriteExt}, net::TcpStream};
 //!
-//! /// Checks that an echo server answers.
-//! pub struct EchoCheck {
-//!     host: String,
-//!     port: u16,
-//!     resolver: Resolver,
-//!     idle: IdleConnections<TcpStream>,
-//! }
+//! /// Checks that an echo server responds.
+//! pub struct EchoCheck(SocketAddr);
 //!
 //! impl EchoCheck {
-//!     async fn open(&self) -> Result<TcpStream, ServerError> {
-//!         let addresses = self.resolver.addresses(&self.host, self.port).await?;
-//!         Ok(TcpStream::connect(&*addresses).await?)
-//!     }
-//!
-//!     async fn connect(&self) -> Result<TcpStream, ServerError> {
-//!         self.idle.renew(self.open()).await?;
-//!         match self.idle.take() {
-//!             Some(stream) => Ok(stream),
-//!             None => self.open().await,
-//!         }
-//!     }
-//!
 //!     async fn ping(&self, cx: &CheckContext) -> Result<Outcome, ServerError> {
 //!         let deadline = server::deadline(cx);
-//!         let mut stream = within(deadline, Stage::Connect, self.connect()).await??;
+//!         let mut stream = within(deadline, Stage::Connect, TcpStream::connect(self.0)).await??;
 //!         within(deadline, Stage::Query, stream.write_u8(0)).await??;
 //!         within(deadline, Stage::Query, stream.read_u8()).await??;
-//!         // After an error or a timeout, the connection is dropped instead.
-//!         self.idle.keep(stream);
 //!         Ok(Outcome::healthy())
 //!     }
 //! }
 //!
-//! #[async_trait::async_trait]
+//! #[async_trait]
 //! impl Check for EchoCheck {
 //!     async fn check(&self, cx: &CheckContext) -> Outcome {
 //!         self.ping(cx).await.unwrap_or_else(|error| error.outcome("echo"))
 //!     }
 //! }
 //!
-//! // Lets `Health::register` take the check.
+//! // Lets `Health::register` take the check, and adds `.critical()` and the other options.
 //! impl From<EchoCheck> for Registration {
 //!     fn from(check: EchoCheck) -> Self {
 //!         server::registration("echo", "an echo server", check)
 //!     }
 //! }
-//!
-//! // Adds `.critical()`, `.interval(…)` and the other options.
 //! ```
 
 mod connection;
@@ -73,22 +53,29 @@ use std::time::Instant;
 
 use health_core::{Check, CheckContext, CheckExt, Registration};
 
-pub use crate::limits::{StatusLimits, percent, to_f64};
-pub use crate::resolver::Resolver;
-pub use connection::{IdleConnections, InFlight, QueryFuture, with_connection};
-pub use credentials::{Credentials, describe_parameter};
-pub use endpoints::connect_to_any;
-pub use error::{ErrorKind, ServerError, Stage, timed, within};
-pub use expectations::{
-    Assessment, ConnectionUsage, DatabaseRole, Expectations, ServerState, judge, worst,
+pub use error::{ErrorKind, ServerError, Stage, within};
+pub use expectations::DatabaseRole;
+pub use query::{Query, QueryResult};
+
+// What only this toolkit's server crates use. It is not covered by semver.
+#[doc(hidden)]
+pub use {
+    crate::limits::{FRACTIONS, StatusLimits, percent, to_f64},
+    crate::resolver::Resolver,
+    crate::validation::{Validated, Validation},
+    connection::{IdleConnections, InFlight, QueryFuture, with_connection},
+    credentials::{Credentials, describe_parameter},
+    endpoints::connect_to_any,
+    error::timed,
+    expectations::{Assessment, ConnectionUsage, Expectations, ServerState, judge, worst},
+    pool::{Ping, diagnose_pool, finish_login},
+    query::CustomClient,
 };
-pub use pool::{Ping, diagnose_pool, finish_login};
-pub use query::{CustomClient, Query, QueryResult};
 
 use crate::clock;
 
-/// The defaults of a server's check: non-critical, every 5 s, with a timeout of
-/// 5 s, unhealthy after 3 failures and healthy after 2 successes.
+/// Creates a registration with the defaults of the built-in server checks. The check is non-critical, and runs every
+/// 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2 successes.
 pub fn registration(
     name: &'static str,
     description: &'static str,
@@ -100,12 +87,13 @@ pub fn registration(
 }
 
 /// The monotonic clock. A paused runtime pauses it.
+#[doc(hidden)]
 pub fn now() -> Instant {
     clock::instant()
 }
 
-/// When a check should give up: a little before its timeout, so that it can still report what it
-/// waited for.
+/// Returns the time at which a check should stop waiting. It is shortly before the check's timeout, so that the check
+/// can still report what it waited for.
 pub fn deadline(cx: &CheckContext) -> Instant {
     clock::before(clock::instant(), cx.deadline(), clock::ONE_TWENTIETH)
 }

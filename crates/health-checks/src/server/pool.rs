@@ -74,7 +74,7 @@ pub async fn finish_login(deadline: Instant, login: Ping) -> Result<(), ServerEr
     #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
     let task = tokio::spawn(within(deadline, Stage::Connect, login));
     task.await
-        .map_err(|error| ServerError::with_error(ErrorKind::Other, error))??
+        .map_err(|error| ServerError::new(ErrorKind::Other).with_error(error))??
 }
 
 #[cfg(test)]

@@ -18,10 +18,13 @@ use super::error::{ErrorKind, ServerError, Stage, within};
 const MAX_IN_FLIGHT: usize = 2;
 const STAGE: Stage = Stage::Answer;
 
-/// The rows of a statement, or the client's error, which the check's message quotes.
+/// The result of a [`Query`]: the rows of the statement, or the client's error, which the check's message quotes.
 pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
 
-/// An SQL client or pool, for `ConnectionSource::new` of `health-postgres` and `health-mysql`.
+/// An SQL client or pool that checks and lag sources can query.
+///
+/// Implement it for a client that `health-postgres` or `health-mysql` does not support, and pass it to their
+/// `ConnectionSource::new`.
 ///
 /// The check enforces its timeout. A query that is late keeps running, so that its connection does not return to
 /// the pool with an unread response. A source has at most two queries in flight, and cancels them only when it is
@@ -36,7 +39,7 @@ pub trait Query: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Any error of the pool or the client.
+    /// Returns any error of the pool or the client.
     fn query(&self, sql: &str) -> impl Future<Output = QueryResult<Self::Row>> + Send;
 }
 

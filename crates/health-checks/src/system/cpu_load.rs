@@ -5,23 +5,24 @@ use std::time::Duration;
 use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
+use crate::validation::Validated;
 
 const NAME: &str = "cpu-load";
 const LIMITS: StatusLimits = StatusLimits::rising(2.0, 4.0);
 const MAX_LIMIT: f64 = 100_000.0;
 
-/// Watches the load of the machine for each of its cores: how many tasks run or wait to run, and on
-/// Linux also those that wait for a disk. At 1, all cores are busy and no task waits.
+/// Checks the machine's load average per core. Use it to notice a machine that has more work than it can do.
+///
+/// The load is the number of tasks that run or wait to run, and on Linux also those that wait for a disk. At 1 per
+/// core, all cores are busy and no task waits.
 ///
 /// In a container, too, the check compares the load of the whole machine with all cores of the machine. A container's
 /// CPU limit has no effect on it.
 ///
-/// Degraded if the average of five minutes is 2 for each core, unhealthy from 4. At 2, the alert
-/// `NodeSystemSaturation` of [node-exporter's mixin] warns.
-/// Registered as `cpu-load`, every 60 s, with a timeout of 5 s. Its details are `load_per_core`,
-/// `cores`, `load_1m`, `load_5m` and `load_15m`.
+/// The check is degraded from a five-minute average of 2 per core, and unhealthy from 4. At 2, the alert
+/// `NodeSystemSaturation` of [node-exporter's mixin] warns. The check is registered as `cpu-load`, and runs every 60 s
+/// with a timeout of 5 s. Its details are `load_per_core`, `cores`, `load_1m`, `load_5m` and `load_15m`.
 ///
 /// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
 ///
@@ -30,8 +31,7 @@ const MAX_LIMIT: f64 = 100_000.0;
 /// ```
 /// use health_checks::system::CpuLoadCheck;
 ///
-/// let check = CpuLoadCheck::new().limits(1.0, 3.0)?;
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let check = CpuLoadCheck::new().limits(1.0, 3.0);
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
@@ -46,20 +46,18 @@ impl Default for CpuLoadCheck {
 }
 
 impl CpuLoadCheck {
-    /// Watches the load with the default limits.
+    /// Creates a check with the default limits.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Degraded and unhealthy from these loads for each core, instead of 2 and 4.
+    /// Sets the loads per core from which the check is degraded and unhealthy. The defaults are 2 and 4. Lower them for
+    /// a service whose latency suffers as soon as tasks wait.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 100,000.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        let range = f64::MIN_POSITIVE..=MAX_LIMIT;
-        self.limits = self.limits.set(NAME, degraded, unhealthy, range)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 100,000.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
     }
 
     fn outcome(&self, load: &LoadAvg, cores: usize) -> Outcome {
@@ -71,7 +69,7 @@ impl CpuLoadCheck {
         let (status, limit) = self.limits.judge(per_core);
         // Rounded down, so that a value below a limit does not read as the limit.
         let per_core = (per_core * 100.0 + 1e-9).floor() / 100.0;
-        let message = format!("load {per_core} for each of {cores} cores, limit {limit}");
+        let message = format!("load {per_core} per core on {cores} cores, limit {limit}");
         Outcome::new(status, message)
             .detail("load_per_core", per_core)
             .detail("cores", cores)
@@ -83,12 +81,16 @@ impl CpuLoadCheck {
 
 impl From<CpuLoadCheck> for Registration {
     fn from(check: CpuLoadCheck) -> Self {
+        let validation = check
+            .limits
+            .validate("limits", f64::MIN_POSITIVE..=MAX_LIMIT);
         blocking_fn(NAME, move |_| {
             check.outcome(&System::load_average(), cores())
         })
         .description("load of the machine for each core")
         .interval(Duration::from_secs(60))
         .timeout(Duration::from_secs(5))
+        .validated(validation)
     }
 }
 
@@ -110,9 +112,9 @@ mod tests {
     fn limits() {
         use Status::{Degraded, Healthy, Unhealthy};
         for (five, cores, status, message) in [
-            (7.999, 4, Healthy, "load 1.99 for each of 4 cores, limit 2"),
-            (8.0, 4, Degraded, "load 2 for each of 4 cores, limit 2"),
-            (16.0, 4, Unhealthy, "load 4 for each of 4 cores, limit 4"),
+            (7.999, 4, Healthy, "load 1.99 per core on 4 cores, limit 2"),
+            (8.0, 4, Degraded, "load 2 per core on 4 cores, limit 2"),
+            (16.0, 4, Unhealthy, "load 4 per core on 4 cores, limit 4"),
             (0.0, 0, Unhealthy, "the system reports no processor cores"),
         ] {
             let load = LoadAvg {

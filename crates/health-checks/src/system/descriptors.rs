@@ -6,17 +6,18 @@ use std::time::Duration;
 use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 
 use super::process;
-use crate::invalid::InvalidCheck;
 use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::validation::Validated;
 
 const NAME: &str = "descriptors";
 const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
-/// Watches how many descriptors this process has open, against its own (soft) limit. At the limit,
-/// it can accept no connection and open no file.
+/// Checks how many file descriptors this process has open, compared with its soft limit.
 ///
-/// Degraded from 80 % of the limit, unhealthy from 95 %. Healthy if there is no limit. Registered
-/// as `descriptors`, every 60 s, with a timeout of 5 s. Its details are `open`, `limit` and
+/// Use it to notice a leak early: at the limit, the process can accept no connection and open no file.
+///
+/// The check is degraded from 80 % of the limit, and unhealthy from 95 %. Without a limit it is healthy. The check is
+/// registered as `descriptors`, and runs every 60 s with a timeout of 5 s. Its details are `open`, `limit` and
 /// `used_percent`.
 ///
 /// # Examples
@@ -25,9 +26,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// use health_checks::system::DescriptorCheck;
 /// use health_core::CheckExt;
 ///
-/// let check = DescriptorCheck::new().limits(0.5, 0.9)?;
+/// let check = DescriptorCheck::new().limits(0.5, 0.9);
 /// let registration = check.critical();
-/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
@@ -48,19 +48,18 @@ impl Default for DescriptorCheck {
 }
 
 impl DescriptorCheck {
-    /// Watches the descriptors with the default limits.
+    /// Creates a check with the default limits.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Degraded and unhealthy from these fractions of the limit, instead of 0.8 and 0.95.
+    /// Sets the fractions of the process's limit from which the check is degraded and unhealthy. The defaults are 0.8
+    /// and 0.95.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.limits = self.limits.set(NAME, degraded, unhealthy, FRACTIONS)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
     }
 
     fn outcome(&self, counted: io::Result<Descriptors>) -> Outcome {
@@ -68,7 +67,7 @@ impl DescriptorCheck {
             Ok(descriptors) => descriptors,
             Err(error) => {
                 let message = format!("open descriptors cannot be counted: {error}");
-                return Outcome::unhealthy(message).with_error(error);
+                return Outcome::unhealthy(message);
             }
         };
         let Some(limit) = limit else {
@@ -89,11 +88,13 @@ impl DescriptorCheck {
 
 impl From<DescriptorCheck> for Registration {
     fn from(check: DescriptorCheck) -> Self {
+        let validation = check.limits.validate("limits", FRACTIONS);
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
         blocking_fn(NAME, move |_| check.outcome(count()))
             .description("open descriptors of this process")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
+            .validated(validation)
     }
 }
 
@@ -116,7 +117,7 @@ mod tests {
     fn limits() {
         use Status::{Degraded, Healthy, Unhealthy};
         let usual = DescriptorCheck::new();
-        let early = usual.clone().limits(0.1, 0.2).unwrap();
+        let early = usual.clone().limits(0.1, 0.2);
         for (check, open, limit, status, message) in [
             (
                 &usual,
@@ -192,7 +193,7 @@ mod tests {
             let outcome = DescriptorCheck::new().outcome(Err(error.into()));
             assert_eq!(outcome.status(), Status::Unhealthy);
             assert!(outcome.message().contains(words), "{outcome:?}");
-            assert!(outcome.error().is_some());
+            assert!(outcome.error().is_none(), "the message has the error");
         }
     }
 }

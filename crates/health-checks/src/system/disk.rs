@@ -10,39 +10,38 @@ use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
 use super::mount::Mount;
 use super::space::{self, Inodes, Space};
 use super::writable::write_error;
-use crate::invalid::InvalidCheck;
 use crate::limits::{FRACTIONS, StatusLimits, percent, used_fraction};
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "disk";
 const LIMITS: StatusLimits = StatusLimits::rising(0.85, 0.95);
 /// The kubelet's default `evictionHard` has `nodefs.inodesFree` at 5 %.
 const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 
-/// Watches whether the file system that holds a path is mounted, accepts writes, and has space left.
+/// Checks that the file system that holds a path is mounted, accepts writes, and has space left.
 ///
-/// **Space.** Degraded from 85 % of the space used, unhealthy from 95 %. For inodes, the limits are
-/// 90 % and 95 %, where the kubelet evicts pods by default ([`nodefs.inodesFree<5%`]). Like `df`,
-/// the check does not count blocks reserved for privileged processes: at 100 %, the writes of the
-/// service fail.
+/// Register one for each volume that the service writes to.
 ///
-/// **Writes.** Unhealthy if the file system becomes read-only or refuses writes, for example after a disk error. A
-/// file system that has been read-only since the first run is healthy however full it is, like the root of a container
-/// with `readOnlyRootFilesystem: true`. For a directory that the service writes to, set
+/// **Space.** The check is degraded from 85 % of the space used, and unhealthy from 95 %. For inodes, the limits are
+/// 90 % and 95 %, where the kubelet evicts pods by default ([`nodefs.inodesFree<5%`]). Like `df`, the check does not
+/// count blocks reserved for privileged processes: at 100 %, the writes of the service fail.
+///
+/// **Writes.** The check is unhealthy if the file system becomes read-only or refuses writes, for example after a disk
+/// error. A file system that has been read-only since the first run is healthy however full it is, like the root of a
+/// container with `readOnlyRootFilesystem: true`. For a directory that the service writes to, set
 /// [`require_writable`](Self::require_writable). On Linux, each run creates a temporary file without a name in the
 /// directory. Where the file system has no such files (NFS, FAT), it creates a directory, and removes it at once. If
 /// the service has no permission to do that, the check only knows the mount options.
 ///
-/// **Mounts.** Unhealthy if the path is on another file system than before, because a volume was
-/// unmounted or replaced, or a link leads to another one. The check recovers when the former file
-/// system is back. If the change is intended, restart the service. A volume that was mounted after the
-/// first run is accepted; to require it from the start, see
-/// [`require_mount_point`](Self::require_mount_point). Another volume at the same mount point is only
+/// **Mounts.** The check is unhealthy if the path is on another file system than before, because a volume was unmounted
+/// or replaced, or a link leads to another one. The check recovers when the former file system is back. If the change
+/// is intended, restart the service. A volume that was mounted after the first run is accepted; to require it from the
+/// start, see [`require_mount_point`](Self::require_mount_point). Another volume at the same mount point is only
 /// noticed on Linux, by its type or source, such as `ext4` and `/dev/sda1`.
 ///
-/// The path must exist when the check runs. Links are followed. Registered as `disk`, every 60 s,
-/// with a timeout of 5 s; a second one needs another name. Its details are `used_percent`,
-/// `total_bytes`, `used_bytes`, `available_bytes`, and, where inodes are limited,
-/// `inodes_used_percent`, `total_inodes` and `available_inodes`.
+/// The path must exist when the check runs. Links are followed. The check is registered as `disk`, and runs every 60 s
+/// with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `total_bytes`, `used_bytes`,
+/// `available_bytes`, and, where inodes are limited, `inodes_used_percent`, `total_inodes` and `available_inodes`.
 ///
 /// [`nodefs.inodesFree<5%`]: https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#hard-eviction-thresholds
 ///
@@ -52,12 +51,11 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// use health_checks::system::DiskCheck;
 /// use health_core::CheckExt;
 ///
-/// let check = DiskCheck::new("/var/lib/service")?
+/// let check = DiskCheck::new("/var/lib/service")
 ///     .require_writable()
-///     .limits(0.7, 0.9)?
-///     .inode_limits(0.8, 0.9)?;
+///     .limits(0.7, 0.9)
+///     .inode_limits(0.8, 0.9);
 /// let registration = check.named("disk-data").critical();
-/// # Ok::<(), health_checks::InvalidCheck>(())
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
@@ -86,67 +84,67 @@ enum Access {
 }
 
 impl DiskCheck {
-    /// Watches the file system that holds `path`. A relative path starts from the current working
-    /// directory.
+    /// Creates a check of the file system that holds `path`. A relative path starts from the current working directory.
     ///
-    /// # Errors
-    ///
-    /// Fails if the path is malformed. It need not exist yet.
-    pub fn new(path: impl Into<PathBuf>) -> Result<Self, InvalidCheck> {
+    /// The path need not exist yet. Registration fails if it is empty or malformed.
+    pub fn new(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
-        if path.as_os_str().as_encoded_bytes().contains(&0) {
-            return Err(InvalidCheck::new(NAME, "the path contains a zero byte"));
-        }
-        let invalid = |error| InvalidCheck::new(NAME, format!("the path is invalid: {error}"));
-        Ok(Self {
+        Self {
             label: path.display().to_string(),
-            path: std::path::absolute(path).map_err(invalid)?,
+            // `validate` reports a path that cannot be made absolute.
+            path: std::path::absolute(&path).unwrap_or(path),
             limits: LIMITS,
             inode_limits: Some(INODE_LIMITS),
             writes_required: false,
             mount_point_required: false,
-        })
+        }
     }
 
-    /// Degraded and unhealthy from these used fractions, instead of 0.85 and 0.95.
+    /// Sets the fractions of the disk space from which the check is degraded and unhealthy. The defaults are 0.85 and
+    /// 0.95. Lower them if the disk fills faster than an operator can react.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.limits = self.limits.set(NAME, degraded, unhealthy, FRACTIONS)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
     }
 
-    /// Degraded and unhealthy from these used fractions of the inodes, instead of 0.9 and 0.95.
+    /// Sets the fractions of the inodes from which the check is degraded and unhealthy. The defaults are 0.9 and 0.95.
+    /// Inodes matter to a service that writes many small files.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn inode_limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        let limits = INODE_LIMITS.set(NAME, degraded, unhealthy, FRACTIONS)?;
-        self.inode_limits = Some(limits);
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn inode_limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.inode_limits = Some(StatusLimits::rising(degraded, unhealthy));
+        self
     }
 
-    /// Ignores inodes, for file systems that report a wrong number.
+    /// Turns off the limits on inodes. Use it for a file system that reports a wrong number of them.
     pub fn without_inodes(mut self) -> Self {
         self.inode_limits = None;
         self
     }
 
-    /// Unhealthy even if the file system has been read-only from the start. On Linux, also unhealthy if the path is a
-    /// directory in which the service has no permission to create files.
+    /// Makes the check unhealthy if the file system is read-only, even if it has been from the start. Use it for a
+    /// directory that the service writes to. On Linux, the service must also have permission to create files there.
     pub fn require_writable(mut self) -> Self {
         self.writes_required = true;
         self
     }
 
-    /// Unhealthy unless a file system is mounted at the path itself. Without this option, the check
-    /// measures the disk below if a volume was not mounted when the service started.
+    /// Makes the check unhealthy unless a file system is mounted at the path itself. Use it for a data volume: if the
+    /// volume is missing at startup, the check would otherwise measure the disk below it.
     pub fn require_mount_point(mut self) -> Self {
         self.mount_point_required = true;
         self
+    }
+
+    fn validate(&self) -> Validation {
+        let bytes = self.path.as_os_str().as_encoded_bytes();
+        require(!bytes.contains(&0), "the path contains a zero byte")?;
+        std::path::absolute(&self.path).map_err(|error| format!("invalid path: {error}"))?;
+        self.limits.validate("limits", FRACTIONS)?;
+        self.inode_limits
+            .map_or(Ok(()), |limits| limits.validate("inode_limits", FRACTIONS))
     }
 
     fn measure(&self, history: &mut History) -> io::Result<(Space, Access)> {
@@ -161,12 +159,16 @@ impl DiskCheck {
                 "its file system was unmounted or replaced",
             ));
         }
-        if history.mount.is_none() || mount.as_ref().is_some_and(|it| it.file_system.is_some()) {
+        if history.mount.is_none()
+            || mount
+                .as_ref()
+                .is_some_and(|mount| mount.file_system.is_some())
+        {
             history.mount.clone_from(&mount);
         }
         let space = space?;
         if self.mount_point_required
-            && mount.is_some_and(|it| self.path.canonicalize().ok() != Some(it.point))
+            && mount.is_some_and(|mount| self.path.canonicalize().ok() != Some(mount.point))
         {
             return Err(io::Error::other("no file system is mounted here"));
         }
@@ -187,7 +189,7 @@ impl DiskCheck {
         let (space, access) = match measured {
             Ok(measured) => measured,
             Err(error) => {
-                return Outcome::unhealthy(format!("disk {disk}: {error}")).with_error(error);
+                return Outcome::unhealthy(format!("disk {disk}: {error}"));
             }
         };
         let used = space.used_fraction();
@@ -220,8 +222,7 @@ impl DiskCheck {
             }
             Access::Refused(error) if !is_full(&error) => outcome
                 .with_status(Status::Unhealthy)
-                .with_message(format!("disk {disk} refuses writes: {error}"))
-                .with_error(error),
+                .with_message(format!("disk {disk} refuses writes: {error}")),
             _ => outcome
                 .with_status(status)
                 .with_message(format!("disk {disk} {text}")),
@@ -246,6 +247,7 @@ impl Usage {
 
 impl From<DiskCheck> for Registration {
     fn from(check: DiskCheck) -> Self {
+        let validation = check.validate();
         let history = Mutex::new(History::default());
         blocking_fn(NAME, move |_| {
             // No two runs overlap, so a run that hangs with the lock blocks no other.
@@ -255,6 +257,7 @@ impl From<DiskCheck> for Registration {
         .description("a file system: mounted, writable, with space left")
         .interval(Duration::from_secs(60))
         .timeout(Duration::from_secs(5))
+        .validated(validation)
     }
 }
 
@@ -263,6 +266,7 @@ mod tests {
     use health_core::Status;
 
     use super::*;
+    use crate::validation::problem;
 
     fn space(total_bytes: u64, available_bytes: u64) -> Space {
         Space {
@@ -280,9 +284,9 @@ mod tests {
     #[test]
     fn limits() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let usual = DiskCheck::new("/").unwrap();
-        let same = usual.clone().limits(0.5, 0.5).unwrap();
-        let full = usual.clone().limits(1.0, 1.0).unwrap();
+        let usual = DiskCheck::new("/");
+        let same = usual.clone().limits(0.5, 0.5);
+        let full = usual.clone().limits(1.0, 1.0);
         for (check, used, status) in [
             (&usual, 0.0, Healthy),
             (&usual, 0.849_999, Healthy),
@@ -301,7 +305,7 @@ mod tests {
 
     #[test]
     fn messages() {
-        let check = DiskCheck::new("/var").unwrap();
+        let check = DiskCheck::new("/var");
         for (total, available, status, message) in [
             (
                 1000,
@@ -356,7 +360,7 @@ mod tests {
             available_bytes: 500,
             inodes: None,
         };
-        let outcome = DiskCheck::new("/").unwrap().outcome(Ok(writable(reserved)));
+        let outcome = DiskCheck::new("/").outcome(Ok(writable(reserved)));
         assert_eq!(outcome.details()["used_percent"], 47.3);
         assert_eq!(outcome.details()["used_bytes"], 450);
     }
@@ -364,8 +368,8 @@ mod tests {
     #[test]
     fn the_worse_of_space_and_inodes() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let usual = DiskCheck::new("/var").unwrap();
-        let early = usual.clone().inode_limits(0.1, 0.2).unwrap();
+        let usual = DiskCheck::new("/var");
+        let early = usual.clone().inode_limits(0.1, 0.2);
         let without = usual.clone().without_inodes();
         for (check, available_percent, inodes, status, message) in [
             (
@@ -445,7 +449,7 @@ mod tests {
     #[test]
     fn a_disk_that_refuses_writes_is_unhealthy() {
         use io::ErrorKind::{Other, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
-        let disk = DiskCheck::new("/data").unwrap();
+        let disk = DiskCheck::new("/data");
         let quoted = "disk /data refuses writes: the words of the system";
         for (kind, available, message) in [
             (ReadOnlyFilesystem, 500, quoted),
@@ -467,17 +471,17 @@ mod tests {
 
     #[test]
     fn a_disk_that_was_always_read_only_may_be_full() {
-        let disk = DiskCheck::new("/image").unwrap();
+        let disk = DiskCheck::new("/image");
         let outcome = disk.outcome(Ok((space(1000, 0), Access::ReadOnly)));
         assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
     }
 
     #[test]
     fn paths_become_absolute_or_are_refused() {
-        let path = DiskCheck::new("data").unwrap().path;
+        let path = DiskCheck::new("data").path;
         assert!(path.is_absolute() && path.ends_with("data"));
         for path in ["", "/var\0/data"] {
-            assert!(DiskCheck::new(path).is_err(), "{path:?}");
+            assert!(problem(DiskCheck::new(path)).is_some(), "{path:?}");
         }
     }
 }

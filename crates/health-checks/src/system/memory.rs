@@ -7,14 +7,14 @@ use std::time::Duration;
 use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 
 use super::{cgroup, process};
-use crate::invalid::InvalidCheck;
 use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "memory";
 /// At 90 %, the alert `NodeMemoryHighUtilization` of node-exporter's mixin warns.
 const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 
-/// Watches how much of the memory that the service may use is in use.
+/// Checks how much of its available memory the service uses. Use it to act before the kernel kills the process.
 ///
 /// | constructor | compares | with |
 /// |---|---|---|
@@ -25,9 +25,9 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 ///
 /// The page cache does not count, because the kernel frees it when programs need memory.
 ///
-/// Degraded from 90 % used, unhealthy from 95 %. Registered as `memory`, every 60 s, with a timeout of 5 s; a second
-/// one needs another name. Its details are `used_percent`, `used_bytes`, `limit_bytes`, and `limit_of`, which is
-/// `cgroup`, `machine` or `process`.
+/// The check is degraded from 90 % used, and unhealthy from 95 %. The check is registered as `memory`, and runs every
+/// 60 s with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
+/// `limit_bytes`, and `limit_of`, which is `cgroup`, `machine` or `process`.
 ///
 /// # Examples
 ///
@@ -35,9 +35,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// use health_checks::system::MemoryCheck;
 /// use health_core::CheckExt;
 ///
-/// let before_an_oom_kill = MemoryCheck::new().limits(0.8, 0.9)?;
-/// let leaks = MemoryCheck::of_process(512 << 20)?.named("heap");
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let before_an_oom_kill = MemoryCheck::new().limits(0.8, 0.9);
+/// let leaks = MemoryCheck::of_process(512 << 20).named("heap");
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a check does nothing until it is registered"]
@@ -61,7 +60,7 @@ impl Default for MemoryCheck {
 }
 
 impl MemoryCheck {
-    /// Watches the memory of this process's cgroup (version 1 or 2), or of the machine if no cgroup has a limit.
+    /// Creates a check of this process's cgroup (version 1 or 2), or of the machine if no cgroup has a limit.
     ///
     /// All processes of the cgroup count, and so do files in a tmpfs such as `/dev/shm`. Swap does not count. Of
     /// several nested cgroups, the check reports the one that is closest to its limit. `memory.high` is a limit too,
@@ -70,8 +69,8 @@ impl MemoryCheck {
         Self::of(Scope::CgroupOrMachine)
     }
 
-    /// Watches only the memory that a restart frees. Use it for a critical check, because the memory of other programs
-    /// cannot make it fail.
+    /// Creates a check of only the memory that a restart frees. Use it for a critical check, because the memory of
+    /// other programs cannot make it fail.
     ///
     /// It compares the process's own cgroup, which is its container or its systemd unit, with the limit of that
     /// cgroup. Without such a limit, it compares this process with the machine's memory. If the memory cannot be
@@ -80,22 +79,18 @@ impl MemoryCheck {
         Self::of(Scope::Container)
     }
 
-    /// Watches the memory of the whole machine, even in a container.
+    /// Creates a check of the whole machine's memory, even in a container. Use it where other programs compete with the
+    /// service for memory.
     pub fn of_machine() -> Self {
         Self::of(Scope::Machine)
     }
 
-    /// Watches the memory of this process alone, to find leaks. On Linux, swapped memory counts, and mapped files and
-    /// shared memory do not. On other systems, all resident memory counts.
+    /// Creates a check of this process's memory alone. Use it to find leaks. On Linux, swapped memory counts, and
+    /// mapped files and shared memory do not. On other systems, all resident memory counts.
     ///
-    /// # Errors
-    ///
-    /// Fails if `limit_bytes` is 0.
-    pub fn of_process(limit_bytes: u64) -> Result<Self, InvalidCheck> {
-        if limit_bytes == 0 {
-            return Err(InvalidCheck::new(NAME, "the limit must be over 0 bytes"));
-        }
-        Ok(Self::of(Scope::Process { limit_bytes }))
+    /// The limits are fractions of `limit_bytes`. Registration fails if that is 0.
+    pub fn of_process(limit_bytes: u64) -> Self {
+        Self::of(Scope::Process { limit_bytes })
     }
 
     fn of(scope: Scope) -> Self {
@@ -105,14 +100,19 @@ impl MemoryCheck {
         }
     }
 
-    /// Degraded and unhealthy from these used fractions, instead of 0.9 and 0.95.
+    /// Sets the fractions of the memory from which the check is degraded and unhealthy. The defaults are 0.9 and 0.95.
+    /// Lower them if the service allocates so fast that it would be killed between two runs.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
-    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Result<Self, InvalidCheck> {
-        self.limits = self.limits.set(NAME, degraded, unhealthy, FRACTIONS)?;
-        Ok(self)
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
+    pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
+        self.limits = StatusLimits::rising(degraded, unhealthy);
+        self
+    }
+
+    fn validate(&self) -> Validation {
+        let is_zero = matches!(self.scope, Scope::Process { limit_bytes: 0 });
+        require(!is_zero, "the memory limit must be over 0 bytes")?;
+        self.limits.validate("limits", FRACTIONS)
     }
 
     /// Returns what was measured, its used bytes, and its limit. `root` is `/`, or a temporary directory in tests.
@@ -147,8 +147,8 @@ impl MemoryCheck {
             Err(error) => {
                 let message = format!("memory cannot be measured: {error}");
                 return match self.scope {
-                    Scope::Container => Outcome::degraded(message).with_error(error),
-                    _ => Outcome::unhealthy(message).with_error(error),
+                    Scope::Container => Outcome::degraded(message),
+                    _ => Outcome::unhealthy(message),
                 };
             }
         };
@@ -168,10 +168,12 @@ impl MemoryCheck {
 
 impl From<MemoryCheck> for Registration {
     fn from(check: MemoryCheck) -> Self {
+        let validation = check.validate();
         blocking_fn(NAME, move |_| check.outcome(check.measure(Path::new("/"))))
             .description("memory in use, without the page cache")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
+            .validated(validation)
     }
 }
 
@@ -180,13 +182,14 @@ mod tests {
     use health_core::Status::{Degraded, Healthy, Unhealthy};
 
     use super::*;
+    use crate::validation::problem;
 
     const MB: u64 = 1_000_000;
 
     #[test]
     fn limits_and_their_messages() {
         let usual = MemoryCheck::new();
-        let early = MemoryCheck::new().limits(0.1, 0.2).unwrap();
+        let early = MemoryCheck::new().limits(0.1, 0.2);
         for (check, used, status, message) in [
             (&usual, 0, Healthy, "0 % of 1000 MB used, limit 90 %"),
             (&usual, 899, Healthy, "89.9 % of 1000 MB used, limit 90 %"),
@@ -208,9 +211,12 @@ mod tests {
 
     #[test]
     fn invalid_limits_are_refused() {
-        assert!(MemoryCheck::of_process(0).is_err());
+        assert!(problem(MemoryCheck::of_process(0)).is_some());
         for bad in [0.0, -0.1, 1.000_001, f64::NAN, f64::INFINITY] {
-            assert!(MemoryCheck::new().limits(bad, bad).is_err(), "{bad}");
+            assert!(
+                problem(MemoryCheck::new().limits(bad, bad)).is_some(),
+                "{bad}"
+            );
         }
     }
 
@@ -225,7 +231,7 @@ mod tests {
         ] {
             let outcome = check.outcome(check.measure(root.path()));
             assert_eq!(outcome.status(), status);
-            assert!(outcome.error().is_some());
+            assert!(outcome.error().is_none(), "the message has the error");
         }
     }
 

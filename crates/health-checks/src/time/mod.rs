@@ -14,9 +14,9 @@ use self::sntp::{ClockSample, SntpError};
 use crate::clock;
 use crate::duration::HumanDuration;
 use crate::endpoint::Endpoint;
-use crate::invalid::InvalidCheck;
 use crate::limits::StatusLimits;
 use crate::resolver::Resolver;
+use crate::validation::{Validated, Validation};
 
 const NAME: &str = "ntp-drift";
 const PORT: u16 = 123;
@@ -30,74 +30,71 @@ const MAX_LIMIT: f64 = 86_400_000.0;
 /// How much of a run's time is kept to report the result.
 const RESERVE: Duration = Duration::from_millis(100);
 
-/// Watches the drift of this machine's clock against NTP servers.
+/// Checks how far this machine's clock is from that of NTP servers.
 ///
-/// Each run queries each server once by SNTP, and takes the median of the answers. A server with a
-/// wrong clock is outvoted and named, as long as most servers agree: give at least three, better
-/// four. The check is unhealthy unless a majority of the servers answers, and a majority of the answers
-/// agrees.
+/// Use it if the service relies on the time, for example for leases or tokens.
 ///
-/// Degraded from 100 ms of drift, unhealthy from 500 ms.
+/// Each run queries each server once by SNTP, and takes the median of the responses. A server with a wrong clock is
+/// outvoted and named as long as most servers agree, so list at least three, or better four. The check is unhealthy
+/// unless a majority of the servers responds, and a majority of the responses agrees.
 ///
-/// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer
-/// requests is not queried for an hour, and one that denies its service for a day. Use servers of
-/// your own or of your provider where you can.
+/// The check is degraded from 100 ms of drift, and unhealthy from 500 ms.
 ///
-/// Registered as `ntp-drift`, every 5 min with a jitter of 30 s, with a timeout of 5 s.
-/// Its details are `drift_ms` (positive if this clock is ahead),
-/// `uncertainty_ms`, `servers`, `answers`, `outvoted` and `failed`.
+/// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer requests is not queried
+/// for an hour, and one that denies its service for a day. Use your own or your provider's servers where you can.
+///
+/// The check is registered as `ntp-drift`, and runs every 5 min with a jitter of 30 s and a timeout of 5 s. Its details
+/// are `drift_ms` (positive if this clock is ahead), `uncertainty_ms`, `servers`, `answers`, `outvoted` and `failed`.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_checks::time::NtpDriftCheck;
 ///
-/// let check = NtpDriftCheck::new(["ntp1.example.org", "ntp2.example.org", "192.0.2.7:1123"])?;
-/// # Ok::<(), health_checks::InvalidCheck>(())
+/// let check = NtpDriftCheck::new(["ntp1.example.org", "ntp2.example.org", "192.0.2.7:1123"]);
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct NtpDriftCheck {
-    servers: Vec<Arc<NtpServer>>,
+    /// The servers, or the problem with their list.
+    servers: Result<Vec<Arc<NtpServer>>, String>,
     limits: StatusLimits,
 }
 
 impl NtpDriftCheck {
-    /// Queries these servers: names or addresses, with a port if it is not 123.
+    /// Creates a check that queries these servers. Each is a name or an address, with a port if that is not 123.
     ///
-    /// # Errors
-    ///
-    /// Fails if there is no server, or one is not `host` or `host:port`.
-    pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Result<Self, InvalidCheck> {
-        let mut parsed = Vec::new();
-        for (number, server) in (1..).zip(servers) {
-            let Some(server) = NtpServer::parse(server.as_ref()) else {
-                // Not shown, as it may be a URL with a password.
-                let problem = format!("server {number} is not a host; give `host` or `host:port`");
-                return Err(InvalidCheck::new(NAME, problem));
-            };
-            parsed.push(Arc::new(server));
-        }
-        if parsed.is_empty() {
-            return Err(InvalidCheck::new(NAME, "no servers; give at least one"));
-        }
-        Ok(Self {
-            servers: parsed,
+    /// Registration fails if the list is empty, or if a server is not `host` or `host:port`.
+    pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Self {
+        let parse = |(number, server): (usize, S)| {
+            // The text is not shown, as it may be a URL with a password.
+            let problem = || format!("server {number} is invalid; expected `host` or `host:port`");
+            NtpServer::parse(server.as_ref())
+                .map(Arc::new)
+                .ok_or_else(problem)
+        };
+        Self {
+            servers: (1..).zip(servers).map(parse).collect(),
             limits: LIMITS,
-        })
+        }
     }
 
-    /// Degraded and unhealthy from these drifts, instead of 100 ms and 500 ms. Servers agree if
-    /// they are not further apart than the first limit.
+    /// Sets the drifts from which the check is degraded and unhealthy. The defaults are 100 ms and 500 ms. Choose them
+    /// below the drift that your protocol tolerates. Servers agree if they are no further apart than `degraded`.
     ///
-    /// # Errors
-    ///
-    /// Fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
-    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Result<Self, InvalidCheck> {
+    /// Registration fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
+    pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
         let ms = |limit: Duration| limit.as_secs_f64() * 1000.0;
-        let range = 0.001..=MAX_LIMIT;
-        self.limits = self.limits.set(NAME, ms(degraded), ms(unhealthy), range)?;
-        Ok(self)
+        self.limits = StatusLimits::rising(ms(degraded), ms(unhealthy));
+        self
+    }
+
+    fn validate(&self) -> Validation {
+        if self.servers.as_ref()?.is_empty() {
+            return Err("no NTP servers; expected at least one".into());
+        }
+        self.limits
+            .validate("limits in milliseconds", 0.001..=MAX_LIMIT)
     }
 
     fn outcome(&self, results: Vec<(&str, Result<ClockSample, SntpError>)>) -> Outcome {
@@ -119,7 +116,7 @@ impl NtpDriftCheck {
             self.judge(&answers)
         } else {
             Outcome::unhealthy(format!(
-                "{} of {servers} NTP servers answer; more than half are required ({})",
+                "{} of {servers} NTP servers responded; more than half are required ({})",
                 answers.len(),
                 failed.join(", ")
             ))
@@ -182,27 +179,33 @@ impl NtpDriftCheck {
 
 impl From<NtpDriftCheck> for Registration {
     fn from(check: NtpDriftCheck) -> Self {
+        let validation = check.validate();
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
             .min_interval(MIN_INTERVAL)
             .interval(Duration::from_secs(5 * 60))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
+            .validated(validation)
     }
 }
 
 #[async_trait]
 impl Check for NtpDriftCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
+        let servers = match &self.servers {
+            Ok(servers) => servers,
+            Err(problem) => return Outcome::unhealthy(problem.clone()),
+        };
         let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
         let mut requests = JoinSet::new();
-        for (index, server) in self.servers.iter().enumerate() {
+        for (index, server) in servers.iter().enumerate() {
             let server = Arc::clone(server);
             requests.spawn(async move { (index, server.query(deadline).await) });
         }
         let mut results = requests.join_all().await;
         results.sort_by_key(|(index, _)| *index);
-        let names = self.servers.iter().map(|server| server.name.as_str());
+        let names = servers.iter().map(|server| server.name.as_str());
         self.outcome(
             names
                 .zip(results.into_iter().map(|(_, result)| result))
@@ -263,13 +266,14 @@ mod tests {
     use health_core::Status;
 
     use super::*;
+    use crate::validation::problem;
 
     const HOUR: f64 = 3_600_000.0;
 
     /// Answers with these offsets in milliseconds; NaN stands for none.
     fn outcome(offsets: &[f64]) -> Outcome {
         let names: Vec<String> = (1..=offsets.len()).map(|n| format!("ntp{n}")).collect();
-        let check = NtpDriftCheck::new(&names).unwrap();
+        let check = NtpDriftCheck::new(&names);
         let results = names.iter().zip(offsets).map(|(name, offset)| {
             let answer = ClockSample {
                 offset_ms: *offset,
@@ -318,7 +322,7 @@ mod tests {
             (
                 &[1.0, f64::NAN],
                 Unhealthy,
-                "1 of 2 NTP servers answer; more than half are required (ntp2: no answer in time)",
+                "1 of 2 NTP servers responded; more than half are required (ntp2: no response in time)",
             ),
         ] {
             let outcome = outcome(offsets);
@@ -340,10 +344,12 @@ mod tests {
             let endpoint = server.endpoint;
             assert_eq!((endpoint.host(), endpoint.port()), (host, port), "{text}");
         }
-        let refused = NtpDriftCheck::new(["a", "ntp://me:hunter2@host"]).unwrap_err();
-        let message = "ntp-drift: server 2 is not a host; give `host` or `host:port`";
-        assert_eq!(refused.to_string(), message);
-        assert!(NtpDriftCheck::new([""]).is_err());
-        assert!(NtpDriftCheck::new::<&str>([]).is_err());
+        let refused = problem(NtpDriftCheck::new(["a", "ntp://me:hunter2@host"])).unwrap();
+        assert!(
+            refused.contains("server 2") && !refused.contains("hunter2"),
+            "{refused}"
+        );
+        assert!(problem(NtpDriftCheck::new([""])).is_some());
+        assert!(problem(NtpDriftCheck::new::<&str>([])).is_some());
     }
 }

@@ -48,13 +48,13 @@ pub(super) enum SntpError {
     Name(#[source] io::Error),
     #[error("not reachable")]
     Unreachable(#[source] io::Error),
-    #[error("no answer in time")]
+    #[error("no response in time")]
     Timeout,
-    #[error("it does not answer the request")]
+    #[error("its response does not match the request")]
     UnrelatedPacket,
     #[error("it asks for fewer requests (kiss code RATE)")]
     TooManyRequests,
-    #[error("it denies its service (kiss code DENY or RSTR)")]
+    #[error("it denies access (kiss code DENY or RSTR)")]
     Denied,
     #[error("not queried, because it denied or limited earlier requests")]
     Paused,

@@ -19,7 +19,7 @@ async fn only_a_number_within_the_limits_is_healthy() {
         3 => Ok(None),
         _ => Ok(Some(2)),
     };
-    let check = Monitored::start(gauge("peers", read).lower_limits(3, 3).unwrap().critical());
+    let check = Monitored::start(gauge("peers", read).lower_limits(3, 3).critical());
     for (status, cause, message) in [
         (CheckStatus::Healthy, Cause::Reported, "5 peers"),
         (
@@ -41,7 +41,7 @@ async fn only_a_number_within_the_limits_is_healthy() {
     ] {
         let state = check.run_now().await;
         assert_eq!(
-            (state.status(), state.cause(), &*state.message()),
+            (state.status(), state.cause(), state.message()),
             (status, cause, message)
         );
     }
@@ -62,12 +62,8 @@ async fn a_value_that_blocks_is_a_timeout() {
 #[tokio::test]
 async fn an_async_closure_has_the_same_limits() {
     let lag = gauge_async("lag", || async { Ok(Duration::from_secs("12".parse()?)) });
-    let state = result(
-        lag.limits(Duration::from_secs(5), Duration::from_secs(10))
-            .unwrap(),
-    )
-    .await;
+    let state = result(lag.limits(Duration::from_secs(5), Duration::from_secs(10))).await;
     assert_eq!(state.status(), CheckStatus::Unhealthy);
-    assert_eq!(&*state.message(), "lag is 12 s; less than 10 s is required");
+    assert_eq!(state.message(), "lag is 12 s; less than 10 s is required");
     assert_eq!(state.details().unwrap()["value_seconds"], 12.0);
 }

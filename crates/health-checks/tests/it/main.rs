@@ -11,6 +11,7 @@
     reason = "tests read the clock for their timeouts"
 )]
 
+mod custom_server;
 mod distributed;
 mod gauge;
 mod net;
@@ -19,5 +20,6 @@ mod support;
 mod system;
 mod testing;
 mod time;
+mod validation;
 
 use health_testkit::{authority, harness, server};

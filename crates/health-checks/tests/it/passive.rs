@@ -36,7 +36,7 @@ async fn the_status_follows_the_recorded_results() {
 
 #[test]
 fn many_threads_record_at_once_and_nothing_is_lost() {
-    let check = RateCheck::with_window(secs(3600)).unwrap();
+    let check = RateCheck::with_window(secs(3600));
     let requests = check.recorder();
     std::thread::scope(|scope| {
         for thread in 0..8_u32 {

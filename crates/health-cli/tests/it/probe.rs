@@ -118,7 +118,7 @@ fn redirects_are_followed_as_by_kubernetes() {
     for (path, code, reason) in [
         ("/old/health", 0, "200 OK: /new?full is here"),
         ("/away", 0, "302 Found"),
-        ("/loop", 1, "is redirected more than 10 times"),
+        ("/loop", 1, "redirected more than 10 times"),
     ] {
         let url = format!("http://localhost:{port}{path}");
         assert_eq!(probe(&[&url]), (code, format!("{url}: {reason}")));

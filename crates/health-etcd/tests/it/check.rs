@@ -22,7 +22,7 @@ fn connect(server: &Server) -> EtcdCheck {
 
 /// A check with a password that must not appear in any message.
 fn with_secret(endpoint: &str) -> EtcdCheck {
-    let options = |it: ConnectOptions| it.with_user("root", SECRET);
+    let options = |options: ConnectOptions| options.with_user("root", SECRET);
     EtcdCheck::new(ConnectionSource::connect_with(endpoint, options).unwrap())
 }
 
@@ -59,13 +59,13 @@ async fn wrong_credentials_are_reported_and_not_shown() {
     // The user `guest` may read nothing, but the quorum answers.
     let endpoint = endpoint(&server);
     for user in ["root", "guest"] {
-        let options = |it: ConnectOptions| it.with_user(user, "right");
+        let options = |options: ConnectOptions| options.with_user(user, "right");
         for source in [
             ConnectionSource::connect_with(&endpoint, options),
             ConnectionSource::connect(&format!("http://{user}:r%69ght@{endpoint}")),
             // Credentials in the URL replace those in the options.
-            ConnectionSource::connect_with(&format!("{user}:right@{endpoint}"), |it| {
-                it.with_user("root", SECRET)
+            ConnectionSource::connect_with(&format!("{user}:right@{endpoint}"), |options| {
+                options.with_user("root", SECRET)
             }),
         ] {
             let state = result(EtcdCheck::new(source.unwrap())).await;

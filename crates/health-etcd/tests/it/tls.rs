@@ -37,7 +37,7 @@ fn https_verifies_the_server() {
         |files| start(files, false),
         |address| {
             let url = format!("https://{address}");
-            let timeout = |it: ConnectOptions| it.with_timeout(Duration::from_secs(60));
+            let timeout = |options: ConnectOptions| options.with_timeout(Duration::from_secs(60));
             vec![
                 EtcdCheck::connect(&url).unwrap().into(),
                 EtcdCheck::new(ConnectionSource::connect_with(&url, timeout).unwrap()).into(),
@@ -69,7 +69,8 @@ async fn the_server_and_the_members_verify_each_other() {
             read(&client.certificate),
             read(&client.key),
         ));
-    let with_tls = ConnectionSource::connect_with(&endpoint, |it| it.with_tls(tls.clone()));
+    let with_tls =
+        ConnectionSource::connect_with(&endpoint, |options| options.with_tls(tls.clone()));
     passes(EtcdCheck::new(with_tls.unwrap())).await;
     let shared = Client::connect([&endpoint], Some(ConnectOptions::new().with_tls(tls))).await;
     for store in [

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
 use health_checks::tls::Tls;
 use health_checks::tls::rustls::RootCertStore;
@@ -50,7 +50,7 @@ struct TlsSettings {
 }
 
 /// Parses a URL, and validates the files that it names. Errors quote no value, because any may be a password.
-pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidCheck> {
+pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
     let mut url = Url::parse(url).map_err(|_| malformed())?;
     let tls = take_parameters(&mut url)?;
     let opts = Opts::from_url(url.as_str()).map_err(|error| match error {
@@ -75,7 +75,7 @@ pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidCheck> {
 }
 
 /// Leaves only the parameters for `mysql_async` in `url`.
-fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
+fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     let parameters: Vec<_> = url.query_pairs().into_owned().collect();
     let mut for_client = url.query_pairs_mut();
     // Otherwise the client moves to a local socket with the path that the server reports, which has no TLS.
@@ -85,7 +85,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
     let mut needs_root = false;
     for (name, value) in parameters {
         // Clients spell the same names in several ways.
-        let [key, word] = [&name, &value].map(|it| it.to_lowercase().replace(['-', '_'], ""));
+        let [key, word] = [&name, &value].map(|text| text.to_lowercase().replace(['-', '_'], ""));
         match (key.as_str(), word.as_str()) {
             ("sslca", _) => tls.root = Some(value.into()),
             ("sslcert", _) => tls.certificate = Some(value.into()),
@@ -113,7 +113,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidCheck> {
 }
 
 /// Parses `ssl-mode`, or its equivalent in the clients of Go, Java, Node.js and Prisma.
-fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidCheck> {
+fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidSettings> {
     Ok(match (key, word) {
         (_, "disabled" | "disable" | "false") => Mode::Disabled,
         (_, "preferred" | "prefer") => Mode::Preferred,
@@ -141,7 +141,7 @@ fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidCheck> {
 }
 
 impl TlsSettings {
-    fn ssl_opts(self, mode: Mode) -> Result<SslOpts, InvalidCheck> {
+    fn ssl_opts(self, mode: Mode) -> Result<SslOpts, InvalidSettings> {
         let opts = self.with_identity()?;
         let Some(root) = self.root else {
             if mode < Mode::VerifyCa {
@@ -160,13 +160,15 @@ impl TlsSettings {
     }
 
     #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
-    fn with_identity(&self) -> Result<SslOpts, InvalidCheck> {
+    fn with_identity(&self) -> Result<SslOpts, InvalidSettings> {
         let Some(certificate) = &self.certificate else {
             return Ok(SslOpts::default());
         };
         let key = self.key.as_ref().unwrap_or(certificate);
-        Tls::default()
-            .client_certificate_pem(read("ssl-cert", certificate)?, read("ssl-key", key)?)?;
+        health_checks::tls::ClientCertificate::from_pem(
+            read("ssl-cert", certificate)?,
+            read("ssl-key", key)?,
+        )?;
         let identity =
             mysql_async::ClientIdentity::new(certificate.clone().into(), key.clone().into());
         Ok(SslOpts::default().with_client_identity(Some(identity)))
@@ -175,7 +177,7 @@ impl TlsSettings {
     /// Without these features, `mysql_async` may have no TLS, and would then panic.
     #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
     #[allow(clippy::unused_self, reason = "the signature is the same with TLS")]
-    fn with_identity(&self) -> Result<SslOpts, InvalidCheck> {
+    fn with_identity(&self) -> Result<SslOpts, InvalidSettings> {
         Err(health_checks::tls::missing_provider())
     }
 }
@@ -189,16 +191,18 @@ fn with_system_roots(opts: SslOpts) -> SslOpts {
         .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect())
 }
 
-fn read(parameter: &str, path: &Path) -> Result<Vec<u8>, InvalidCheck> {
+fn read(parameter: &str, path: &Path) -> Result<Vec<u8>, InvalidSettings> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidCheck {
-    InvalidCheck::new(NAME, problem)
+fn invalid(problem: impl Into<String>) -> InvalidSettings {
+    InvalidSettings::new(NAME, problem)
 }
 
-fn malformed() -> InvalidCheck {
-    invalid("cannot use the URL: it is malformed; give mysql://user:password@host:port/database")
+fn malformed() -> InvalidSettings {
+    invalid(
+        "cannot use the URL: it is malformed; expected mysql://user:password@host:port/database",
+    )
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use health_core::integration::error_chain;
 
 use super::{ConnectionSource, Executor, Keep, NO_TABLE, ResultSet, TextRow};
 
-/// A row of a [`Query`]: the name and the text of each column, in order. `None` is NULL.
+/// A row that a [`Query`] returns: the name and the text of each column, in order. `None` is NULL.
 pub type Row = Vec<(String, Option<String>)>;
 
 impl ConnectionSource {
-    /// Queries through any client that can return a [`Row`].
+    /// Creates a source that queries through any client that can return a [`Row`]. Use it for a client that has no
+    /// feature here.
     ///
     /// The client keeps control of its connections: the source changes no settings on them, and never closes them.
     ///
@@ -46,7 +47,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::new(client)))
     }
 
-    /// Like [`new`](Self::new), with an async closure. It receives a clone of `pool`, and the statement.
+    /// Creates a source that queries through an async closure, which saves implementing [`Query`]. The closure receives
+    /// a clone of `pool` and the statement.
     pub fn from_fn<P, F, Fut>(pool: P, query: F) -> Self
     where
         P: Clone + Send + Sync + 'static,
@@ -56,8 +58,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::from_fn(pool, query)))
     }
 
-    /// Like [`from_fn`](Self::from_fn), with a closure that blocks. Each call runs on a dedicated thread, so a call
-    /// that hangs delays neither the runtime nor the exit of the process.
+    /// Creates a source that queries through a blocking closure. Use it for a synchronous client. Each call runs on a
+    /// dedicated thread, so a call that hangs delays neither the runtime nor the exit of the process.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
     where
         P: Send + Sync + 'static,

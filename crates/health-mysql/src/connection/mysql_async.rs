@@ -1,4 +1,4 @@
-//! `mysql_async`: a pool of the service, or a connection of its own.
+//! `mysql_async`: the service's pool, or a dedicated connection.
 
 use std::error::Error as _;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{
     ErrorKind, IdleConnections, Ping, Resolver, ServerError, Stage, connect_to_any, timed,
     with_connection, within,
@@ -30,7 +30,8 @@ impl From<Pool> for ConnectionSource {
     }
 }
 
-/// A dedicated connection. TLS needs our feature `ring` or `aws-lc-rs`, or a TLS feature of `mysql_async`.
+/// Creates a source with a dedicated connection. TLS needs our feature `ring` or `aws-lc-rs`, or a TLS feature of
+/// `mysql_async`.
 impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
         Self(Box::new(OwnConnection::new(opts, false)))
@@ -38,7 +39,8 @@ impl From<Opts> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// A dedicated connection to `mysql://user:password@host:port/database?…`. TLS works as in the `mysql` client:
+    /// Creates a source with a dedicated connection to `mysql://user:password@host:port/database?…`. Use it if the
+    /// service has no supported pool, or if load on the pool must not matter. TLS works as in the `mysql` client:
     ///
     /// | `ssl-mode` | TLS | verifies |
     /// |---|---|---|
@@ -67,7 +69,7 @@ impl ConnectionSource {
     ///
     /// Fails if the URL is malformed, if a file that it names cannot be used, or if it has an unknown parameter.
     /// Also fails if the mode needs a missing feature. An unreachable server is not an error here.
-    pub fn connect(url: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         let (opts, mode) = address::parse(url)?;
         Ok(Self(Box::new(OwnConnection::new(
             opts,
@@ -228,14 +230,18 @@ impl OwnConnection {
         };
         let is_offered = !matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer));
         let error = server_error(error);
-        let verifies = opts.ssl_opts().is_some_and(|it| !it.accept_invalid_certs());
+        let verifies = opts
+            .ssl_opts()
+            .is_some_and(|tls| !tls.accept_invalid_certs());
         if !self.is_tls_optional || *error.kind() != ErrorKind::Tls || is_offered && verifies {
             return Err(error);
         }
         let plain = Conn::new(with(None)).await.map_err(server_error);
         if is_offered && plain.is_ok() {
             self.warning.call_once(|| {
-                tracing::warn!("mysql offers TLS, but the handshake fails; using plain text");
+                tracing::warn!(
+                    "using plain text for mysql: the server offers TLS, but the handshake failed"
+                );
             });
         }
         // A server that requires TLS may report it as a refused login.
@@ -303,7 +309,7 @@ fn server_error(error: Error) -> ServerError {
         ) => ErrorKind::UnexpectedAnswer,
         _ => return ServerError::new(ErrorKind::Other).quoting(error),
     };
-    ServerError::with_error(kind, error)
+    ServerError::new(kind).with_error(error)
 }
 
 #[cfg(test)]
@@ -372,10 +378,10 @@ mod tests {
     #[test]
     fn the_words_of_the_server_are_quoted() {
         for (code, observed) in [
-            (1045, "refuses the login"),
-            (1040, "has no connection left"),
-            (1227, "denies this user the permission"),
-            (1064, "answers with error 1064"),
+            (1045, "rejected the login"),
+            (1040, "has reached its connection limit"),
+            (1227, "denied permission"),
+            (1064, "responded with error 1064"),
         ] {
             let error = Error::Server(mysql_async::ServerError {
                 code,

@@ -16,7 +16,10 @@ pub(super) struct GtidPosition(Vec<Gtid>);
 impl GtidPosition {
     /// Parses `domain-server-sequence`, separated by commas.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let gtids = text.split(',').map(str::trim).filter(|it| !it.is_empty());
+        let gtids = text
+            .split(',')
+            .map(str::trim)
+            .filter(|gtid| !gtid.is_empty());
         let gtids = gtids.map(|gtid| {
             let mut parts = gtid.splitn(3, '-');
             Some(Gtid {
@@ -30,24 +33,24 @@ impl GtidPosition {
 
     /// All transactions up to these.
     pub(super) fn transactions(&self) -> GtidSet {
-        GtidSet::of_domains(self.0.iter().map(|it| (it.domain, it.sequence)))
+        GtidSet::of_domains(self.0.iter().map(|gtid| (gtid.domain, gtid.sequence)))
     }
 
     /// The GTIDs that these servers wrote.
     pub(super) fn written_by(&self, servers: &[u64]) -> Self {
-        self.filter(|it| servers.contains(&it.server))
+        self.filter(|gtid| servers.contains(&gtid.server))
     }
 
     /// The GTIDs that `history` does not reach.
     pub(super) fn missing_in(&self, history: &Self) -> Self {
-        self.filter(|it| history.last_like(it) < it.sequence)
+        self.filter(|gtid| history.last_like(gtid) < gtid.sequence)
     }
 
     /// Each GTID, lowered to the last one of its server that `history` has.
     pub(super) fn shared_with(&self, history: &Self) -> Self {
-        let shared = self.0.iter().map(|it| Gtid {
-            sequence: it.sequence.min(history.last_like(it)),
-            ..*it
+        let shared = self.0.iter().map(|gtid| Gtid {
+            sequence: gtid.sequence.min(history.last_like(gtid)),
+            ..*gtid
         });
         Self(shared.collect())
     }
@@ -58,7 +61,7 @@ impl GtidPosition {
             leader
                 .0
                 .iter()
-                .any(|it| it.domain == mine.domain && it.sequence <= mine.sequence)
+                .any(|theirs| theirs.domain == mine.domain && theirs.sequence <= mine.sequence)
         };
         self.0.iter().any(reaches)
     }
@@ -72,8 +75,8 @@ impl GtidPosition {
         let same = self
             .0
             .iter()
-            .filter(|it| (it.domain, it.server) == (gtid.domain, gtid.server));
-        same.map(|it| it.sequence).max().unwrap_or(0)
+            .filter(|other| (other.domain, other.server) == (gtid.domain, gtid.server));
+        same.map(|other| other.sequence).max().unwrap_or(0)
     }
 }
 
@@ -97,7 +100,8 @@ mod tests {
             ("4294967296-1-2", None),
             ("3E11FA47-71CA-11E1-9E33-C80AA9429562:1-5", None),
         ] {
-            let position = GtidPosition::parse(text).map(|it| it.transactions().count());
+            let position =
+                GtidPosition::parse(text).map(|position| position.transactions().count());
             assert_eq!(position, expected, "{text}");
         }
     }

@@ -15,7 +15,7 @@ impl GtidSet {
     /// Parses `uuid:1-5:7:tag:1-3`, separated by commas. White space is ignored, as MySQL does.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut ranges: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for set in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+        for set in text.split(',').map(str::trim).filter(|set| !set.is_empty()) {
             let mut parts = set.split(':').map(str::trim);
             let source = uuid(parts.next()?)?;
             let mut name = String::new();

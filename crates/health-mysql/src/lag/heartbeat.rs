@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
@@ -14,18 +14,19 @@ use super::reading::reading;
 use super::topology::Server;
 use crate::connection::ConnectionSource;
 
-/// The lag of one replica, under a name of your choice, measured with a heartbeat: a timestamp that
-/// is written to a table on its primary, and replicated with everything else.
+/// A lag source that measures one replica with a heartbeat: a timestamp that is written to a table on the primary, and
+/// replicated with everything else.
+///
+/// Use it if the servers have no comparable GTIDs.
 ///
 /// Positions are the microseconds of that time. The clock of the primary need not be right, as only its
 /// progress matters.
 ///
-/// The table is that of `pt-heartbeat` (run it with `--utc`): the time in `ts`, as text or as
-/// `DATETIME(6)`, in the row with the primary's id in `server_id`. With [`write`](Self::write) this
-/// source writes the time itself in each poll. A heartbeat that stands still for 10 s is an error.
-/// A heartbeat from before the first poll can show a lag, but does not prove its absence.
-/// For routing reads and throttling, the age of the replica's heartbeat counts as lag. That is at least the
-/// time between two polls.
+/// The table is that of `pt-heartbeat` (run it with `--utc`): the time in `ts`, as text or as `DATETIME(6)`, in the row
+/// with the primary's id in `server_id`. With [`enable_writes`](Self::enable_writes) this source writes the time itself
+/// in each poll. A heartbeat that stays unchanged for 10 s is an error. A heartbeat from before the first poll can show
+/// a lag, but does not prove its absence. For routing reads and throttling, the age of the replica's heartbeat counts
+/// as lag. That is at least the time between two polls.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -42,9 +43,9 @@ use crate::connection::ConnectionSource;
 ///
 /// let replica = ConnectionSource::connect("mysql://watcher:secret@db2")?;
 /// let primary = ConnectionSource::connect("mysql://watcher:secret@db1")?;
-/// let source = MysqlHeartbeat::new("db2", replica, primary, "ops.heartbeat")?.write();
+/// let source = MysqlHeartbeat::new("db2", replica, primary, "ops.heartbeat")?.enable_writes();
 /// # }
-/// # Ok::<(), health_mysql::InvalidCheck>(())
+/// # Ok::<(), health_mysql::InvalidSettings>(())
 /// ```
 #[derive(Debug)]
 pub struct MysqlHeartbeat {
@@ -70,17 +71,18 @@ struct Seen {
 }
 
 impl MysqlHeartbeat {
-    /// Compares the heartbeats in `table` on both servers.
+    /// Creates a source that compares the heartbeats in `table` on both servers. `name` is the follower's name in
+    /// messages and metrics.
     ///
     /// # Errors
     ///
-    /// `table` is not of the form `database.table`.
+    /// Fails unless `table` has the form `database.table`.
     pub fn new(
         name: impl Into<String>,
         replica: impl Into<ConnectionSource>,
         primary: impl Into<ConnectionSource>,
         table: &str,
-    ) -> Result<Self, InvalidCheck> {
+    ) -> Result<Self, InvalidSettings> {
         Ok(Self {
             name: name.into(),
             replica: replica.into(),
@@ -94,20 +96,21 @@ impl MysqlHeartbeat {
         })
     }
 
-    /// Writes the heartbeat in each poll, and creates the table if it does not exist. The lag is then as
-    /// precise as the polls are frequent. The user needs `CREATE`, `INSERT` and `UPDATE` on the primary.
+    /// Makes each poll write the heartbeat, and create the table if it is missing. Use it unless `pt-heartbeat` runs.
+    /// The lag is then as precise as the polls are frequent. The user needs `CREATE`, `INSERT` and `UPDATE` on the
+    /// primary.
     ///
     /// Nothing is written to a primary that is read-only, as it may have failed over. So configure all
     /// servers to start with `read_only`. Otherwise an old primary that comes back gets a write that its
     /// successor lacks.
-    pub fn write(mut self) -> Self {
+    pub fn enable_writes(mut self) -> Self {
         self.writes = true;
         self
     }
 
-    /// How long the heartbeat may stand still on the primary. It must be longer than the interval in
-    /// which it is written.
-    pub fn silence(mut self, limit: Duration) -> Self {
+    /// Sets how long the heartbeat may stay unchanged on the primary before polls fail. The default is 10 s. It must be
+    /// longer than the interval at which the heartbeat is written.
+    pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
@@ -149,7 +152,7 @@ impl MysqlHeartbeat {
             ));
         };
         let (last, now) = (written.unwrap_or(0), server::now());
-        let seen = match previous.filter(|it| it.primary_id == primary.id) {
+        let seen = match previous.filter(|seen| seen.primary_id == primary.id) {
             Some(seen) if seen.last == last => seen,
             Some(seen) => Seen {
                 last,
@@ -166,7 +169,7 @@ impl MysqlHeartbeat {
         *self.seen() = Some(seen);
         if now.saturating_duration_since(seen.since) > self.silence {
             return Err(SourceError::new(format!(
-                "the heartbeat on the primary stands still for more than {:?}",
+                "the heartbeat on the primary has not changed for more than {:?}",
                 self.silence
             )));
         }
@@ -212,7 +215,7 @@ impl LagSource for MysqlHeartbeat {
         let follows_replica = primary
             .channels
             .iter()
-            .any(|it| it.primary_id == replica.id);
+            .any(|channel| channel.primary_id == replica.id);
         if follows_replica && replica.channels.is_empty() {
             // The roles have changed. A heartbeat would be a write to a replica.
             return Err(SourceError::new(
@@ -228,16 +231,16 @@ impl LagSource for MysqlHeartbeat {
         let channel = replica
             .channels
             .iter()
-            .min_by_key(|it| (it.primary_id != primary.id, it.runs()));
+            .min_by_key(|channel| (channel.primary_id != primary.id, channel.runs()));
         // After a restart of the service, the distance between two heartbeats may be its downtime. So
         // the replica gets one interval to apply, and the server's own value takes precedence.
-        let server_reports_lag = channel.is_some_and(|it| it.seconds_behind > Some(0));
+        let server_reports_lag = channel.is_some_and(|channel| channel.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
         // The replica may lack every write after its heartbeat.
-        let complete_until = applied.and_then(|it| self.age().complete_until(it));
-        let age = complete_until.map(|it| server::now().saturating_duration_since(it));
+        let complete_until = applied.and_then(|heartbeat| self.age().complete_until(heartbeat));
+        let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
         let sample = seen.sample(applied, reports_distance);
-        let sample = sample.map(|it| it.possible_lag(age.unwrap_or(Duration::MAX)));
+        let sample = sample.map(|sample| sample.possible_lag(age.unwrap_or(Duration::MAX)));
         let reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),

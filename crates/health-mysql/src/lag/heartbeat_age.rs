@@ -22,7 +22,7 @@ pub(super) struct HeartbeatAge {
 impl HeartbeatAge {
     /// Records the result of a read that began at `started`.
     pub(super) fn observe(&mut self, primary_id: u64, heartbeat: u64, started: Instant) {
-        let newest = self.reads.back().map(|it| it.heartbeat);
+        let newest = self.reads.back().map(|read| read.heartbeat);
         if primary_id != self.primary_id || newest > Some(heartbeat) {
             self.primary_id = primary_id;
             self.reads.clear();
@@ -34,9 +34,9 @@ impl HeartbeatAge {
 
     /// A replica with the heartbeat `applied` has all writes from before this time. Discards older reads.
     pub(super) fn complete_until(&mut self, applied: u64) -> Option<Instant> {
-        let earlier = self.reads.partition_point(|it| it.heartbeat < applied);
+        let earlier = self.reads.partition_point(|read| read.heartbeat < applied);
         self.reads.drain(..earlier.checked_sub(1)?);
-        self.reads.front().map(|it| it.started)
+        self.reads.front().map(|read| read.started)
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
         for (case, second, primary_id, on_primary, applied, expected) in [
             ("the first read", 0, 1, 10, 10, None),
             ("a new heartbeat", 1, 1, 20, 20, Some(0)),
-            ("it stands still", 2, 1, 20, 20, Some(0)),
+            ("it has not changed", 2, 1, 20, 20, Some(0)),
             ("the replica is behind", 3, 1, 30, 20, Some(0)),
             ("between two reads", 4, 1, 40, 25, Some(2)),
             ("it has caught up", 5, 1, 40, 40, Some(3)),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::ErrorKind;
 use health_lag::SourceError;
 
@@ -21,11 +21,11 @@ pub(super) const NOT_REPLICATED: &str = "no heartbeat of its primary has reached
 pub(super) struct HeartbeatTable(String);
 
 impl HeartbeatTable {
-    pub(super) fn new(name: &str) -> Result<Self, InvalidCheck> {
+    pub(super) fn new(name: &str) -> Result<Self, InvalidSettings> {
         quoted(name).map(Self).ok_or_else(|| {
-            InvalidCheck::new(
+            InvalidSettings::new(
                 NAME,
-                "cannot use the name of the heartbeat table; give database.table",
+                "cannot use the name of the heartbeat table; expected database.table",
             )
         })
     }

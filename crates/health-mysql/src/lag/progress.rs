@@ -25,7 +25,11 @@ impl Progress {
     pub(super) fn sample(&mut self, leader: &GtidSet, replica: &Transactions) -> Sample {
         self.record(leader);
         let applied = &replica.applied;
-        while self.pending.front().is_some_and(|it| applied.contains(it)) {
+        while self
+            .pending
+            .front()
+            .is_some_and(|snapshot| applied.contains(snapshot))
+        {
             self.complete = self.pending.pop_front().unwrap_or_default();
         }
         // Either server may have been reset.
@@ -36,7 +40,7 @@ impl Progress {
         let received = replica
             .received
             .as_ref()
-            .map(|it| it.union(applied).count_in(leader));
+            .map(|received| received.union(applied).count_in(leader));
         Sample::new(leader.count(), applied.count_in(oldest))
             .received(received)
             .contiguous(self.complete.count())
@@ -63,7 +67,8 @@ mod tests {
     fn a_busy_domain_does_not_hide_a_blocked_one() {
         let mut progress = Progress::default();
         let mut positions = |leader: [u64; 2], applied: [u64; 2]| {
-            let [leader, applied] = [leader, applied].map(|it| GtidSet::of_domains((0..).zip(it)));
+            let [leader, applied] =
+                [leader, applied].map(|sequences| GtidSet::of_domains((0..).zip(sequences)));
             let replica = Transactions {
                 applied,
                 received: None,

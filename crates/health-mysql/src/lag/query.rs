@@ -9,7 +9,7 @@ use health_lag::SourceError;
 use crate::NAME;
 use crate::connection::{self, ConnectionSource, ResultSet};
 
-/// The timeout of a query. A poller has a timeout of its own, which is usually shorter.
+/// The timeout of a query. A poller has its own timeout, which is usually shorter.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn deadline() -> Instant {

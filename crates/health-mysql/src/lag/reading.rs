@@ -15,7 +15,7 @@ pub(super) fn reading(
 ) -> FollowerReading {
     let seconds = channel
         .seconds_behind
-        .max(upstream.and_then(|it| it.seconds_behind));
+        .max(upstream.and_then(|upstream| upstream.seconds_behind));
     let sample = sample.map(|sample| {
         sample
             .unproven(sample.unproven || upstream.is_some())
@@ -38,8 +38,8 @@ pub(super) fn reading(
 fn cause(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
     let stopped = match (channel.receives, channel.applies) {
         (true, true) => return cause_while_running(channel, upstream),
-        (true, false) => "its SQL thread does not run",
-        (false, true) => "it is not connected to its primary: its IO thread does not run",
+        (true, false) => "its SQL thread is stopped",
+        (false, true) => "it is not connected to its primary: its IO thread is stopped",
         (false, false) => "replication is stopped",
     };
     Some(match channel.error {
@@ -51,7 +51,7 @@ fn cause(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
 fn cause_while_running(channel: &Channel, upstream: Option<&Channel>) -> Option<String> {
     let cause = match upstream {
         Some(upstream) if !upstream.runs() => "its primary is itself a replica, and has stopped",
-        _ if channel.waits_for_lock => "it waits for a lock",
+        _ if channel.waits_for_lock => "it is waiting for a lock",
         _ if channel.delay > 0 => {
             return Some(format!("it is delayed by {} s on purpose", channel.delay));
         }

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_lag::{Expected, LagSource, Readings, Sample, SourceError};
 
 use super::heartbeat_table::HeartbeatTable;
@@ -14,10 +14,11 @@ use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
-/// The lag of one replication channel of a replica, under a name of your choice.
+/// A lag source for one replication channel of a replica. It compares global transaction ids (GTIDs), so it writes
+/// nothing and needs no table.
 ///
-/// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a
-/// lower bound. Details: `receives`, `applies`, and `seconds_behind` as the server computes it.
+/// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a lower bound. Its
+/// details are `receives`, `applies`, and `seconds_behind` as the server computes it.
 ///
 /// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`.
 ///
@@ -38,12 +39,13 @@ pub struct MysqlReplica {
     primary: Option<ConnectionSource>,
     is_multi_primary: bool,
     channel: Option<String>,
-    heartbeat: Option<HeartbeatTable>,
+    heartbeat: Option<Result<HeartbeatTable, InvalidSettings>>,
     progress: Mutex<Progress>,
 }
 
 impl MysqlReplica {
-    /// Measures by global transaction ids: a position is a number of transactions.
+    /// Creates a source that queries `replica`. `name` is the follower's name in messages and metrics. A position is a
+    /// number of transactions.
     ///
     /// Without its [primary](Self::primary) the replica is compared with what it has received; MariaDB
     /// needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers. Transactions that
@@ -63,10 +65,10 @@ impl MysqlReplica {
         }
     }
 
-    /// Compares the replica with this primary.
+    /// Sets the primary to compare the replica with, which turns a lower bound into a proven lag.
     ///
-    /// In a cascade, give the server at the top. A server that follows a third one may be stale
-    /// itself, so it gives only a lower bound.
+    /// In a cascade, pass the server at the top. A server that follows a third one may be stale itself, so it gives
+    /// only a lower bound.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(source.into());
         self
@@ -79,25 +81,22 @@ impl MysqlReplica {
         self
     }
 
-    /// The replication channel, which MariaDB calls a connection. A replica with several channels
-    /// needs one source for each.
+    /// Selects the replication channel, which MariaDB calls a connection. A replica with several channels needs one
+    /// source for each.
     pub fn channel(mut self, name: impl Into<String>) -> Self {
         self.channel = Some(name.into());
         self
     }
 
-    /// Raises a lower bound of the lag to the age of the newest heartbeat on the replica. This reveals
-    /// a slow or silent link without access to the primary.
+    /// Also reads the age of the newest heartbeat on the replica, as a lower bound of the lag. Use it to notice a slow
+    /// or silent link without access to the primary.
     ///
     /// `table` is that of `pt-heartbeat --utc`. The age includes the interval of the heartbeat and the
-    /// difference between two clocks, and it also grows if the writer stops.
-    ///
-    /// # Errors
-    ///
-    /// `table` is not of the form `database.table`.
-    pub fn heartbeat(mut self, table: &str) -> Result<Self, InvalidCheck> {
-        self.heartbeat = Some(HeartbeatTable::new(table)?);
-        Ok(self)
+    /// difference between two clocks, and it also grows if the writer stops. Every poll fails unless `table`
+    /// has the form `database.table`.
+    pub fn heartbeat(mut self, table: &str) -> Self {
+        self.heartbeat = Some(HeartbeatTable::new(table));
+        self
     }
 
     async fn sample_alone(
@@ -160,6 +159,9 @@ impl LagSource for MysqlReplica {
     }
 
     async fn poll(&self) -> Result<Readings, SourceError> {
+        let heartbeat = self.heartbeat.as_ref().map(Result::as_ref).transpose();
+        let heartbeat =
+            heartbeat.map_err(|error| SourceError::new(error.to_string()).permanent(true))?;
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
         if replica.is_primary()
@@ -190,7 +192,7 @@ impl LagSource for MysqlReplica {
             }
             None => (self.sample_alone(&replica, channel).await?, None),
         };
-        if let Some(table) = &self.heartbeat {
+        if let Some(table) = heartbeat {
             let others = replica.other_primaries(channel);
             sample = sample.reported_lag(table.age(&self.replica, &others).await?);
         }

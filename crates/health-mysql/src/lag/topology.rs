@@ -69,7 +69,7 @@ impl Server {
             ),
             (all, Some(name)) => all
                 .iter()
-                .find(|it| it.name.eq_ignore_ascii_case(name))
+                .find(|channel| channel.name.eq_ignore_ascii_case(name))
                 .ok_or("the replica has no channel of this name"),
         };
         // A server without channels may be in the middle of a failover.
@@ -78,7 +78,7 @@ impl Server {
 
     /// The ids of the servers that the other channels follow.
     pub(super) fn other_primaries(&self, channel: &Channel) -> Vec<u64> {
-        let ids = self.channels.iter().map(|it| it.primary_id);
+        let ids = self.channels.iter().map(|other| other.primary_id);
         ids.filter(|id| *id != channel.primary_id).collect()
     }
 
@@ -86,8 +86,8 @@ impl Server {
     pub(super) fn upstream(&self, replica: &Self) -> Option<&Channel> {
         let channels = self.channels.iter();
         channels
-            .filter(|it| it.primary_id != replica.id)
-            .min_by_key(|it| it.runs())
+            .filter(|channel| channel.primary_id != replica.id)
+            .min_by_key(|channel| channel.runs())
     }
 
     pub(super) fn check_is_not(&self, primary: &Self) -> Result<(), SourceError> {

@@ -96,7 +96,7 @@ impl Transactions {
         let received = set(channel.received_gtids.as_deref().unwrap_or_default())?;
         Ok(Self {
             are_from_primary: primary
-                .is_some_and(|it| it.contains(executed) && it.contains(&received)),
+                .is_some_and(|primary| primary.contains(executed) && primary.contains(&received)),
             applied: executed.clone(),
             received: Some(received),
         })
@@ -109,8 +109,9 @@ impl Transactions {
         primary: Option<&MariadbGtids>,
     ) -> Result<Self, SourceError> {
         let received = position(channel.received_gtids.as_deref().unwrap_or_default())?;
-        let (leader, history) =
-            primary.map_or((&received, &received), |it| (&it.written, &it.history));
+        let (leader, history) = primary.map_or((&received, &received), |primary| {
+            (&primary.written, &primary.history)
+        });
         // Sequence numbers from another history would pass for progress.
         let foreign = replica.replicated.missing_in(history);
         let of_other_channels = foreign

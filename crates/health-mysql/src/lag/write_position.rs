@@ -17,11 +17,11 @@ use crate::connection::{ConnectionSource, is_off};
 ///
 /// # Errors
 ///
-/// The server is read-only or has no GTIDs, or a query fails or takes more than a minute.
+/// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a minute.
 ///
 /// # Cancel safety
 ///
-/// Cancel safe.
+/// This function is cancel safe.
 ///
 /// # Examples
 ///

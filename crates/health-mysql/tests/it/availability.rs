@@ -47,7 +47,7 @@ async fn a_galera_node_that_refuses_queries_is_unhealthy() {
             .await
             .unwrap();
         monitored
-            .run_until(words, |it| failed_with(it, words))
+            .run_until(words, |state| failed_with(state, words))
             .await;
         admin
             .query_drop("SELECT * FROM mysql.db")
@@ -78,7 +78,7 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
     replica.suspend();
     let (written, ()) = tokio::join!(on_primary.query_drop("CREATE DATABASE blocked"), async {
         monitored
-            .run_until("the wait", |it| failed_with(it, "semi-synchronous"))
+            .run_until("the wait", |state| failed_with(state, "semi-synchronous"))
             .await;
         replica.resume();
     });

@@ -81,7 +81,7 @@ async fn through_each_connection(server: &Server) {
     for check in pooled(&address("app", port), 1).into_iter().chain(own) {
         let state = result(check).await;
         assert!(state.healthy(), "{state:?}");
-        assert_eq!(state.message(), "mysql answers");
+        assert_eq!(state.message(), "mysql responds");
         let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
     }
@@ -96,15 +96,15 @@ async fn refused_logins(server: &Server) {
     for (address, words) in [
         (
             format!("mysql://app:wrong-{PASSWORD}@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("mysql://app@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("mysql://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("mysql://app:{PASSWORD}@127.0.0.1:{port}/elsewhere"),
@@ -112,7 +112,7 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("mysql://app:{PASSWORD}@127.0.0.1:{closed_port}/service"),
-            "accepts no connection",
+            "is not accepting connections",
         ),
         (
             format!("mysql://app:{PASSWORD}@db.invalid:{port}/service"),
@@ -133,7 +133,7 @@ async fn read_only(server: &Server) {
     let mut admin = mysql::admin(server.port).await;
     let monitored = Monitored::start(connect(server.port).expect_writable());
     let state = monitored.run_now().await;
-    assert_eq!(state.message(), "mysql answers, takes writes");
+    assert_eq!(state.message(), "mysql responds, accepts writes");
     for (value, writable) in [("on", false), ("off", true)] {
         let set = format!("SET GLOBAL read_only = {value}");
         admin.query_drop(set).await.unwrap();
@@ -151,7 +151,7 @@ async fn read_only(server: &Server) {
 
 async fn connections_run_out(server: &Server) {
     let port = server.port;
-    let monitored = Monitored::start(connect(port).limits(0.5, 0.9).unwrap());
+    let monitored = Monitored::start(connect(port).limits(0.5, 0.9));
     let state = monitored
         .run_until("earlier connections to close", CheckState::healthy)
         .await;
@@ -169,9 +169,9 @@ async fn connections_run_out(server: &Server) {
             break late;
         }
     };
-    assert_failed_with(&state, "has no connection left");
+    assert_failed_with(&state, "has reached its connection limit");
     let state = monitored
-        .run_until("no connection left", |state| {
+        .run_until("connection limit", |state| {
             failed_with(state, "connections in use")
         })
         .await;
@@ -195,7 +195,7 @@ async fn connections_run_out(server: &Server) {
 async fn details_through_each_pool(server: &Server) {
     for check in pooled(&address("watcher", server.port), 1) {
         let check = check.expect_writable().expect_role(DatabaseRole::Primary);
-        let state = result(check.connections()).await;
+        let state = result(check.watch_connections()).await;
         assert!(state.healthy(), "{state:?}");
         let details = state.details().unwrap();
         assert_eq!(details["writable"], true);
@@ -230,7 +230,7 @@ async fn roles(primary: &Server) {
     let state = monitored.run_now().await;
     assert!(state.healthy(), "{state:?}");
     for (sql, words) in [
-        ("STOP SLAVE", "does not follow"),
+        ("STOP SLAVE", "replication has stopped"),
         (
             "RESET SLAVE ALL",
             "is a primary where a replica is expected",

@@ -35,15 +35,15 @@ fn source(server: &Server) -> ConnectionSource {
 async fn any_client_gets_the_check_and_the_lag_sources() {
     let primary = start().await;
     let replica = start_replica(&primary).await;
-    let check = MysqlCheck::new(source(&replica)).connections();
+    let check = MysqlCheck::new(source(&replica)).watch_connections();
     let state = result(check.expect_role(DatabaseRole::Replica)).await;
     assert!(state.healthy(), "{state:?}");
 
     let by_gtid = MysqlReplica::new("r", source(&replica)).primary(source(&primary));
     Polled::new("r", by_gtid).caught_up().await;
     let heartbeat = MysqlHeartbeat::new("r", source(&replica), source(&primary), "service.new");
-    Polled::new("r", heartbeat.unwrap().write())
-        .sample("a heartbeat", |it| it.applied > 0)
+    Polled::new("r", heartbeat.unwrap().enable_writes())
+        .sample("a heartbeat", |sample| sample.applied > 0)
         .await;
     end(replica);
     end(primary);

@@ -68,7 +68,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     // Broken with everything applied: the replica would miss the next write.
     run(&mut on_replica, "STOP SLAVE SQL_THREAD").await;
     for source in all {
-        assert!(source.remarked("its SQL thread does not run").await.stopped);
+        assert!(source.remarked("its SQL thread is stopped").await.stopped);
     }
     // Broken and behind. A new file of the log changes no position.
     run(&mut on_primary, "FLUSH BINARY LOGS").await;
@@ -95,7 +95,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     load(&mut on_primary, 10).await;
     gtid.sample("the load", |sample| sample.behind() >= 10)
         .await;
-    assert!(alone.remarked("its IO thread does not run").await.stopped);
+    assert!(alone.remarked("its IO thread is stopped").await.stopped);
     run(&mut on_replica, "START SLAVE IO_THREAD").await;
 
     replica.suspend();
@@ -103,7 +103,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.resume();
     gtid.caught_up().await;
     replica.kill();
-    gtid.unknown("accepts no connection").await;
+    gtid.unknown("is not accepting connections").await;
     replica.restart();
     // MariaDB starts replication by itself.
     for source in all {
@@ -163,9 +163,9 @@ async fn a_failover_begins_another_epoch() {
     assert_eq!(old.caught_up().await.epoch, 1);
 
     first.kill();
-    old.unknown("accepts no connection").await;
+    old.unknown("is not accepting connections").await;
     let alone = by_gtid_alone(&second);
-    assert!(alone.remarked("its IO thread does not run").await.stopped);
+    assert!(alone.remarked("its IO thread is stopped").await.stopped);
     let mut on_second = admin(second.port).await;
     for sql in ["STOP SLAVE", "RESET SLAVE ALL"] {
         run(&mut on_second, sql).await;
@@ -210,7 +210,7 @@ async fn reads_are_not_routed_to_a_replica_that_lacks_an_older_write() {
             "r",
             MysqlReplica::new("r", root(&replica)).primary(root(&primary)),
         ),
-        Routed::start("r", heartbeat(&replica, &primary).write()),
+        Routed::start("r", heartbeat(&replica, &primary).enable_writes()),
         Routed::start("r", heartbeat(&replica, &primary)),
     ];
     tokio::join!(gtid.listed(), writer.listed(), reader.listed());
@@ -233,12 +233,12 @@ async fn a_heartbeat_that_the_source_writes() {
     let mut on_primary = admin(primary.port).await;
     let mut on_replica = admin(replica.port).await;
     let silence = std::time::Duration::from_secs(2);
-    let reader = Polled::new("r", heartbeat(&replica, &primary).silence(silence));
+    let reader = Polled::new("r", heartbeat(&replica, &primary).max_silence(silence));
     reader.unknown("the primary has no heartbeat").await;
-    let same = Polled::new("r", heartbeat(&replica, &replica).write());
+    let same = Polled::new("r", heartbeat(&replica, &replica).enable_writes());
     same.unknown("the replica is its primary").await;
 
-    let writer = Polled::new("r", heartbeat(&replica, &primary).write());
+    let writer = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
     let first = writer.caught_up().await;
     assert_eq!(first.epoch, 1);
     writer
@@ -276,7 +276,7 @@ async fn a_heartbeat_that_the_source_writes() {
 
     run(&mut on_primary, "SET GLOBAL read_only = 1").await;
     writer.unknown("the primary is read-only").await;
-    reader.unknown("stands still for more than 2s").await;
+    reader.unknown("has not changed for more than 2s").await;
     end(replica);
     end(primary);
 }

@@ -46,7 +46,7 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
         let replica = ConnectionSource::connect(&replica_url).unwrap();
         let heartbeat = MysqlHeartbeat::new("r", replica, source, "service.heartbeat")
             .unwrap()
-            .write();
+            .enable_writes();
         for lock in [
             "LOCK TABLES service.heartbeat WRITE",
             "FLUSH TABLES WITH READ LOCK",

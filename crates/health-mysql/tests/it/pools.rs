@@ -130,7 +130,7 @@ pub(super) async fn suspended(server: &Server) {
 
     let sqlx = sqlx(&address, 1);
     let check = watch(MysqlCheck::new(sqlx.clone()));
-    unanswered(server, &check, "accepted no connection in time").await;
+    unanswered(server, &check, "did not accept the connection in time").await;
     assert_eq!(sqlx.size(), 0);
     server.resume();
     let two: i32 = ::sqlx::query_scalar("SELECT 2")
@@ -144,7 +144,7 @@ pub(super) async fn suspended(server: &Server) {
 
 /// Suspends the server during a query, and until the next run reports `words`.
 async fn unanswered(server: &Server, check: &Monitored, words: &str) {
-    suspend_until_timeout(server, check, "did not answer the query in time").await;
+    suspend_until_timeout(server, check, "did not respond to the query in time").await;
     let state = check
         .run_until(words, |state| failed_with(state, words))
         .await;

@@ -58,7 +58,7 @@ async fn probe() {
     login().await.unwrap().disconnect().await.unwrap();
 
     let before = aborted_connects(&mut admin).await;
-    let monitored = Monitored::start(TcpCheck::new(&endpoint).unwrap());
+    let monitored = Monitored::start(TcpCheck::new(&endpoint));
     for _ in 0..PROBES {
         let state = monitored.run_now().await;
         assert!(state.healthy(), "{state:?}");

@@ -36,7 +36,7 @@ async fn a_server_that_refuses_plain_text() {
         fs::write(server.directory().join(name), pem).unwrap();
     }
     let issuer = Err("no TLS connection: invalid peer certificate: UnknownIssuer");
-    let (name, login) = (Err("not valid for name"), Err("refuses the login"));
+    let (name, login) = (Err("not valid for name"), Err("rejected the login"));
     for (user, host, query, expected) in [
         ("app", "127.0.0.1", "", Ok(())),
         ("app", "127.0.0.1", "ssl-mode=DISABLED", login),

@@ -55,13 +55,15 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
             .await
             .unproven
     );
-    Polled::new("r", heartbeat(&leaf, &middle).write())
+    Polled::new("r", heartbeat(&leaf, &middle).enable_writes())
         .unknown("is itself a replica")
         .await;
 
     on(&middle, "STOP SLAVE").await;
     on(&top, "CREATE DATABASE lost").await;
-    by_top.sample("the write", |it| it.behind() == 1).await;
+    by_top
+        .sample("the write", |sample| sample.behind() == 1)
+        .await;
     assert!(by_middle.remarked("has stopped").await.stopped);
 
     // The middle takes over, and reaches the sequence number of the top.
@@ -78,14 +80,14 @@ async fn a_busy_channel_does_not_hide_a_stopped_one() {
     by_gtid_alone(&replica).unknown("name its channel").await;
     let channel = |name| MysqlReplica::new("r", root(&replica)).channel(name);
     let sources = |name, primary| {
-        [channel(name).primary(root(primary)), channel(name)].map(|it| Polled::new("r", it))
+        [channel(name).primary(root(primary)), channel(name)].map(|source| Polled::new("r", source))
     };
 
     on(&replica, "SET sql_log_bin = 0; CREATE USER conflict").await;
     on(&quiet, "CREATE USER conflict").await;
     for (stopped, running) in sources("quiet", &quiet).iter().zip(sources("", &busy)) {
         let before = stopped
-            .remarked("SQL thread does not run after error 1396")
+            .remarked("SQL thread is stopped after error 1396")
             .await;
         assert_eq!((before.stopped, before.behind()), (true, 1));
         load(&mut admin(busy.port).await, 5).await;
@@ -98,7 +100,7 @@ async fn a_busy_channel_does_not_hide_a_stopped_one() {
 async fn an_idle_replica_has_caught_up_after_a_switchover() {
     let (first, second) = pair().await;
     let old = [
-        Polled::new("r", heartbeat(&second, &first).write()),
+        Polled::new("r", heartbeat(&second, &first).enable_writes()),
         by_gtid(&second, &first),
     ];
     for source in &old {
@@ -112,7 +114,7 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     for source in &old {
         source.unknown("is not a replica").await;
     }
-    Polled::new("r", heartbeat(&second, &second).write())
+    Polled::new("r", heartbeat(&second, &second).enable_writes())
         .promoted()
         .await;
 
@@ -126,14 +128,14 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     // Two primaries that follow each other are not a cascade.
     follow(&second, &first, "").await;
     by_gtid(&first, &second)
-        .sample("a proof", |it| !it.unproven && it.behind() == 0)
+        .sample("a proof", |sample| !sample.unproven && sample.behind() == 0)
         .await;
 }
 
 #[tokio::test]
 async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     let (primary, replica) = pair().await;
-    let beating = || Polled::new("r", heartbeat(&replica, &primary).write());
+    let beating = || Polled::new("r", heartbeat(&replica, &primary).enable_writes());
     let assert_first_poll = async |source: Polled| {
         let sample = source.reading().await.unwrap().sample.unwrap();
         assert!(
@@ -150,12 +152,14 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     let watched = by_gtid(&replica, &primary);
     watched.caught_up().await;
     let alone = MysqlReplica::new("r", root(&replica)).heartbeat("service.heartbeat");
-    assert_first_poll(Polled::new("r", alone.unwrap())).await;
+    assert_first_poll(Polled::new("r", alone)).await;
+    let misnamed = MysqlReplica::new("r", root(&replica)).heartbeat("heartbeat");
+    Polled::new("r", misnamed).unknown("database.table").await;
 
     let mut backup = admin(replica.port).await;
     run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
     beating().unknown("may be old").await;
-    watched.remarked("waits for a lock").await;
+    watched.remarked("for a lock").await;
     assert_first_poll(Polled::new("r", heartbeat(&replica, &primary))).await;
     run(&mut backup, "UNLOCK TABLES").await;
     watched.caught_up().await;
@@ -172,8 +176,8 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     .await;
     watched.remarked("delayed by 3600 s").await;
     watched
-        .sample("the delay", |it| {
-            it.reported_lag >= Some(Duration::from_secs(90))
+        .sample("the delay", |sample| {
+            sample.reported_lag >= Some(Duration::from_secs(90))
         })
         .await;
     for source in [by_gtid(&replica, &primary), by_gtid_alone(&replica)] {

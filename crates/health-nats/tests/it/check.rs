@@ -65,7 +65,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
         ConnectionSource::connect(&at(&format!("{SECRET}@"))),
         ConnectionSource::connect(&at("")),
     ] {
-        assert_run_unhealthy(NatsCheck::new(source.unwrap()), "refuses the login").await;
+        assert_run_unhealthy(NatsCheck::new(source.unwrap()), "rejected the login").await;
     }
 }
 
@@ -78,7 +78,7 @@ async fn a_wrong_token_is_reported_and_not_shown() {
     };
     let state = result(at("r%69ght")).await;
     assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
-    assert_run_unhealthy(at(SECRET), "refuses the login").await;
+    assert_run_unhealthy(at(SECRET), "rejected the login").await;
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn an_unreachable_server_is_unhealthy() {
     for (address, words) in [
         (
             format!("127.0.0.1:{}", free_port()),
-            "accepts no connection",
+            "is not accepting connections",
         ),
         ("db.invalid:4222".to_owned(), "cannot be reached"),
     ] {

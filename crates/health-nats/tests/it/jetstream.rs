@@ -46,7 +46,7 @@ async fn jetstream_is_unhealthy_until_it_has_a_leader() {
             .timeout(Duration::from_secs(1)),
     );
     let state = monitored
-        .run_until("no leader", |it| it.message().contains("JetStream"))
+        .run_until("no leader", |state| state.message().contains("JetStream"))
         .await;
     // The server responds only once it has noticed that there is no leader.
     let words = match state.cause() {

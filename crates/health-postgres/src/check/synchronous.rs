@@ -58,7 +58,7 @@ fn has_quorum(setting: &str, standbys: &[TextRow]) -> bool {
         [_, Some(state)] => state == "sync" || state == "quorum",
         [Some(name), None] if name != "pg_basebackup" => names
             .iter()
-            .any(|it| it == "*" || it.eq_ignore_ascii_case(name)),
+            .any(|listed| listed == "*" || listed.eq_ignore_ascii_case(name)),
         _ => false,
     };
     standbys.iter().filter(confirms).count() >= required

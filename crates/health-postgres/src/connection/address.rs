@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
-use health_checks::tls::Tls;
+use health_checks::tls::{ClientCertificate, Tls};
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 use tokio_postgres::config::SslNegotiation;
@@ -86,7 +86,7 @@ pub(super) struct TlsSettings {
 
 impl TlsSettings {
     /// Reads the files. They may have been renewed since the last connection.
-    pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidCheck> {
+    pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidSettings> {
         let tls = match (&self.root, self.mode) {
             (None, Mode::Allow | Mode::Prefer | Mode::Require) => Tls::not_verified(),
             // Anyone can get a certificate from a public authority, so only the host name proves something.
@@ -97,7 +97,8 @@ impl TlsSettings {
         let tls = match &self.certificate {
             Some(certificate) => {
                 let key = self.key.as_ref().unwrap_or(certificate);
-                tls.client_certificate_pem(read("sslcert", certificate)?, read("sslkey", key)?)?
+                let (certificate, key) = (read("sslcert", certificate)?, read("sslkey", key)?);
+                tls.client_certificate(ClientCertificate::from_pem(certificate, key)?)
             }
             None => tls,
         };
@@ -109,7 +110,7 @@ impl TlsSettings {
     }
 }
 
-fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidCheck> {
+fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidSettings> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
@@ -117,14 +118,14 @@ fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidCheck> {
 pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
-) -> Result<(Config, TlsSettings, Role), InvalidCheck> {
+) -> Result<(Config, TlsSettings, Role), InvalidSettings> {
     let parameters = match address.split_once("://") {
         Some(("postgres" | "postgresql", rest)) => split_url(rest),
         _ => split_keywords(address),
     };
     let parameters = parameters.ok_or_else(malformed)?;
     let defaults = VARIABLES.iter().filter_map(|(variable_name, name)| {
-        let value = variable(variable_name).filter(|it| !it.is_empty())?;
+        let value = variable(variable_name).filter(|value| !value.is_empty())?;
         Some(((*name).to_owned(), value))
     });
     let (mut mode, mut root, mut certificate, mut key) = (None, None, None, None);
@@ -171,7 +172,7 @@ pub(super) fn parse(
     let role = take_role(&mut for_client);
     let config = client_config(for_client)?;
     let [root, certificate, key] =
-        [root, certificate, key].map(|it| it.filter(|it| !it.is_empty()));
+        [root, certificate, key].map(|path| path.filter(|path| !path.is_empty()));
     let has_system_roots = root.as_deref() == Some("system");
     let mode = parse_mode(mode.as_deref(), has_system_roots)?;
     let mode = if requires_tls {
@@ -205,14 +206,14 @@ fn take_role(parameters: &mut BTreeMap<String, String>) -> Role {
     role
 }
 
-fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, InvalidCheck> {
+fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, InvalidSettings> {
     let (mut keywords, mut settings) = (String::new(), String::new());
     for (name, value) in parameters {
         let value = value.replace('\\', r"\\");
         // sqlx has `options[search_path]=shop` for `options=-c search_path=shop`.
         if let Some(setting) = name
             .strip_prefix("options[")
-            .and_then(|it| it.strip_suffix(']'))
+            .and_then(|rest| rest.strip_suffix(']'))
         {
             let _ = write!(settings, " -c {setting}={}", value.replace(' ', r"\ "));
         } else if !value.is_empty() {
@@ -229,7 +230,7 @@ fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, Invalid
     Ok(config)
 }
 
-fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, InvalidCheck> {
+fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, InvalidSettings> {
     Ok(match (mode, has_system_roots) {
         (Some("verify-full"), _) | (None, true) => Mode::VerifyFull,
         (Some(_), true) => return Err(invalid("sslrootcert=system needs sslmode=verify-full")),
@@ -314,21 +315,21 @@ fn split_keywords(mut rest: &str) -> Option<Vec<Parameter>> {
     Some(parameters)
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidCheck {
-    InvalidCheck::new(NAME, problem)
+fn invalid(problem: impl Into<String>) -> InvalidSettings {
+    InvalidSettings::new(NAME, problem)
 }
 
-fn unsupported(name: &str) -> InvalidCheck {
+fn unsupported(name: &str) -> InvalidSettings {
     let parameter = describe_parameter(name);
     invalid(format!(
         "cannot use the address: {parameter} is unknown, or has an unsupported value"
     ))
 }
 
-fn malformed() -> InvalidCheck {
+fn malformed() -> InvalidSettings {
     invalid(
         "cannot use the address: it is malformed; \
-         give postgres://user:password@host:port/database, or host=… user=… dbname=…; \
+         expected postgres://user:password@host:port/database, or host=… user=… dbname=…; \
          in a URL, write special characters of a password as %XX",
     )
 }

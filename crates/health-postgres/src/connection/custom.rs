@@ -12,8 +12,8 @@ use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerE
 use super::{ConnectionSource, Executor, ResultSet, Target, TextRow};
 
 impl ConnectionSource {
-    /// Queries through any client. Each statement is a `SELECT` of one `text` column, which is named `value` and is
-    /// never NULL.
+    /// Creates a source that queries through any client. Use it for a client that has no feature here. Each statement
+    /// is a `SELECT` of one `text` column, which is named `value` and is never NULL.
     ///
     /// The client keeps control of its connections: the source sets no timeouts on them, and never closes them.
     ///
@@ -41,7 +41,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::new(client)))
     }
 
-    /// Like [`new`](Self::new), with an async closure. It receives a clone of `pool`, and the statement.
+    /// Creates a source that queries through an async closure, which saves implementing [`Query`]. The closure receives
+    /// a clone of `pool` and a statement as for [`new`](Self::new).
     ///
     /// # Examples
     ///
@@ -62,8 +63,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::from_fn(pool, query)))
     }
 
-    /// Like [`from_fn`](Self::from_fn), with a closure that blocks. Each call runs on a dedicated thread, so a call
-    /// that hangs delays neither the runtime nor the exit of the process.
+    /// Creates a source that queries through a blocking closure. Use it for a synchronous client. Each call runs on a
+    /// dedicated thread, so a call that hangs delays neither the runtime nor the exit of the process.
     ///
     /// With diesel, the closure gets a connection and returns `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
@@ -106,7 +107,7 @@ fn combine(sql: &str) -> String {
         c == ';' && !in_literal
     });
     let arrays: Vec<_> = statements
-        .map(|it| format!("ARRAY(SELECT ROW(r.*)::text FROM ({it}) r)"))
+        .map(|statement| format!("ARRAY(SELECT ROW(r.*)::text FROM ({statement}) r)"))
         .collect();
     format!("SELECT pg_catalog.unnest({}) AS value", arrays.join(" || "))
 }

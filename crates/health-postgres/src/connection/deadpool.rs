@@ -76,7 +76,7 @@ fn pool_error(error: PoolError) -> ServerError {
         PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
         _ => return ServerError::new(ErrorKind::Pool).quoting(error),
     };
-    ServerError::with_error(kind, error)
+    ServerError::new(kind).with_error(error)
 }
 
 #[cfg(feature = "cluster")]

@@ -133,7 +133,7 @@ impl Slot {
             // Any other error of an earlier call may be out of date.
             _ => {}
         }
-        if let Some(session) = self.idle.take().filter(|it| !it.has_ended()) {
+        if let Some(session) = self.idle.take().filter(|session| !session.has_ended()) {
             return Ok(session);
         }
         let (connector, missed_target) = (Arc::clone(connector), self.missed_target);
@@ -168,5 +168,5 @@ fn is_intact(response: &Response) -> bool {
 /// Converts the panic of a task into an error.
 fn joined<T>(task: Option<Result<T, JoinError>>) -> Result<T, ServerError> {
     task.ok_or_else(|| ServerError::new(ErrorKind::Other))?
-        .map_err(|error| ServerError::with_error(ErrorKind::Other, error))
+        .map_err(|error| ServerError::new(ErrorKind::Other).with_error(error))
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use async_trait::async_trait;
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any, timed};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -29,8 +29,9 @@ use crate::NAME;
 const STANDBY_SEARCH: Duration = Duration::from_secs(1);
 
 impl ConnectionSource {
-    /// A dedicated connection to `postgres://user:password@host:port/database?…`, or to
-    /// `host=… user=… dbname=…`. TLS works as in libpq:
+    /// Creates a source with a dedicated connection to `postgres://user:password@host:port/database?…`, or to `host=…
+    /// user=… dbname=…`. Use it if the service has no supported pool, or if load on the pool must not matter. TLS works
+    /// as in libpq:
     ///
     /// | `sslmode` | TLS | verifies |
     /// |---|---|---|
@@ -50,10 +51,9 @@ impl ConnectionSource {
     /// are not read.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
-    /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees
-    /// it as `health-check` unless the configuration has an `application_name`. Host names are
-    /// resolved on a thread of its own, so that a resolver that hangs blocks neither the runtime
-    /// nor its shutdown.
+    /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees it as
+    /// `health-check` unless the configuration has an `application_name`. Host names are resolved on a dedicated
+    /// thread, so that a resolver that hangs blocks neither the runtime nor its shutdown.
     ///
     /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
     /// next by 250 ms. The first that accepts, and has the role that `target_session_attrs` and the check
@@ -67,17 +67,18 @@ impl ConnectionSource {
     ///
     /// Every mode but `disable` fails without a crypto provider: one that the process has installed, or that of the
     /// feature `ring` or `aws-lc-rs`.
-    pub fn connect(address: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str) -> Result<Self, InvalidSettings> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self(Box::new(DedicatedConnection::new(connector))))
     }
 
-    /// Like [`connect`](Self::connect), with the service's configuration and TLS connector.
+    /// Creates a source like [`connect`](Self::connect), but from the service's configuration and TLS connector. Use it
+    /// for settings that a URL cannot express, or for another TLS library.
     ///
     /// # Errors
     ///
     /// Fails if `config` has no host, or its hosts, addresses and ports differ in number.
-    pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidCheck>
+    pub fn connect_with<T>(config: Config, tls: T) -> Result<Self, InvalidSettings>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
         T::Stream: Send,
@@ -99,7 +100,7 @@ pub(crate) struct HostConnector {
 
 impl HostConnector {
     /// Connects with rustls, as `address` says.
-    pub(crate) fn parse(address: &str) -> Result<Self, InvalidCheck> {
+    pub(crate) fn parse(address: &str) -> Result<Self, InvalidSettings> {
         let (config, tls, role) = address::parse(address, |name| env::var(name).ok())?;
         let uses_tcp =
             !config.get_hosts().iter().all(is_socket) || !config.get_hostaddrs().is_empty();
@@ -113,7 +114,7 @@ impl HostConnector {
         Ok(Self { role, ..connector })
     }
 
-    pub(crate) fn new<T>(mut config: Config, tls: T) -> Result<Self, InvalidCheck>
+    pub(crate) fn new<T>(mut config: Config, tls: T) -> Result<Self, InvalidSettings>
     where
         T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
         T::Stream: Send,
@@ -133,7 +134,7 @@ impl HostConnector {
     fn with_opener<F>(
         mut config: Config,
         open: impl Fn(Config) -> F + Send + Sync + 'static,
-    ) -> Result<Self, InvalidCheck>
+    ) -> Result<Self, InvalidSettings>
     where
         F: Future<Output = Result<Connection, ServerError>> + Send + 'static,
     {
@@ -171,7 +172,7 @@ impl HostConnector {
         targets: [Target; 2],
     ) -> Result<Connection, ServerError> {
         let mut connection = (self.open)(address.clone()).await?;
-        for target in targets.into_iter().filter(|it| *it != Target::Any) {
+        for target in targets.into_iter().filter(|target| *target != Target::Any) {
             let response = connection.send(target.sql()).await;
             if target.is_missed(&response) {
                 return Err(ServerError::new(target.mismatch()));
@@ -372,16 +373,16 @@ impl<C: TlsConnect<Socket>> TlsConnect<Socket> for TlsObserver<C> {
 }
 
 /// Splits a configuration with several hosts, so that a name is resolved only when its host is tried.
-fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidCheck> {
+fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidSettings> {
     let (hosts, addresses) = (config.get_hosts(), config.get_hostaddrs());
     let ports = config.get_ports();
     let count = hosts.len().max(addresses.len());
     let problem = if count == 0 {
-        "no host to connect to; give a host, or the directory of a Unix socket"
+        "no host to connect to; expected a host, or the directory of a Unix socket"
     } else if !hosts.is_empty() && !addresses.is_empty() && hosts.len() != addresses.len() {
-        "host and hostaddr differ in number; give one hostaddr for each host, or none"
+        "host and hostaddr differ in number; expected one hostaddr for each host, or none"
     } else if ports.len() > 1 && ports.len() != count {
-        "the ports and hosts differ in number; give one port for each host, or one for all"
+        "the ports and hosts differ in number; expected one port for each host, or one for all"
     } else {
         let configs = (0..count).map(|index| {
             let mut one = without_hosts(config);
@@ -403,7 +404,7 @@ fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidCheck> {
         });
         return Ok(configs.collect());
     };
-    Err(InvalidCheck::new(NAME, problem))
+    Err(InvalidSettings::new(NAME, problem))
 }
 
 /// Copies everything but hosts, addresses and ports. `Config` can only add those.
@@ -518,7 +519,7 @@ mod tests {
             for options in ["", options] {
                 let with_options = |hosts: &str| config(&format!("{hosts} {options}"));
                 let split = split_by_host(&with_options(hosts)).unwrap();
-                let expected: Vec<_> = expected.iter().map(|it| with_options(it)).collect();
+                let expected: Vec<_> = expected.iter().map(|host| with_options(host)).collect();
                 assert_eq!(split, expected, "{hosts} {options}");
             }
         }

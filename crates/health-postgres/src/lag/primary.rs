@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
@@ -28,27 +28,29 @@ const SQL: &str = concat!(
     primary_sql!()
 );
 
-/// Where the name of a standby comes from.
+/// Selects where [`PostgresPrimary`] takes the name of a standby from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NamedBy {
-    /// Its `application_name`: the `cluster_name` of the standby, or the name in its
-    /// `primary_conninfo`. Without either it is `walreceiver`.
+    /// Uses the `application_name`, which is the standby's `cluster_name` or the name in its `primary_conninfo`.
+    /// Without either, every standby is called `walreceiver`.
     #[default]
     ApplicationName,
-    /// Its replication slot; without one, its `application_name`.
+    /// Uses the name of the replication slot, or the `application_name` if there is no slot.
     Slot,
-    /// Its address; over a Unix socket, its `application_name`.
+    /// Uses the IP address, or the `application_name` over a Unix socket.
     Address,
 }
 
-/// The standbys of a primary, from its `pg_stat_replication`: received (`write_lsn`), flushed
-/// (`flush_lsn`) and applied (`replay_lsn`).
+/// A lag source for all standbys of a primary.
 ///
-/// The primary lists only connected standbys, so the source is told how many there should be. A listed
-/// standby that has not replied for a minute has no data: it may hang. Subscribers, and receivers that
-/// apply nothing (`pg_receivewal`, backups), are left out; for subscribers see
-/// [`PostgresSlots`](super::PostgresSlots). Details: `state`, `sync_state`.
+/// Use it to monitor replication through a connection to the primary alone. It reads from `pg_stat_replication` what
+/// each standby has received (`write_lsn`), flushed (`flush_lsn`) and applied (`replay_lsn`).
+///
+/// The primary lists only connected standbys, so the source is told how many there should be. A listed standby that has
+/// not replied for a minute has no data: it may hang. Subscribers, and receivers that apply nothing (`pg_receivewal`,
+/// backups), are left out; for subscribers see [`PostgresSlots`](super::PostgresSlots). Its details are `state` and
+/// `sync_state`.
 ///
 /// The same number is required after a failover. The primary cannot see that replay is
 /// paused: such a standby is stalled once it has been behind for 30 s by default.
@@ -82,7 +84,7 @@ struct History {
 }
 
 impl PostgresPrimary {
-    /// Queries through a pool or client of the service: see [`ConnectionSource`].
+    /// Creates a source that queries the primary through the service's [pool or client](ConnectionSource).
     ///
     /// `standbys` is the number of standbys that should be connected: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, standbys: usize) -> Self {
@@ -95,25 +97,27 @@ impl PostgresPrimary {
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`] and [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
+    /// opens. `standbys` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str, standbys: usize) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str, standbys: usize) -> Result<Self, InvalidSettings> {
         Ok(Self::new(ConnectionSource::connect(address)?, standbys))
     }
 
-    /// Sets where the name of a standby comes from.
+    /// Sets where the name of a standby comes from. The default is its `application_name`; change it if the standbys
+    /// share one.
     pub fn named_by(mut self, named_by: NamedBy) -> Self {
         self.named_by = named_by;
         self
     }
 
-    /// How long a standby may send no reply. It must be longer than the
-    /// `wal_receiver_status_interval` of the standby. It has no effect before PostgreSQL 12.
-    pub fn silence(mut self, limit: Duration) -> Self {
+    /// Sets how long a standby may send no reply before its lag is unknown. The default is 60 s. It must be longer than
+    /// the standby's `wal_receiver_status_interval`, and has no effect before PostgreSQL 12.
+    pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
@@ -136,7 +140,7 @@ impl PostgresPrimary {
                 .unwrap_or("unnamed");
             let Some(state) = text(row, 3)? else {
                 return Err(SourceError::new(
-                    "postgres hides the standbys from this user; GRANT pg_monitor TO it",
+                    "postgres hides the standbys from this user; GRANT pg_monitor to the user",
                 )
                 .permanent(true));
             };
@@ -256,11 +260,11 @@ mod tests {
         for (rows, words) in [
             (vec![row(&[""; 9]), leader()], "GRANT pg_monitor"),
             (vec![row(&["", ""])], "is a standby"),
-            (vec![], "unexpected answer"),
-            (vec![row(&[""]), leader()], "unexpected answer"),
+            (vec![], "unexpected response"),
+            (vec![row(&[""]), leader()], "unexpected response"),
             (
                 vec![standby("s1", "0-A0", ""), leader()],
-                "unexpected answer",
+                "unexpected response",
             ),
         ] {
             let error = source().readings(&rows, server::now()).unwrap_err();

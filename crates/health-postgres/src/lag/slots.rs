@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
@@ -31,10 +31,13 @@ const SQL: &str = concat!(
     primary_sql!()
 );
 
-/// The replication slots of a primary, each as a follower. The position of a logical slot is what its
-/// subscriber has confirmed (`confirmed_flush_lsn`). That of a physical slot is what its standby has
-/// flushed (`restart_lsn`), but not necessarily applied, so its lag is a lower bound. A logical consumer is expected
-/// to [confirm](Sample::report_interval()) at least every 10 s.
+/// A lag source for the replication slots of a primary, each of which is a follower.
+///
+/// Use it to monitor logical replication, or to notice an abandoned slot before it fills the disk.
+///
+/// The position of a logical slot is what its subscriber has confirmed (`confirmed_flush_lsn`). A logical consumer is
+/// expected to confirm at least every 10 s. The position of a physical slot is what its standby has flushed
+/// (`restart_lsn`) but not necessarily applied, so its lag is a lower bound.
 ///
 /// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
 /// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
@@ -43,13 +46,11 @@ const SQL: &str = concat!(
 /// While a subscriber copies a table, no subscriber of that database is proven: the primary does not know which
 /// subscription a copy belongs to.
 ///
-/// The server retains the log for a slot without a consumer; a remark says how much. A slot that has
-/// lost its log has no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots
-/// remain than are required, or if it is [expected](health_lag::Poller::expect) by name.
-/// Details: `type`, `active`,
-/// `retained_bytes` (the log that is kept for the slot), and from PostgreSQL 13 on `wal_status` and,
-/// with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot loses its
-/// log; negative if it can lose it at any time).
+/// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
+/// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or
+/// if it is [expected](health_lag::Poller::expect) by name. Its details are `type`, `active`, `retained_bytes` (the log
+/// that is kept for the slot), and from PostgreSQL 13 on `wal_status` and, with `max_slot_wal_keep_size`, `safe_bytes`
+/// (how much more may be written before the slot loses its log; negative if it can lose it at any time).
 ///
 /// # Examples
 ///
@@ -76,7 +77,7 @@ pub struct PostgresSlots {
 }
 
 impl PostgresSlots {
-    /// Queries through a pool or client of the service: see [`ConnectionSource`].
+    /// Creates a source that queries the primary through the service's [pool or client](ConnectionSource).
     ///
     /// `slots` is the number of slots that should exist: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, slots: usize) -> Self {
@@ -88,17 +89,19 @@ impl PostgresSlots {
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`] and [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
+    /// opens. `slots` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(address: &str, slots: usize) -> Result<Self, InvalidCheck> {
+    pub fn connect(address: &str, slots: usize) -> Result<Self, InvalidSettings> {
         Ok(Self::new(ConnectionSource::connect(address)?, slots))
     }
 
-    /// Leaves physical slots out. They do not count towards the required number either.
+    /// Ignores physical slots, which then do not count towards the required number either. Use it if
+    /// [`PostgresPrimary`](super::PostgresPrimary) already monitors the standbys.
     pub fn logical_only(mut self) -> Self {
         self.logical_only = true;
         self
@@ -185,7 +188,9 @@ impl<'a> Slot<'a> {
             (_, false, Some(bytes)) => reading.remark(format!(
                 "the slot has no consumer, and {bytes} bytes of the log are kept for it"
             )),
-            _ if self.is_copying => reading.remark("a subscriber of its database copies a table"),
+            _ if self.is_copying => {
+                reading.remark("a subscriber of its database is copying a table")
+            }
             _ => reading,
         }
     }
@@ -322,7 +327,7 @@ mod tests {
             ["a", "logical", "t", "0/80", "0/A0", "", "much"],
         ] {
             let error = read(columns).unwrap_err();
-            assert!(error.message().contains("unexpected answer"), "{error}");
+            assert!(error.message().contains("unexpected response"), "{error}");
         }
     }
 

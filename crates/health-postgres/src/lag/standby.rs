@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
-use health_checks::InvalidCheck;
+use health_checks::InvalidSettings;
 use health_checks::server;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError};
 use tokio::time::sleep;
@@ -28,19 +28,18 @@ const IDENTITY_SQL: &str = concat!(
 /// The time in which a working standby applies a write.
 const APPLY_TIME: Duration = Duration::from_millis(250);
 
-/// The lag of one standby, under a name of your choice.
+/// A lag source for one standby. Use it to route reads, or to learn why a standby is behind.
 ///
 /// With its [primary](Self::primary) the lag is proven. Without it the lag is a lower bound: the age of what the
 /// standby has received and not applied, or the delay of the link. That delay compares the clocks of two servers.
 /// For a standby that is behind when polling starts, the age of its last replayed commit counts. That age
 /// includes the time for which the primary was idle after the commit.
 ///
-/// A standby is not healthy while replay is paused, while it is not connected (also if it restores from an
-/// archive), or after a minute without a message from its primary. A remark says why replay waits. Detail:
-/// `paused`.
+/// A standby is not healthy while replay is paused, while it is not connected (even if it restores from an archive), or
+/// after a minute without a message from its primary. A remark says why replay waits. Its detail is `paused`.
 ///
 /// A standby counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
-/// give the primary an address that follows a failover, such as a list of all hosts.
+/// use an address for the primary that follows a failover, such as a list of all hosts.
 ///
 /// To route reads, use the address that the service reads from. It must name one server: behind a load balancer the
 /// source and a read may reach different standbys.
@@ -56,7 +55,7 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 /// let standby = PostgresStandby::connect("db2", "postgres://watcher:secret@db2/postgres")?
 ///     .primary(ConnectionSource::connect("postgres://watcher:secret@db1/postgres")?);
 /// # }
-/// # Ok::<(), health_postgres::InvalidCheck>(())
+/// # Ok::<(), health_postgres::InvalidSettings>(())
 /// ```
 #[derive(Debug)]
 pub struct PostgresStandby {
@@ -69,7 +68,8 @@ pub struct PostgresStandby {
 }
 
 impl PostgresStandby {
-    /// Queries through a pool or client of the service: see [`ConnectionSource`].
+    /// Creates a source that queries the standby through the service's [pool or client](ConnectionSource). `name` is
+    /// the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, source: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
@@ -80,26 +80,27 @@ impl PostgresStandby {
         }
     }
 
-    /// Queries through a dedicated connection: see [`ConnectionSource::connect`].
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the standby, which the first poll
+    /// opens. `name` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
     /// Fails if the address, or a file that it names, cannot be used.
     #[cfg(feature = "tokio-postgres")]
-    pub fn connect(name: impl Into<String>, address: &str) -> Result<Self, InvalidCheck> {
+    pub fn connect(name: impl Into<String>, address: &str) -> Result<Self, InvalidSettings> {
         Ok(Self::new(name, ConnectionSource::connect(address)?))
     }
 
-    /// Compares the standby with the server that takes the writes, also in a cascade. While that server does not
-    /// respond, the standby has no data.
+    /// Sets the primary to compare the standby with, which turns a lower bound into a proven lag. In a cascade, pass
+    /// the server that accepts the writes. While that server does not respond, the standby has no data.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
     }
 
-    /// How long the primary may send no message; 60 s by default. It must be longer than half the
-    /// `wal_receiver_timeout`.
-    pub fn silence(mut self, limit: Duration) -> Self {
+    /// Sets how long the standby may receive no message before it counts as disconnected. The default is 60 s. It must
+    /// be longer than half of `wal_receiver_timeout`.
+    pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
@@ -173,7 +174,12 @@ impl LagSource for PostgresStandby {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let is_first = self.first_position.get().is_none();
         let readings = self.read().await?;
-        let is_behind = |it: &FollowerReading| it.sample.as_ref().is_ok_and(|it| it.behind() > 0);
+        let is_behind = |reading: &FollowerReading| {
+            reading
+                .sample
+                .as_ref()
+                .is_ok_and(|sample| sample.behind() > 0)
+        };
         if is_first && readings.followers().iter().any(is_behind) {
             // At the first write after an idle time the last commit is old, although the standby keeps up.
             sleep(APPLY_TIME).await;

@@ -24,11 +24,11 @@ const SQL: &str = concat!(
 ///
 /// # Errors
 ///
-/// The server is a standby, or the query fails or takes more than a minute.
+/// Fails if the server is a standby, or if the query fails or takes more than a minute.
 ///
 /// # Cancel safety
 ///
-/// Cancel safe.
+/// This function is cancel safe.
 ///
 /// # Examples
 ///

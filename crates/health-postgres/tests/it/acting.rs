@@ -24,10 +24,10 @@ fn node(source: impl LagSource) -> (Health, LagMonitor) {
 /// Waits until the follower has a current sample.
 async fn connected(monitor: &LagMonitor, name: &str) -> Follower {
     eventually(name, || {
-        let status = monitor.get(name).and_then(|it| it.status());
+        let status = monitor.get(name).and_then(|follower| follower.status());
         let has_sample = status
             .as_ref()
-            .is_some_and(|it| it.lag.is_some() && it.source_error.is_none());
+            .is_some_and(|status| status.lag.is_some() && status.source_error.is_none());
         (!has_sample).then_some(status)
     })
     .await;
@@ -119,7 +119,7 @@ async fn a_backfill_runs_if_no_standby_is_required_and_fails_without_the_privile
         .ready()
         .await;
     assert!(
-        matches!(&result, Err(WaitError::Source(it)) if it.contains("pg_monitor")),
+        matches!(&result, Err(WaitError::Source(message)) if message.contains("pg_monitor")),
         "{result:?}"
     );
     end(standby);
@@ -151,14 +151,14 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     let fails_at_once = async |words: &str| {
         let result = follower.wait_for(position, Duration::ZERO).await;
         assert!(
-            matches!(&result, Err(WaitError::Unavailable(it)) if it.contains(words)),
+            matches!(&result, Err(WaitError::Unavailable(message)) if message.contains(words)),
             "{result:?}"
         );
     };
     eventually("a standstill", || {
         follower
             .status()
-            .filter(|it| it.no_progress < Some(2 * LIMIT))
+            .filter(|status| status.no_progress < Some(2 * LIMIT))
     })
     .await;
     fails_at_once("has applied").await;
@@ -166,7 +166,7 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     eventually("the loss", || {
         follower
             .status()
-            .filter(|it| it.source_error.is_none() || it.silence < LIMIT)
+            .filter(|status| status.source_error.is_none() || status.silence < LIMIT)
     })
     .await;
     fails_at_once("does not name it").await;

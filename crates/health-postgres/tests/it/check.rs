@@ -28,15 +28,15 @@ async fn refused_logins(server: &Server) {
     for (address, words) in [
         (
             format!("postgres://app:wrong-{PASSWORD}@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("postgres://app@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("postgres://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
-            "refuses the login",
+            "rejected the login",
         ),
         (
             format!("postgres://app:{PASSWORD}@127.0.0.1:{port}/elsewhere"),
@@ -44,7 +44,7 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("postgres://app:{PASSWORD}@127.0.0.1:{closed_port}/service"),
-            "accepts no connection",
+            "is not accepting connections",
         ),
         (
             format!("postgres://app:{PASSWORD}@db.invalid:{port}/service"),
@@ -66,7 +66,7 @@ async fn read_only(server: &Server) {
     let monitored = Monitored::start(connect(server.port).expect_writable());
     assert_eq!(
         monitored.run_now().await.message(),
-        "postgres answers, takes writes"
+        "postgres responds, accepts writes"
     );
     for (value, is_writable) in [("on", false), ("off", true)] {
         let alter = format!("ALTER SYSTEM SET default_transaction_read_only = {value}");
@@ -84,7 +84,7 @@ async fn read_only(server: &Server) {
 
 async fn connections_run_out(server: &Server) {
     let port = server.port;
-    let monitored = Monitored::start(connect(port).limits(0.5, 0.9).unwrap());
+    let monitored = Monitored::start(connect(port).limits(0.5, 0.9));
     let state = monitored.run_now().await;
     assert!(state.healthy(), "{state:?}");
     // Thirty, minus three that are reserved for superusers.
@@ -101,9 +101,9 @@ async fn connections_run_out(server: &Server) {
             break state;
         }
     };
-    assert_failed_with(&state, "has no connection left");
+    assert_failed_with(&state, "has reached its connection limit");
     let state = monitored
-        .run_until("no connection left", |state| {
+        .run_until("connection limit", |state| {
             let details = state.details();
             let used = details.map(|details| &details["connections_used"]);
             failed_with(state, "connections in use") && used.is_some_and(|used| *used == 27)
@@ -175,7 +175,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
     until_async("readiness", || health.verdict(Probe::Ready).passing).await;
 
     server.kill();
-    let words = "accepts no connection";
+    let words = "is not accepting connections";
     until_async("the first failure in the report", || {
         let report = health.report();
         let state = report.check("postgres").unwrap();

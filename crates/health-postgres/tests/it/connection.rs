@@ -35,9 +35,9 @@ async fn a_server_that_hangs_ends_and_returns() {
 
 async fn own_connection_to_a_server_that_hangs(server: &Server) {
     let check = watch(connect(server.port));
-    suspend_until_timeout(server, &check, "did not answer the query in time").await;
+    suspend_until_timeout(server, &check, "did not respond to the query in time").await;
     // The kept connection was closed. The server does not accept a new one.
-    let words = "accepted no connection in time";
+    let words = "did not accept the connection in time";
     check
         .run_until(words, |state| failed_with(state, words))
         .await;
@@ -51,7 +51,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     let address = address("app", server.port);
     let pool = deadpool(&address, 1);
     let check = watch(PostgresCheck::new(pool.clone()));
-    let words = "did not answer the query in time";
+    let words = "did not respond to the query in time";
     suspend_until_timeout(server, &check, words).await;
     assert_eq!(pool.status().size, 0);
     server.resume();
@@ -185,7 +185,7 @@ async fn killed(server: &mut Server) {
     let others = [connect(server.port), deadpool, sqlx, sqlx08].map(Monitored::start);
     for check in others.iter().chain([&client]) {
         let state = check.run_now().await;
-        assert_eq!(state.message(), "postgres answers");
+        assert_eq!(state.message(), "postgres responds");
         let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
     }
@@ -195,7 +195,7 @@ async fn killed(server: &mut Server) {
         .run_until(ended, |state| failed_with(state, ended))
         .await;
     for check in &others {
-        let words = "accepts no connection";
+        let words = "is not accepting connections";
         check
             .run_until(words, |state| failed_with(state, words))
             .await;
@@ -214,13 +214,17 @@ async fn killed(server: &mut Server) {
 #[tokio::test]
 async fn servers_that_speak_another_protocol() {
     const UNEXPECTED: &[&str] = &[
-        "gives an unexpected answer",
+        "sent an unexpected response",
         "closed the connection",
         "cannot be",
         "no TLS",
     ];
     for (bytes, closes, reasons) in [
-        (&b""[..], false, &["accepted no connection in time"][..]),
+        (
+            &b""[..],
+            false,
+            &["did not accept the connection in time"][..],
+        ),
         (b"", true, UNEXPECTED),
         (&[0; 4_096], true, UNEXPECTED),
         (&[0xff; 4_096], true, UNEXPECTED),

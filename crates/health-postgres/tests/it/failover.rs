@@ -45,7 +45,7 @@ async fn connections_leave_a_standby_when_the_address_moves() {
     for source in pools(&address, 1).into_iter().chain([dedicated]) {
         proxy.move_to(standby.port);
         let check = Monitored::start(PostgresCheck::new(source).expect_writable());
-        assert_failed_with(&*check.run_now().await, "takes no writes");
+        assert_failed_with(&*check.run_now().await, "does not accept writes");
         proxy.move_to(primary.port);
         check.run_until("the primary", CheckState::healthy).await;
         check.stop().await;
@@ -80,10 +80,12 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     for (attribute, role) in [("primary", Primary), ("standby", Replica)] {
         let check = PostgresCheck::connect(&format!("{url}?target_session_attrs={attribute}"));
         // This option reports the role, and expects none.
-        let check = Monitored::start(check.unwrap().connections());
+        let check = Monitored::start(check.unwrap().watch_connections());
         let state = check
             .run_until(attribute, |state| {
-                state.details().is_some_and(|it| it.contains_key("role"))
+                state
+                    .details()
+                    .is_some_and(|details| details.contains_key("role"))
             })
             .await;
         assert_eq!(state.details().unwrap()["role"], role.to_string());

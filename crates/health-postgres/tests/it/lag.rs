@@ -76,7 +76,7 @@ impl WatchedSource {
         expected: impl Fn(&Sample) -> bool,
     ) -> Sample {
         let is_expected =
-            |state: &PollState| sample(state, follower).is_some_and(|it| expected(&it));
+            |state: &PollState| sample(state, follower).is_some_and(|sample| expected(&sample));
         let state = self.until(what, is_expected).await;
         sample(&state, follower).unwrap()
     }
@@ -213,7 +213,7 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         ),
         (
             free_port(),
-            "accepts no connection",
+            "is not accepting connections",
             ("health_lag_source_up", "db1", 0.0),
         ),
     ] {
@@ -244,10 +244,11 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         let metrics = extension_metrics(&health);
         let has_series = metrics.iter().any(|metric| {
             let mut samples = metric.samples.iter();
-            samples.any(|it| {
-                it.labels
+            samples.any(|sample| {
+                sample
+                    .labels
                     .iter()
-                    .any(|(_, label)| (metric.name, &**label, it.value) == series)
+                    .any(|(_, label)| (metric.name, &**label, sample.value) == series)
             })
         });
         assert!(has_series, "{metrics:?}");
@@ -303,7 +304,7 @@ async fn connections_and_privileges() {
                 match sample {
                     Ok(_) => assert!(is_granted),
                     Err(error) => {
-                        let is_hidden = error.message().contains("GRANT pg_monitor TO it");
+                        let is_hidden = error.message().contains("GRANT pg_monitor to the user");
                         assert!(is_hidden && error.is_permanent() && !is_granted, "{error}");
                     }
                 }
@@ -328,7 +329,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     let primary = start().await;
     let mut standby = start_streaming_standby(&primary).await;
     let on_primary = admin(primary.port).await;
-    let mut from_primary = WatchedSource::start(primary_source(&primary).silence(SHORT));
+    let mut from_primary = WatchedSource::start(primary_source(&primary).max_silence(SHORT));
     let mut from_standby = WatchedSource::start(standby_source(&standby));
     // How often the standby replies while the primary is idle.
     let on_standby = admin(standby.port).await;
@@ -345,7 +346,7 @@ async fn a_standby_that_ends_or_hangs_has_no_data_until_it_returns() {
     from_primary
         .until("the loss", |state| state.missing == 1)
         .await;
-    from_standby.fails("accepts no connection").await;
+    from_standby.fails("is not accepting connections").await;
     // The position of the leader is still known.
     let state = from_primary
         .until("a poll", |state| state.error.is_none())
@@ -375,7 +376,7 @@ async fn a_failover_begins_another_epoch() {
     let mut primary = start().await;
     let standby = start_streaming_standby(&primary).await;
     let mut old = WatchedSource::start(primary_source(&primary));
-    let mut follower = WatchedSource::start(standby_source(&standby).silence(SHORT));
+    let mut follower = WatchedSource::start(standby_source(&standby).max_silence(SHORT));
     let mut new = WatchedSource::start(primary_source(&standby).named_by(NamedBy::Slot));
     let before = old.caught_up(STANDBY).await;
     follower.caught_up(STANDBY).await;
@@ -389,7 +390,7 @@ async fn a_failover_begins_another_epoch() {
     // The children of a suspended server would not end with it.
     primary.resume();
     primary.kill();
-    old.fails("accepts no connection").await;
+    old.fails("is not accepting connections").await;
     follower
         .no_data(STANDBY, "is not connected to its primary")
         .await;

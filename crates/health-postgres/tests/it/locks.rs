@@ -68,7 +68,7 @@ async fn a_locked_heartbeat_does_not_delay_the_lease() {
         }
     };
     let renew = retry(async || {
-        let version = store.get(LEADER).await.ok()?.map(|it| it.version);
+        let version = store.get(LEADER).await.ok()?.map(|record| record.version);
         store.put(LEADER, version.as_ref(), b"").await.ok()
     });
     tokio::select! {
@@ -94,7 +94,7 @@ async fn checks_and_lag_sources_time_out_on_the_server_and_leave_no_setting() {
     .await;
     let error = slots.poll().await.unwrap_err();
     assert!(error.message().contains(LOCKED), "{error}");
-    let state = result(PostgresCheck::new(client.clone()).connections()).await;
+    let state = result(PostgresCheck::new(client.clone()).watch_connections()).await;
     assert_failed_with(&state, LOCKED);
     run(&operator, "ROLLBACK").await;
     slots.poll().await.unwrap();

@@ -136,8 +136,8 @@ async fn a_standby_alone_proves_nothing_but_notices_a_slow_link() {
         }
     };
     let recovers = async {
-        node.until("a lag with nothing to apply", |it| {
-            it.level == Level::Critical && it.behind == Some(0)
+        node.until("a lag with nothing to apply", |status| {
+            status.level == Level::Critical && status.behind == Some(0)
         })
         .await;
         link.set_slow(false);
@@ -154,14 +154,15 @@ async fn a_cascade_is_compared_with_its_primary() {
     let middle = start_streaming_standby(&primary).await;
     let on_middle = admin(middle.port).await;
     let leaf = start_standby(&middle);
-    let [middle_node, leaf_node] = [&middle, &leaf].map(|it| Node::start(pair(it, &primary)));
+    let [middle_node, leaf_node] =
+        [&middle, &leaf].map(|standby| Node::start(pair(standby, &primary)));
     leaf_node.reports(Healthy, "caught up").await;
     set(&on_middle, "primary_conninfo", "").await;
     middle_node.reports(Unhealthy, "is not connected").await;
     write(&admin(primary.port).await, 1).await;
     leaf_node
-        .until("the lag", |it| {
-            it.level == Level::Critical && it.is_proven()
+        .until("the lag", |status| {
+            status.level == Level::Critical && status.is_proven()
         })
         .await;
     Node::start(pair(&leaf, &middle))
@@ -187,8 +188,8 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     sleep(CRITICAL).await;
     let before = Instant::now();
     write(&on_primary, 1).await;
-    node.until("the write", |it| {
-        it.behind > Some(0) && it.not_received == Some(0)
+    node.until("the write", |status| {
+        status.behind > Some(0) && status.not_received == Some(0)
     })
     .await;
     let sample = alone.poll().await.unwrap().followers()[0].sample.clone();
@@ -239,8 +240,8 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     early.reports(Healthy, STANDBY).await;
     write(&on_primary, 1).await;
     early
-        .until("a standstill", |it| {
-            it.no_progress > Some(CRITICAL + INTERVAL)
+        .until("a standstill", |status| {
+            status.no_progress > Some(CRITICAL + INTERVAL)
         })
         .await;
     strict.reports(Unhealthy, "replay is delayed").await;
@@ -344,8 +345,10 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
     };
     let alerts = || {
         let alerts = old.monitor.alerts().into_iter();
-        let alerts = alerts.filter(|it| it.kind == AlertKind::TooFewFollowers);
-        alerts.map(|it| it.message.clone()).collect::<Vec<_>>()
+        let alerts = alerts.filter(|alert| alert.kind == AlertKind::TooFewFollowers);
+        alerts
+            .map(|alert| alert.message.clone())
+            .collect::<Vec<_>>()
     };
     both_report(Healthy, "caught up").await;
 
@@ -370,7 +373,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
     let first = start_streaming_standby(&successor).await;
     connected(&successor, 1).await;
     eventually("the new primary", || {
-        Some(old.polls.state()).filter(|it| it.epoch != Some(2))
+        Some(old.polls.state()).filter(|state| state.epoch != Some(2))
     })
     .await;
     both_report(Unhealthy, "1 of 2 required").await;

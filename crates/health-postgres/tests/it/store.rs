@@ -146,7 +146,9 @@ async fn a_server_without_free_connections_refuses() {
 #[tokio::test]
 async fn a_role_without_create_works_after_the_documented_migration() {
     let docs = include_str!("../../src/store.rs").replace("///", "");
-    let migration = docs.split("```").find_map(|it| it.strip_prefix("sql"));
+    let migration = docs
+        .split("```")
+        .find_map(|block| block.strip_prefix("sql"));
     let (create, grant) = migration.unwrap().split_once(';').unwrap();
     let server = postgres::start().await;
     let owner = postgres::open(&address("postgres", server.port))

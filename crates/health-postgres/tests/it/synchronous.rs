@@ -24,7 +24,11 @@ async fn commits_need_their_synchronous_standbys() {
     let expect = async |failure: Option<&str>| {
         for check in &checks {
             match failure {
-                Some(words) => check.run_until(words, |it| failed_with(it, words)).await,
+                Some(words) => {
+                    check
+                        .run_until(words, |state| failed_with(state, words))
+                        .await
+                }
                 None => check.run_until("writes", CheckState::healthy).await,
             };
         }

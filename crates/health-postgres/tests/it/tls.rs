@@ -141,7 +141,7 @@ async fn a_server_that_refuses_plain_text() {
             "plain",
             "localhost",
             "sslmode=require",
-            Err("refuses the login"),
+            Err("rejected the login"),
         ),
         (
             "holder",

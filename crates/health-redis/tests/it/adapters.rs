@@ -41,7 +41,8 @@ async fn a_read_only_replica_is_quoted_in_each_run() {
     let replica = start_replica(&primary);
     let store = RedisKeyValue::connect(&url(&replica)).unwrap();
     let monitored = Monitored::start(KeyValueCheck::new(store));
-    let quote = "failed: redis answers with READONLY: You can't write against a read only replica.";
+    let quote =
+        "failed: redis responded with READONLY: You can't write against a read only replica.";
     monitored
         .run_until("the refusal", |state| state.message().ends_with(quote))
         .await;

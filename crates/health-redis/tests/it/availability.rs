@@ -11,8 +11,8 @@ use crate::{command, connect, connection, execute, start, start_replica};
 pub(crate) async fn becomes(check: impl Into<Registration>, status: CheckStatus, words: &str) {
     let monitored = Monitored::start(check.into().thresholds(1, 1));
     monitored
-        .run_until(words, |it| {
-            it.status() == status && it.message().contains(words)
+        .run_until(words, |state| {
+            state.status() == status && state.message().contains(words)
         })
         .await;
     monitored.stop().await;
@@ -51,7 +51,7 @@ async fn a_cluster_that_is_down_is_unhealthy() {
     run(&server, "CLUSTER ADDSLOTS 0").await;
     becomes(connect(&server), Degraded, "only some keys").await;
     run(&server, "CLUSTER ADDSLOTSRANGE 1 16383").await;
-    becomes(connect(&server), Healthy, "answers").await;
+    becomes(connect(&server), Healthy, "responds").await;
 }
 
 #[tokio::test]
@@ -61,7 +61,7 @@ async fn a_primary_that_refuses_writes_is_not_healthy() {
     let primary = || connect(&server).expect_role(DatabaseRole::Primary);
     for (setting, working, refusing) in [("min-replicas-to-write", 1, 2), ("maxmemory", 0, 1)] {
         run(&server, &format!("CONFIG SET {setting} {working}")).await;
-        becomes(primary(), Healthy, "answers").await;
+        becomes(primary(), Healthy, "responds").await;
         run(&server, &format!("CONFIG SET {setting} {refusing}")).await;
         becomes(connect(&server), Degraded, setting).await;
         becomes(primary(), Unhealthy, setting).await;
@@ -72,7 +72,7 @@ async fn a_primary_that_refuses_writes_is_not_healthy() {
 #[tokio::test]
 async fn a_server_that_cannot_save_is_unhealthy() {
     let server = start(&["--save", "3600", "1"]);
-    becomes(connect(&server), Healthy, "answers").await;
+    becomes(connect(&server), Healthy, "responds").await;
     std::fs::create_dir(server.directory().join("dump.rdb")).unwrap();
     run(&server, "BGSAVE").await;
     becomes(
@@ -100,7 +100,7 @@ async fn a_replica_without_its_primary_is_not_healthy() {
 #[tokio::test]
 async fn the_status_commands_are_optional() {
     let server = start(&["--rename-command", "INFO", ""]);
-    becomes(connect(&server), Healthy, "answers").await;
+    becomes(connect(&server), Healthy, "responds").await;
     let server = start(&[]);
-    becomes(with_acl(&server, "+ping").await, Healthy, "answers").await;
+    becomes(with_acl(&server, "+ping").await, Healthy, "responds").await;
 }

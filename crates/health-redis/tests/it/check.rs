@@ -24,7 +24,7 @@ async fn latency() {
 
     let nowhere = format!("redis://127.0.0.1:{}", free_port());
     let state = result(RedisCheck::connect(&nowhere).unwrap()).await;
-    assert_unhealthy(&state, "accepts no connection");
+    assert_unhealthy(&state, "is not accepting connections");
     let details = state.details();
     assert!(details.is_none_or(|details| !details.contains_key("latency_ms")));
 }
@@ -64,13 +64,13 @@ async fn roles_of_a_primary_and_its_replica() {
 #[tokio::test]
 async fn memory_against_maxmemory() {
     let server = start(&[]);
-    let state = result(connect(&server).memory()).await;
+    let state = result(connect(&server).watch_memory()).await;
     assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
     assert!(state.message().contains("no maxmemory"), "{state:?}");
 
     let mut other = connection(&server).await;
     let () = execute(&mut other, "CONFIG SET maxmemory 100mb").await;
-    let state = result(connect(&server).memory()).await;
+    let state = result(connect(&server).watch_memory()).await;
     assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
     assert_eq!(detail(&state, "max_memory_bytes"), "104857600");
     assert_eq!(detail(&state, "eviction_policy"), "\"noeviction\"");

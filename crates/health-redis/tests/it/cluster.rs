@@ -43,7 +43,7 @@ async fn start(arguments: impl Fn() -> Vec<String>) -> Vec<Server> {
         nodes.push(node);
     }
     for node in &nodes {
-        becomes(connect(node), Healthy, "answers").await;
+        becomes(connect(node), Healthy, "responds").await;
     }
     nodes
 }
@@ -85,7 +85,7 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
     }
     becomes(connect(&nodes[0]), Degraded, "only some keys").await;
     let monitored = Monitored::start(check());
-    let is_refused = |state: &CheckState| state.message().contains("accepts no connection");
+    let is_refused = |state: &CheckState| state.message().contains("is not accepting connections");
     monitored.run_until("the dead shard", is_refused).await;
     // The check does not flap with the shard of each new key.
     for _ in 0..10 {

@@ -133,9 +133,9 @@ async fn a_connection_that_is_refused_has_a_remedy_and_shows_no_password() {
     assert!(result(right).await.healthy());
     let wrong = format!("{SECRET}:{SECRET}@");
     for (user, port, words) in [
-        (wrong.as_str(), server.port, "refuses the login"),
-        ("", server.port, "refuses the login"),
-        (&wrong, free_port(), "accepts no connection"),
+        (wrong.as_str(), server.port, "rejected the login"),
+        ("", server.port, "rejected the login"),
+        (&wrong, free_port(), "is not accepting connections"),
     ] {
         assert_run_unhealthy(RedisCheck::connect(&at(user, port)).unwrap(), words).await;
     }

@@ -67,7 +67,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     assert_eq!(sample.applied, first.applied);
     by_both.unknown(HANGS).await;
     by_replica.unknown(HANGS).await;
-    let sample = by_primary.remarked("acknowledges nothing").await;
+    let sample = by_primary.remarked("stopped acknowledging").await;
     assert!(!sample.reported_lag.unwrap().is_zero());
     replica.resume();
     assert!(by_primary.caught_up().await.applied >= sample.leader);
@@ -77,7 +77,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.kill();
     by_primary.unknown(MISSING).await;
     by_both
-        .unknown("redis accepts no connection: Connection refused")
+        .unknown("redis is not accepting connections: Connection refused")
         .await;
     replica.restart();
     by_primary.caught_up().await;
@@ -128,7 +128,7 @@ async fn a_failover_begins_another_epoch() {
     wrong.unknown("is a replica where a primary").await;
 
     primary.kill();
-    old.unknown("redis accepts no connection").await;
+    old.unknown("redis is not accepting connections").await;
     assert!(alone.remarked("has no link").await.stopped);
     let mut on_replica = connection(&replica).await;
     let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
@@ -196,7 +196,9 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
         by_replica.assert_lacks_write(),
         by_primary.assert_lacks_write()
     );
-    source.sample("the load", |it| it.behind() > 1_000).await;
+    source
+        .sample("the load", |sample| sample.behind() > 1_000)
+        .await;
 
     let written = write_position(client(&top)).await.unwrap();
     middle.resume();

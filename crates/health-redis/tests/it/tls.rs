@@ -71,8 +71,8 @@ async fn a_private_authority_and_a_client_certificate() {
     let anonymous = Tls::with_roots_pem(&authority.root).unwrap();
     assert_run_unhealthy(check(anonymous.clone()), "redis").await;
     let client = authority.issue("shop", 60);
-    let tls = anonymous.client_certificate_pem(client.certificate, client.key);
-    let tls = tls.unwrap();
+    let certificate = health_redis::ClientCertificate::from_pem(client.certificate, client.key);
+    let tls = anonymous.client_certificate(certificate.unwrap());
     passes(check(tls.clone())).await;
     passes(PubSubCheck::new(
         RedisPubSub::connect_with(&url, tls).unwrap(),

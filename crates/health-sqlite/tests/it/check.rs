@@ -67,7 +67,7 @@ fn a_read_only_file_is_not_writable() {
             database(&path).await.close().await.unwrap();
             let writable = || SqliteCheck::new(&path).expect_writable();
             let content = std::fs::read(&path).unwrap();
-            assert_state(&*result(writable()).await, true, "takes writes");
+            assert_state(&*result(writable()).await, true, "writable");
             assert!(
                 std::fs::read(&path).unwrap() == content,
                 "the check changed the file"
@@ -81,7 +81,7 @@ fn a_read_only_file_is_not_writable() {
             let read = result(SqliteCheck::new(&path)).await;
             let write = result(writable()).await;
             run_command(Command::new("umount").arg("--lazy").arg(&path));
-            assert_state(&read, true, "reads the file");
+            assert_state(&read, true, "readable");
             assert_state(&write, false, "attempt to write a readonly database");
         });
     });
@@ -91,24 +91,24 @@ fn a_read_only_file_is_not_writable() {
 async fn a_file_in_every_state() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("shop.db");
-    let all = || SqliteCheck::new(&path).expect_writable().quick_check();
+    let all = || {
+        SqliteCheck::new(&path)
+            .expect_writable()
+            .enable_quick_check()
+    };
 
-    let missing = "sqlite answers with error 14: unable to open database file";
+    let missing = "sqlite responded with error 14: unable to open database file";
     assert_state(&*result(SqliteCheck::new(&path)).await, false, missing);
     assert_state(&*result(all()).await, false, missing);
     assert!(!path.exists());
 
     let mut service = database(&path).await;
     let monitored = Monitored::start(all().thresholds(1, 1));
-    let healthy_message = "reads the file, takes writes, finds no damage";
+    let healthy_message = "readable, writable and undamaged";
     assert_state(&*monitored.run_now().await, true, healthy_message);
 
     let transaction = service.begin_with("BEGIN IMMEDIATE").await.unwrap();
-    assert_state(
-        &*result(SqliteCheck::new(&path)).await,
-        true,
-        "reads the file",
-    );
+    assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
     assert_state(&*monitored.run_now().await, false, "is locked");
     transaction.rollback().await.unwrap();
     assert_state(&*monitored.run_now().await, true, healthy_message);
@@ -117,12 +117,8 @@ async fn a_file_in_every_state() {
     let mut file = std::fs::File::options().write(true).open(&path).unwrap();
     file.seek(SeekFrom::Start(3 * 4096)).unwrap();
     file.write_all(&[0xff; 4096]).unwrap();
-    assert_state(
-        &*result(SqliteCheck::new(&path)).await,
-        true,
-        "reads the file",
-    );
-    assert_state(&*monitored.run_now().await, false, "finds damage");
+    assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
+    assert_state(&*monitored.run_now().await, false, "found damage");
 
     std::fs::write(&path, "a note, and no database, but long enough").unwrap();
     assert_state(&*monitored.run_now().await, false, "file is not a database");

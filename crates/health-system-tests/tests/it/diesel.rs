@@ -24,7 +24,7 @@ async fn diesel_gets_the_check_and_the_lag_sources() {
     let check = |server| {
         PostgresCheck::new(connect(server))
             .expect_writable()
-            .connections()
+            .watch_connections()
     };
     let state = result(check(&primary)).await;
     assert!(state.healthy(), "{state:?}");

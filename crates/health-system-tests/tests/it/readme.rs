@@ -57,7 +57,7 @@ async fn an_outage_fails_readiness_and_restarts_nothing() {
     let (service, address) = start(&database);
     database.kill();
     until("503", || get(&address, "/readyz").0 == 503);
-    service.wait_for("postgres accepts no connection: Connection refused");
+    service.wait_for("postgres is not accepting connections: Connection refused");
     // A policy that covered the database would begin a shutdown within this time.
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(get(&address, "/livez").0, 200);

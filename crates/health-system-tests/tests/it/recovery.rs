@@ -24,7 +24,6 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
     for number in 0..count {
         let health = Health::builder().node_id(number.to_string()).build();
         let requests = RateCheck::with_window(Duration::from_secs(10))
-            .unwrap()
             .attach(&health)
             .unwrap();
         let shutdown = Shutdown::builder(&health)

@@ -7,6 +7,7 @@ use health_core::{CheckStatus, Registration, model::Cause};
 use health_testkit::faults::{Fault, FaultyKeyValue};
 
 use crate::harness::result;
+use crate::support::problem;
 use crate::support::{detail, ms, secs};
 
 #[allow(clippy::too_many_lines, reason = "a table")]
@@ -23,7 +24,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 100 ms",
+            "did not arrive within 100 ms",
         ),
         (
             Fault::Delay(ms(95)),
@@ -39,7 +40,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 100 ms",
+            "did not arrive within 100 ms",
         ),
         (
             Fault::Corrupt,
@@ -63,7 +64,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "putting was not done after 15 s",
+            "putting timed out after 15 s",
         ),
         (
             Fault::HangAfter,
@@ -71,7 +72,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "putting was not done after 15 s",
+            "putting timed out after 15 s",
         ),
         (
             none,
@@ -79,7 +80,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 100 ms",
+            "did not arrive within 100 ms",
         ),
         (
             none,
@@ -103,7 +104,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "getting was not done",
+            "getting timed out",
         ),
         (
             none,
@@ -127,7 +128,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
             Unhealthy,
             Timeout,
             "timeout",
-            "getting was not done after 15 s",
+            "getting timed out after 15 s",
         ),
         (Fault::Panic, none, Unhealthy, Panic, "", "check panicked"),
     ] {
@@ -170,11 +171,11 @@ async fn a_slow_value_is_healthy_within_the_limit() {
 fn constructors_validate_and_default() {
     let check = || KeyValueCheck::new(FaultyKeyValue::default());
     for prefix in ["", "two words", "ümlaut", "line\nbreak", &"p".repeat(129)] {
-        let refused = check().prefix(prefix).err().unwrap().to_string();
-        assert!(refused.starts_with("key-value: "), "{refused}");
+        let refused = problem(check().prefix(prefix)).unwrap();
+        assert!(refused.contains("prefix"), "{refused}");
     }
-    assert!(check().limits(Duration::ZERO, secs(1)).is_err());
-    assert!(check().limits(secs(2), secs(1)).is_err());
+    assert!(problem(check().limits(Duration::ZERO, secs(1))).is_some());
+    assert!(problem(check().limits(secs(2), secs(1))).is_some());
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(

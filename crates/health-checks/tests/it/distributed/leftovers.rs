@@ -52,7 +52,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
         (
             Fault::Hang,
             Cause::Timeout,
-            "deleting the key of an earlier run was not done after 15 s",
+            "deleting the key of an earlier run timed out after 15 s",
         ),
     ] {
         let store = FaultyKeyValue::default();
@@ -87,14 +87,14 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
     }
     let check = Monitored::start(KeyValueCheck::new(store.clone()));
     for message in [
-        "putting was not done after 15 s",
-        "deleting the key of an earlier run was not done after 15 s",
-        "deleting the key of an earlier run was not done after 15 s",
+        "putting timed out after 15 s",
+        "deleting the key of an earlier run timed out after 15 s",
+        "deleting the key of an earlier run timed out after 15 s",
     ] {
         let state = check.run_now().await;
         assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
         assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
-        assert_eq!(&*state.message(), message);
+        assert_eq!(state.message(), message);
         assert_eq!(detail(&state, "result"), "timeout");
     }
     for operation in [store.on_put(), store.on_delete()] {
@@ -127,9 +127,7 @@ async fn a_put_without_an_answer_is_deleted_twice() {
 async fn a_key_has_the_prefix_the_time_and_an_id() {
     let store = FaultyKeyValue::default();
     store.on_delete().always(Fault::Drop);
-    let check = KeyValueCheck::new(store.clone())
-        .prefix("orders-probe")
-        .unwrap();
+    let check = KeyValueCheck::new(store.clone()).prefix("orders-probe");
     result(check).await;
     let keys = store.keys();
     let parts: Vec<_> = keys[0].split('/').collect();

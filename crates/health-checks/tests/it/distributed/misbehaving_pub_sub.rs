@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use health_checks::distributed::{Messages, PubSub, PubSubCheck};
 use health_checks::testing::MemoryPubSub;
 use health_core::{BoxError, CheckStatus, model::Cause};
-use tokio::time::sleep;
 
 use crate::harness::result;
 use crate::support::detail;
@@ -16,8 +15,6 @@ use crate::support::detail;
 struct Misbehaving {
     inner: MemoryPubSub,
     replace: fn(&[u8]) -> Vec<Vec<u8>>,
-    /// The pause before each message that is received.
-    pause: Duration,
     end: End,
 }
 
@@ -39,7 +36,6 @@ impl Misbehaving {
         Self {
             inner: MemoryPubSub::default(),
             replace,
-            pause: Duration::ZERO,
             end: End::Normally,
         }
     }
@@ -57,7 +53,6 @@ impl PubSub for Misbehaving {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         Ok(Box::new(MisbehavingMessages {
             inner: self.inner.subscribe(topic).await?,
-            pause: self.pause,
             end: self.end,
         }))
     }
@@ -72,7 +67,6 @@ impl PubSub for Misbehaving {
 
 struct MisbehavingMessages {
     inner: Box<dyn Messages>,
-    pause: Duration,
     end: End,
 }
 
@@ -83,12 +77,7 @@ impl Messages for MisbehavingMessages {
             End::AtOnce => Ok(None),
             End::NextFails => Err("connection reset".into()),
             End::Flood => Ok(Some(b"noise".to_vec())),
-            _ => {
-                if !self.pause.is_zero() {
-                    sleep(self.pause).await;
-                }
-                self.inner.next().await
-            }
+            _ => self.inner.next().await,
         }
     }
 
@@ -111,20 +100,20 @@ async fn subscriptions_that_end_badly() {
             End::AtOnce,
             Unhealthy,
             Cause::Reported,
-            "ended before the message came",
+            "ended before the message arrived",
         ),
         (End::NextFails, Unhealthy, Cause::Reported, "waiting failed"),
         (
             End::CloseFails,
             Degraded,
             Cause::Reported,
-            "could not be ended",
+            "unsubscribing failed",
         ),
         (
             End::CloseHangs,
             Degraded,
             Cause::Reported,
-            "could not be ended",
+            "unsubscribing failed",
         ),
         (End::ClosePanics, Unhealthy, Cause::Panic, "check panicked"),
     ] {
@@ -154,25 +143,11 @@ async fn foreign_messages_are_ignored_and_counted() {
     assert_eq!(detail(&state, "foreign_messages"), 200);
 }
 
-#[tokio::test(start_paused = true)]
-async fn lingering_finds_a_later_duplicate() {
-    for (linger, status) in [(0, CheckStatus::Healthy), (2, CheckStatus::Degraded)] {
-        let bus = Misbehaving::new(|sent| vec![sent.to_vec(), b"other".to_vec(), sent.to_vec()]);
-        let pause = Duration::from_secs(1);
-        let bus = Misbehaving { pause, ..bus };
-        let check = PubSubCheck::new(bus)
-            .limits(Duration::from_secs(9), Duration::MAX)
-            .unwrap()
-            .linger(Duration::from_secs(linger));
-        assert_eq!(result(check).await.status(), status, "{linger} s");
-    }
-}
-
 /// In real time, because a paused clock does not advance while a task is always ready.
 #[tokio::test]
 async fn a_flood_delays_neither_the_deadline_nor_other_tasks() {
     let check = PubSubCheck::new(Misbehaving::ending(End::Flood));
-    let check = check.wait(Duration::from_millis(20)).unwrap();
+    let check = check.max_wait(Duration::from_millis(20));
     let state = result(check).await;
     assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
     assert!(detail(&state, "foreign_messages").as_u64().unwrap() > 0);

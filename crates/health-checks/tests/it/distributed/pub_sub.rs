@@ -8,6 +8,7 @@ use health_testkit::faults::{Fault, FaultyPubSub};
 use tokio::time::sleep;
 
 use crate::harness::{Monitored, result};
+use crate::support::problem;
 use crate::support::{detail, secs};
 
 #[allow(clippy::too_many_lines, reason = "a table")]
@@ -24,7 +25,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 10 s",
+            "did not arrive within 10 s",
         ),
         (
             none,
@@ -48,7 +49,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 10 s",
+            "did not arrive within 10 s",
         ),
         (
             none,
@@ -64,7 +65,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Degraded,
             Reported,
             "duplicate",
-            "came 2 times",
+            "delivered twice",
         ),
         (
             none,
@@ -80,7 +81,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "publishing was not done after 10 s",
+            "publishing timed out after 10 s",
         ),
         (
             none,
@@ -88,7 +89,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "publishing was not done",
+            "publishing timed out",
         ),
         (none, Fault::Panic, Unhealthy, Panic, "", "check panicked"),
         (
@@ -97,7 +98,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "did not come within 10 s",
+            "did not arrive within 10 s",
         ),
         (
             Fault::Delay(secs(3)),
@@ -113,7 +114,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "subscribing was not done",
+            "subscribing timed out",
         ),
         (
             Fault::Corrupt,
@@ -129,7 +130,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Degraded,
             Reported,
             "duplicate",
-            "came 2 times",
+            "delivered twice",
         ),
         (
             Fault::Fail,
@@ -145,7 +146,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
             Unhealthy,
             Timeout,
             "timeout",
-            "subscribing was not done after 10 s",
+            "subscribing timed out after 10 s",
         ),
         (Fault::Panic, none, Unhealthy, Panic, "", "check panicked"),
     ] {
@@ -212,15 +213,14 @@ fn constructors_validate_and_default() {
     for refused in [
         check().topic(""),
         check().topic("t".repeat(257)),
-        check().wait(Duration::ZERO),
-        check().wait(Duration::MAX),
+        check().max_wait(Duration::ZERO),
         check().limits(Duration::ZERO, secs(1)),
         check().limits(secs(2), secs(1)),
     ] {
-        let refused = refused.err().unwrap().to_string();
-        assert!(refused.starts_with("pub-sub: "), "{refused}");
+        let refused = problem(refused).unwrap();
+        assert!(refused.contains("`pub-sub`"), "{refused}");
     }
-    assert!(check().topic("t".repeat(256)).is_ok());
+    assert!(problem(check().topic("t".repeat(256))).is_none());
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(

@@ -68,7 +68,7 @@ async fn run(server: &Party, chain: &[&String], tls: &Tls) -> std::sync::Arc<Che
         key: server.key.clone(),
     };
     let server = nginx::secure(&identity, OK);
-    let check = CertificateCheck::new(&format!("localhost:{}", server.port)).unwrap();
+    let check = CertificateCheck::new(&format!("localhost:{}", server.port));
     run_once(check.tls(tls.clone())).await
 }
 

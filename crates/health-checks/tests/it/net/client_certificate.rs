@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use health_checks::http::HttpCheck;
-use health_checks::tls::Tls;
+use health_checks::tls::{ClientCertificate, Tls};
 
 use super::{assert_healthy, assert_unhealthy, nginx, run_once};
 use crate::authority::{Authority, Identity};
@@ -35,14 +35,13 @@ fn strict(authority: &Authority, version: &'static str) -> Server {
 }
 
 fn check(port: u16, tls: &Tls) -> HttpCheck {
-    let check = HttpCheck::new(&format!("https://localhost:{port}/")).unwrap();
-    check.tls(tls.clone()).unwrap()
+    let check = HttpCheck::new(&format!("https://localhost:{port}/"));
+    check.tls(tls.clone())
 }
 
 fn with(tls: &Tls, identity: &Identity) -> Tls {
-    let tls = tls.clone();
-    tls.client_certificate_pem(&identity.certificate, &identity.key)
-        .unwrap()
+    let certificate = ClientCertificate::from_pem(&identity.certificate, &identity.key);
+    tls.clone().client_certificate(certificate.unwrap())
 }
 
 #[tokio::test]
@@ -77,6 +76,6 @@ async fn a_refusal_by_http_shows_its_status() {
         "ssl_client_certificate identity.pem; ssl_verify_client on; location / { return 200 ok; }",
     );
     let state = run_once(check(server.port, &tls)).await;
-    assert_unhealthy(&state, "answers 400");
+    assert_unhealthy(&state, "returned 400");
     assert_healthy(&run_once(check(server.port, &known)).await);
 }

@@ -12,7 +12,7 @@ use crate::harness::until_async;
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\n\r\n";
 
 fn http(port: u16) -> HttpCheck {
-    HttpCheck::new(&format!("http://127.0.0.1:{port}/")).unwrap()
+    HttpCheck::new(&format!("http://127.0.0.1:{port}/"))
 }
 
 /// Writes `part` repeatedly until the client closes the connection.
@@ -36,9 +36,9 @@ async fn a_silent_server_is_a_timeout() {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\na");
         raw::hang(&stream);
     });
-    assert_times_out(http(slow), "the response does not end in time").await;
+    assert_times_out(http(slow), "the response body timed out").await;
     // Without a body to check, the check does not wait for its end.
-    assert_healthy(&run_once(http(slow).max_body_bytes(0).unwrap()).await);
+    assert_healthy(&run_once(http(slow).max_body_bytes(0)).await);
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn endless_interim_responses_and_chunks_are_not_read_to_their_end() {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n");
         flood(stream, b"1\r\nx\r\n");
     });
-    let state = run_once(http(chunks).max_body_bytes(1000).unwrap()).await;
+    let state = run_once(http(chunks).max_body_bytes(1000)).await;
     assert_healthy(&state);
     assert_eq!(detail(&state, "body_bytes"), 1000);
 }
@@ -72,7 +72,7 @@ async fn an_endless_body_is_read_up_to_the_limit() {
     assert_healthy(&state);
     assert_eq!(detail(&state, "body_bytes"), 65_536);
     assert_eq!(detail(&state, "body_truncated"), true);
-    let state = run_once(http(port).body_contains("y").max_body_bytes(1000).unwrap()).await;
+    let state = run_once(http(port).body_contains("y").max_body_bytes(1000)).await;
     assert_unhealthy(
         &state,
         "in the first 1000 bytes of its body, the rest is not read",
@@ -136,7 +136,7 @@ async fn an_invalid_response_is_unhealthy() {
 #[tokio::test]
 async fn a_redirect_loop_ends() {
     let port = raw::serve_text("HTTP/1.1 302 x\r\nlocation: /\r\ncontent-length: 0\r\n\r\n");
-    let state = run_once(http(port).redirects(20).unwrap()).await;
+    let state = run_once(http(port).max_redirects(20)).await;
     assert_unhealthy(&state, "redirected more than 20 times");
 }
 
@@ -153,13 +153,9 @@ async fn secrets_are_not_sent_to_another_origin() {
     ));
     let check = HttpCheck::new(&format!(
         "http://user:hunter2@127.0.0.1:{redirect}/?q=hunter2"
-    ))
-    .unwrap();
-    let check = check
-        .header("x-api-key", "hunter2")
-        .unwrap()
-        .body("hunter2");
-    let state = run_once(check.method("POST").unwrap().redirects(1).unwrap()).await;
+    ));
+    let check = check.header("x-api-key", "hunter2").body("hunter2");
+    let state = run_once(check.method("POST").max_redirects(1)).await;
     assert_healthy(&state);
     assert_eq!(detail(&state, "redirects"), 1);
     let received = received.lock().unwrap();

@@ -18,7 +18,7 @@ const LOCATIONS: &str = r#"
 "#;
 
 fn http(port: u16, path: &str) -> HttpCheck {
-    HttpCheck::new(&format!("http://127.0.0.1:{port}{path}")).unwrap()
+    HttpCheck::new(&format!("http://127.0.0.1:{port}{path}"))
 }
 
 #[tokio::test]
@@ -26,11 +26,11 @@ async fn the_response_determines_the_status() {
     let server = nginx::plain(LOCATIONS);
     let at = |path| http(server.port, path);
     for (check, status, words) in [
-        (at("/ok"), CheckStatus::Healthy, "/ok answers 200"),
+        (at("/ok"), CheckStatus::Healthy, "/ok returned 200"),
         (
             at("/ok").body_contains("status: ok"),
             CheckStatus::Healthy,
-            "answers 200",
+            "returned 200",
         ),
         (
             at("/ok").body_contains("fine"),
@@ -38,46 +38,46 @@ async fn the_response_determines_the_status() {
             "without the expected text",
         ),
         (
-            at("/ok").header_contains("X-Role", "prim").unwrap(),
+            at("/ok").header_contains("X-Role", "prim"),
             CheckStatus::Healthy,
             "200",
         ),
         (
-            at("/ok").header_contains("x-role", "replica").unwrap(),
+            at("/ok").header_contains("x-role", "replica"),
             CheckStatus::Unhealthy,
             "without the expected header `x-role`",
         ),
         (
-            at("/ok").method("HEAD").unwrap(),
+            at("/ok").method("HEAD"),
             CheckStatus::Healthy,
             "HEAD http://127.0.0.1",
         ),
         (
-            at("/head").method("HEAD").unwrap(),
+            at("/head").method("HEAD"),
             CheckStatus::Healthy,
-            "answers 204",
+            "returned 204",
         ),
         (
-            at("/post").method("POST").unwrap().body("x"),
+            at("/post").method("POST").body("x"),
             CheckStatus::Healthy,
-            "answers 201",
+            "returned 201",
         ),
         (
             at("/down"),
             CheckStatus::Unhealthy,
-            "answers 503, expected 200 to 299",
+            "returned 503, expected 200 to 299",
         ),
         (
             at("/down").expect_status(503),
             CheckStatus::Healthy,
-            "answers 503",
+            "returned 503",
         ),
-        (at("/missing"), CheckStatus::Unhealthy, "answers 404"),
-        (at("/moved"), CheckStatus::Unhealthy, "answers 302"),
+        (at("/missing"), CheckStatus::Unhealthy, "returned 404"),
+        (at("/moved"), CheckStatus::Unhealthy, "returned 302"),
         (
-            at("/moved").redirects(1).unwrap(),
+            at("/moved").max_redirects(1),
             CheckStatus::Healthy,
-            "answers 200 at http://",
+            "returned 200 at http://",
         ),
     ] {
         let state = run_once(check).await;
@@ -148,8 +148,8 @@ async fn credentials_are_sent_and_not_shown() {
     });
     let with_secrets = |port: u16| -> Registration {
         let url = format!("http://user:hunter2@127.0.0.1:{port}/x?key=hunter2");
-        let check = HttpCheck::new(&url).unwrap();
-        check.header("x-api-key", "hunter2").unwrap().into()
+        let check = HttpCheck::new(&url);
+        check.header("x-api-key", "hunter2").into()
     };
     assert_healthy(&run_once(with_secrets(port)).await);
 
@@ -173,13 +173,12 @@ fn a_name_server_that_hangs_takes_one_thread_per_check() {
     health_testkit::resolver::hangs(test, |host| {
         let endpoint = format!("{host}:443");
         vec![
-            HttpCheck::new(&format!("http://{host}/")).unwrap().into(),
+            HttpCheck::new(&format!("http://{host}/")).into(),
             CertificateCheck::new(&endpoint)
-                .unwrap()
                 .tls(Tls::not_verified())
                 .into(),
-            TcpCheck::new(&endpoint).unwrap().into(),
-            DnsCheck::new(host).unwrap().into(),
+            TcpCheck::new(&endpoint).into(),
+            DnsCheck::new(host).into(),
         ]
     });
 }

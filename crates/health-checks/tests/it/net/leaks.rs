@@ -19,7 +19,7 @@ fn run(check: impl Into<Registration>) {
 fn tcp() {
     alone("net::leaks::tcp", || {
         let server = nginx::plain(OK);
-        run(TcpCheck::new(&format!("localhost:{}", server.port)).unwrap());
+        run(TcpCheck::new(&format!("localhost:{}", server.port)));
     });
 }
 
@@ -27,7 +27,10 @@ fn tcp() {
 fn http() {
     alone("net::leaks::http", || {
         let server = nginx::plain(OK);
-        run(HttpCheck::new(&format!("http://127.0.0.1:{}/", server.port)).unwrap());
+        run(HttpCheck::new(&format!(
+            "http://127.0.0.1:{}/",
+            server.port
+        )));
     });
 }
 
@@ -36,10 +39,8 @@ fn https() {
     alone("net::leaks::https", || {
         let authority = Authority::new();
         let server = nginx::secure(&authority.issue("localhost", 60), OK);
-        let check = HttpCheck::new(&format!("https://localhost:{}/", server.port)).unwrap();
-        run(check
-            .tls(Tls::with_roots_pem(&authority.root).unwrap())
-            .unwrap());
+        let check = HttpCheck::new(&format!("https://localhost:{}/", server.port));
+        run(check.tls(Tls::with_roots_pem(&authority.root).unwrap()));
     });
 }
 
@@ -48,7 +49,7 @@ fn certificate() {
     alone("net::leaks::certificate", || {
         let authority = Authority::new();
         let server = nginx::secure(&authority.issue("localhost", 60), OK);
-        let check = CertificateCheck::new(&format!("localhost:{}", server.port)).unwrap();
+        let check = CertificateCheck::new(&format!("localhost:{}", server.port));
         run(check.tls(Tls::with_roots_pem(&authority.root).unwrap()));
     });
 }
@@ -56,6 +57,6 @@ fn certificate() {
 #[test]
 fn dns() {
     alone("net::leaks::dns", || {
-        run(DnsCheck::new("localhost").unwrap());
+        run(DnsCheck::new("localhost"));
     });
 }

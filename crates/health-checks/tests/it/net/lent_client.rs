@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::Command;
 
 use health_checks::http::HttpCheck;
-use health_checks::tls::Tls;
+use health_checks::tls::{ClientCertificate, Tls};
 use health_core::{CheckExt, Registration};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Proxy};
@@ -24,7 +24,7 @@ fn builder() -> ClientBuilder {
 }
 
 fn check(client: ClientBuilder, url: &str) -> HttpCheck {
-    HttpCheck::with_client(client.build().unwrap(), url).unwrap()
+    HttpCheck::with_client(client.build().unwrap(), url)
 }
 
 fn local(port: u16) -> String {
@@ -50,11 +50,11 @@ fn the_default_client_ignores_the_proxy_of_the_environment() {
     if std::env::var_os(IS_CHILD).is_some() {
         let url = local(raw::serve_text("HTTP/1.1 204 x\r\n\r\n"));
         return block_on(async {
-            assert_healthy(&run_once(HttpCheck::new(&url).unwrap()).await);
+            assert_healthy(&run_once(HttpCheck::new(&url)).await);
             let tls = Tls::not_verified().client_config().unwrap();
             let client = Client::builder().tls_backend_preconfigured(tls);
-            assert_unhealthy(&run_once(check(client, &url)).await, "answers 502");
-            let https = HttpCheck::new("https://127.0.0.1:1/").unwrap();
+            assert_unhealthy(&run_once(check(client, &url)).await, "returned 502");
+            let https = HttpCheck::new("https://127.0.0.1:1/");
             assert_unhealthy(&run_once(https).await, "has no root certificates");
         });
     }
@@ -84,8 +84,11 @@ async fn its_certificates_and_http2_are_used() {
     let own = authority.issue("client", 60);
     let trusting = |authority: &Authority| {
         let tls = Tls::with_roots_pem(&authority.root).unwrap();
-        let tls = tls.client_certificate_pem(&own.certificate, &own.key);
-        let mut config = tls.unwrap().client_config().unwrap();
+        let certificate = ClientCertificate::from_pem(&own.certificate, &own.key);
+        let mut config = tls
+            .client_certificate(certificate.unwrap())
+            .client_config()
+            .unwrap();
         config.alpn_protocols = vec!["h2".into()];
         check(builder().tls_backend_preconfigured(config), &url)
     };
@@ -106,7 +109,7 @@ async fn its_redirects_and_its_pool_are_used() {
     let state = run_once(check(builder(), &url)).await;
     assert!(state.message().ends_with(&format!("200 at {url}new")));
     let state = run_once(check(builder().redirect(Policy::none()), &url)).await;
-    assert_unhealthy(&state, "answers 302");
+    assert_unhealthy(&state, "returned 302");
 
     let check = check(builder(), &format!("{url}new")).body_contains("nr-1.");
     let monitored = Monitored::start(Registration::from(check).timeout(WAIT_LIMIT));
@@ -120,9 +123,9 @@ fn options_of_the_default_client_are_refused() {
     let lent = || check(builder(), "https://localhost/");
     for (option, refused) in [
         ("`tls`", lent().tls(Tls::default())),
-        ("`redirects`", lent().redirects(0)),
+        ("`max_redirects`", lent().max_redirects(0)),
     ] {
-        let error = refused.unwrap_err().to_string();
+        let error = crate::support::problem(refused).unwrap();
         assert!(error.contains(option), "{error}");
     }
 }
@@ -142,7 +145,7 @@ async fn an_endless_body_is_read_up_to_the_limit() {
 async fn a_client_without_a_timeout_cannot_hang_the_check() {
     for (sent, words) in [
         ("", "no response in time"),
-        ("HTTP/1.1 200 OK\r\n\r\na", "does not end in time"),
+        ("HTTP/1.1 200 OK\r\n\r\na", "body timed out"),
     ] {
         let port = raw::serve_http(move |mut stream, _| {
             let _ = stream.write_all(sent.as_bytes());

@@ -38,7 +38,7 @@ const HEADS: [&str; 19] = [
 ];
 
 async fn accepts(port: u16) -> bool {
-    let check = HttpCheck::new(&format!("http://127.0.0.1:{port}/")).unwrap();
+    let check = HttpCheck::new(&format!("http://127.0.0.1:{port}/"));
     let state = run_once(check.body_contains("ok")).await;
     state.healthy()
 }
@@ -108,9 +108,7 @@ async fn a_connection_that_ends_without_close_notify_ends_the_response() {
         let _ = stream.read(&mut [0; 4096]);
         let _ = write!(stream, "{OK}\r\nok");
     });
-    let check = HttpCheck::new(&format!("https://localhost:{port}/")).unwrap();
-    let check = check
-        .tls(Tls::with_roots_pem(&authority.root).unwrap())
-        .unwrap();
+    let check = HttpCheck::new(&format!("https://localhost:{port}/"));
+    let check = check.tls(Tls::with_roots_pem(&authority.root).unwrap());
     assert_healthy(&run_once(check.body_contains("ok")).await);
 }

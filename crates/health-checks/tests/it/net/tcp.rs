@@ -10,7 +10,7 @@ use super::{SHORT, assert_healthy, assert_unhealthy, detail, run_once};
 use crate::harness::{Monitored, WAIT_LIMIT};
 
 fn tcp(port: u16) -> Registration {
-    TcpCheck::new(&format!("127.0.0.1:{port}")).unwrap().into()
+    TcpCheck::new(&format!("127.0.0.1:{port}")).into()
 }
 
 fn listener() -> (TcpListener, u16) {
@@ -67,7 +67,7 @@ async fn a_port_that_accepts_is_healthy() {
     assert_healthy(&state);
     assert_eq!(
         state.message(),
-        format!("tcp 127.0.0.1:{port} accepts connections")
+        format!("127.0.0.1:{port} accepts connections")
     );
     assert_eq!(
         detail(&state, "remote_address"),
@@ -94,9 +94,9 @@ async fn a_server_does_not_notice_port_checks() {
 #[tokio::test]
 async fn a_name_is_resolved() {
     let (_listener, port) = listener();
-    assert_healthy(&run_once(TcpCheck::new(&format!("localhost:{port}")).unwrap()).await);
-    let state = run_once(TcpCheck::new("no-such-host.invalid:80").unwrap()).await;
-    assert_unhealthy(&state, "its name cannot be resolved");
+    assert_healthy(&run_once(TcpCheck::new(&format!("localhost:{port}"))).await);
+    let state = run_once(TcpCheck::new("no-such-host.invalid:80")).await;
+    assert_unhealthy(&state, "lookup");
 }
 
 #[tokio::test]
@@ -105,9 +105,7 @@ async fn a_port_that_drops_packets_times_out_and_recovers() {
     let monitored = Monitored::start(tcp(full.port).timeout(SHORT));
     full.fill();
     let state = monitored
-        .run_until("a timeout", |state| {
-            state.message().contains("no answer from")
-        })
+        .run_until("a timeout", |state| state.message().contains("timed out"))
         .await;
     assert_eq!(state.cause(), health_core::model::Cause::Timeout);
     full.drain();
@@ -121,7 +119,9 @@ async fn a_server_that_is_killed_and_restarted() {
     let monitored = Monitored::start(tcp(server.port).timeout(WAIT_LIMIT));
     assert_healthy(&monitored.run_now().await);
     server.kill();
-    assert_unhealthy(&monitored.run_now().await, "Connection refused");
+    let state = monitored.run_now().await;
+    assert_unhealthy(&state, "Connection refused");
+    assert_eq!(state.message().matches("127.0.0.1").count(), 1, "{state:?}");
     server.restart();
     assert_healthy(&monitored.run_now().await);
     monitored.stop().await;

@@ -18,16 +18,11 @@ use crate::server::{Server, free_port};
 const OK: &str = "location / { return 200 ok; }";
 
 fn https(port: u16, tls: &Tls) -> HttpCheck {
-    HttpCheck::new(&format!("https://localhost:{port}/"))
-        .unwrap()
-        .tls(tls.clone())
-        .unwrap()
+    HttpCheck::new(&format!("https://localhost:{port}/")).tls(tls.clone())
 }
 
 fn certificate(port: u16, tls: &Tls) -> CertificateCheck {
-    CertificateCheck::new(&format!("localhost:{port}"))
-        .unwrap()
-        .tls(tls.clone())
+    CertificateCheck::new(&format!("localhost:{port}")).tls(tls.clone())
 }
 
 fn both(port: u16, tls: &Tls) -> [Registration; 2] {
@@ -178,7 +173,7 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
         assert_unhealthy(&run_once(check).await, "CaUsedAsEndEntity");
     }
     let other_name = certificate(server.port, &own).server_name("shop.example");
-    let state = run_once(other_name.unwrap()).await;
+    let state = run_once(other_name).await;
     assert_unhealthy(&state, "not valid for name \"shop.example\"");
 }
 
@@ -187,7 +182,7 @@ async fn another_server_name_can_be_set() {
     let authority = Authority::new();
     let server = nginx::secure(&authority.issue("shop.example", 60), OK);
     let check = certificate(server.port, &trusting(&authority));
-    let state = run_once(check.server_name("shop.example").unwrap()).await;
+    let state = run_once(check.server_name("shop.example")).await;
     assert_healthy(&state);
     assert!(
         state
@@ -244,11 +239,7 @@ async fn a_server_without_tls_is_unhealthy() {
     }
     let silent = raw::serve(|stream| raw::hang(&stream));
     assert_times_out(https(silent, &tls), " in time").await;
-    assert_times_out(
-        certificate(silent, &tls),
-        "does not complete the TLS handshake in time",
-    )
-    .await;
+    assert_times_out(certificate(silent, &tls), "the TLS handshake timed out").await;
 }
 
 #[tokio::test]
@@ -256,9 +247,7 @@ async fn a_redirect_away_from_https_is_not_followed() {
     let authority = Authority::new();
     let identity = authority.issue("localhost", 60);
     let server = nginx::secure(&identity, "location / { return 301 http://localhost:1/; }");
-    let check = https(server.port, &trusting(&authority))
-        .redirects(5)
-        .unwrap();
+    let check = https(server.port, &trusting(&authority)).max_redirects(5);
     assert_unhealthy(
         &run_once(check).await,
         "from HTTPS to HTTP, which is not followed",

@@ -98,12 +98,12 @@ fn server() -> u16 {
 }
 
 fn tcp(name: &str, port: u16) -> Registration {
-    let check = TcpCheck::new(&format!("{name}:{port}")).unwrap();
+    let check = TcpCheck::new(&format!("{name}:{port}"));
     check.into()
 }
 
 fn http(name: &str, port: u16) -> HttpCheck {
-    HttpCheck::new(&format!("http://{name}:{port}/")).unwrap()
+    HttpCheck::new(&format!("http://{name}:{port}/"))
 }
 
 #[test]

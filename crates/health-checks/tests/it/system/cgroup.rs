@@ -37,7 +37,7 @@ fn the_limit_of_a_real_cgroup_holds() {
 #[tokio::main(flavor = "current_thread")]
 async fn inside() {
     let group = Cgroup::for_process(std::os::unix::process::parent_id());
-    let memory = Monitored::start(MemoryCheck::new().limits(0.45, 0.5).unwrap());
+    let memory = Monitored::start(MemoryCheck::new().limits(0.45, 0.5));
     let outside = memory.run_now().await;
     assert_ne!(detail(&outside, "limit_bytes"), LIMIT, "{outside:?}");
 

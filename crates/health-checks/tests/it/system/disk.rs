@@ -15,10 +15,7 @@ async fn the_status_of_a_disk_follows_its_limits() {
         (full, full, CheckStatus::Unhealthy),
         (full, 1.0, CheckStatus::Degraded),
     ] {
-        let check = DiskCheck::new(".")
-            .unwrap()
-            .limits(degraded, unhealthy)
-            .unwrap();
+        let check = DiskCheck::new(".").limits(degraded, unhealthy);
         let state = result(check).await;
         assert_eq!(state.status(), status, "{state:?}");
         assert!(state.message().starts_with("disk . "), "{state:?}");
@@ -27,7 +24,7 @@ async fn the_status_of_a_disk_follows_its_limits() {
 
 #[tokio::test]
 async fn a_missing_path_is_unhealthy() {
-    let state = result(DiskCheck::new("no/such/path").unwrap()).await;
+    let state = result(DiskCheck::new("no/such/path")).await;
     assert_eq!(state.status(), CheckStatus::Unhealthy);
     assert!(state.message().contains("(os error "), "{state:?}");
 }
@@ -40,7 +37,7 @@ async fn links_are_followed_to_the_file_system_that_they_point_to() {
     std::os::unix::fs::symlink("/dev/shm", &link).unwrap();
     std::os::unix::fs::symlink("/no/such/path", &dangling).unwrap();
 
-    let unlimited = |path: &Path| DiskCheck::new(path).unwrap().limits(1.0, 1.0).unwrap();
+    let unlimited = |path: &Path| DiskCheck::new(path).limits(1.0, 1.0);
     let linked = result(unlimited(&link)).await;
     let target = result(unlimited("/dev/shm".as_ref())).await;
     let around = result(unlimited(directory.path())).await;
@@ -88,7 +85,7 @@ mod mounted {
                 let directory = tempfile::tempdir().unwrap();
                 let point = directory.path();
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
-                let disk = Monitored::start(DiskCheck::new(point).unwrap());
+                let disk = Monitored::start(DiskCheck::new(point));
                 assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
                 fs::write(point.join("most"), vec![1; 900 << 10]).unwrap();
                 let warned = disk.run_now().await;
@@ -115,7 +112,7 @@ mod mounted {
                     &["-t", "tmpfs", "-o", "size=1m,nr_inodes=50", "none"],
                     point,
                 );
-                let disk = Monitored::start(DiskCheck::new(point).unwrap());
+                let disk = Monitored::start(DiskCheck::new(point));
                 let empty = disk.run_now().await;
                 assert_eq!(empty.status(), CheckStatus::Healthy, "{empty:?}");
                 assert_eq!(detail(&empty, "total_inodes"), 50);
@@ -145,7 +142,7 @@ mod mounted {
                 mount(&["--bind", below.to_str().unwrap()], &bound);
                 mount(&["-t", "tmpfs", "-o", "size=2m", "none"], &below);
                 for (path, bytes) in [(&below, 2 << 20), (&bound, 1 << 20)] {
-                    let state = result(DiskCheck::new(path).unwrap()).await;
+                    let state = result(DiskCheck::new(path)).await;
                     assert_eq!(detail(&state, "total_bytes"), bytes, "{state:?}");
                 }
             });
@@ -163,12 +160,12 @@ mod mounted {
                 fs::create_dir(&bound).unwrap();
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], &point);
                 mount(&["--bind", point.to_str().unwrap()], &bound);
-                let disk = Monitored::start(DiskCheck::new(&point).unwrap());
+                let disk = Monitored::start(DiskCheck::new(&point));
                 assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
 
                 // The view of a container with a read-only volume: the disk itself is writable.
                 mount(&["-o", "remount,bind,ro"], &bound);
-                let view = result(DiskCheck::new(&bound).unwrap()).await;
+                let view = result(DiskCheck::new(&bound)).await;
                 assert_eq!(view.status(), CheckStatus::Healthy, "{view:?}");
                 assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
 
@@ -179,7 +176,7 @@ mod mounted {
                     refused.message().contains("Read-only file system"),
                     "{refused:?}"
                 );
-                let later = Monitored::start(DiskCheck::new(&point).unwrap());
+                let later = Monitored::start(DiskCheck::new(&point));
                 let intended = later.run_now().await;
                 assert_eq!(intended.status(), CheckStatus::Healthy, "{intended:?}");
 
@@ -204,7 +201,7 @@ mod mounted {
             block_on(async {
                 mount(&["-o", "remount,bind,ro"], Path::new("/"));
                 // The disk is over these limits, but the service cannot fill it.
-                let root = DiskCheck::new("/").unwrap().limits(1e-9, 1e-9).unwrap();
+                let root = DiskCheck::new("/").limits(1e-9, 1e-9);
                 let usual = result(root.clone()).await;
                 assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
                 let required = result(root.require_writable()).await;
@@ -225,10 +222,7 @@ mod mounted {
             block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 shell("chmod a-w $1", &[directory.path()]).unwrap();
-                let disk = DiskCheck::new(directory.path())
-                    .unwrap()
-                    .limits(1.0, 1.0)
-                    .unwrap();
+                let disk = DiskCheck::new(directory.path()).limits(1.0, 1.0);
                 let usual = result(disk.clone().without_inodes()).await;
                 assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
                 let required = result(disk.require_writable()).await;
@@ -278,8 +272,7 @@ mod mounted {
                 }
                 let file = point.join("file");
                 fs::write(&file, "contents").unwrap();
-                let checks =
-                    [&point, &file].map(|path| Monitored::start(DiskCheck::new(path).unwrap()));
+                let checks = [&point, &file].map(|path| Monitored::start(DiskCheck::new(path)));
                 for disk in &checks {
                     let before = disk.run_now().await;
                     assert_eq!(before.status(), CheckStatus::Healthy, "{before:?}");
@@ -295,7 +288,7 @@ mod mounted {
                     let refused = file.run_now().await;
                     assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                     // A restart of the service does not hide the error.
-                    let restarted = result(DiskCheck::new(&point).unwrap()).await;
+                    let restarted = result(DiskCheck::new(&point)).await;
                     assert_eq!(restarted.status(), CheckStatus::Unhealthy, "{restarted:?}");
                 }
                 directory.stop().await;
@@ -377,8 +370,7 @@ mod mounted {
                     eprintln!("skipped: no FUSE file system can be mounted here: {problem}");
                     return;
                 }
-                let refused =
-                    result(DiskCheck::new(directory.path()).unwrap().require_writable()).await;
+                let refused = result(DiskCheck::new(directory.path()).require_writable()).await;
                 assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                 assert!(
                     refused.message().contains("Read-only file system"),
@@ -403,9 +395,8 @@ mod mounted {
                 for arguments in [&volume[..], &["--bind", source.to_str().unwrap()]] {
                     mount(arguments, &point);
                     fs::create_dir(point.join("below")).unwrap();
-                    let checks = [&point, &point.join("below")].map(|path| {
-                        Monitored::start(DiskCheck::new(path).unwrap().limits(1.0, 1.0).unwrap())
-                    });
+                    let checks = [&point, &point.join("below")]
+                        .map(|path| Monitored::start(DiskCheck::new(path).limits(1.0, 1.0)));
                     for disk in &checks {
                         let mounted = disk.run_now().await;
                         assert_eq!(mounted.status(), CheckStatus::Healthy, "{mounted:?}");
@@ -440,12 +431,13 @@ mod mounted {
         alone_with_mounts(TEST, || {
             block_on(async {
                 let directory = tempfile::tempdir().unwrap();
-                let [first, second, link] = ["a", "b", "link"].map(|it| directory.path().join(it));
+                let [first, second, link] =
+                    ["a", "b", "link"].map(|name| directory.path().join(name));
                 for point in [&first, &second] {
                     fs::create_dir(point).unwrap();
                     mount(&["-t", "tmpfs", "none"], point);
                 }
-                let disk = Monitored::start(DiskCheck::new(&link).unwrap());
+                let disk = Monitored::start(DiskCheck::new(&link));
                 for (target, status) in [
                     (&first, CheckStatus::Healthy),
                     (&second, CheckStatus::Unhealthy),
@@ -469,7 +461,7 @@ mod mounted {
             block_on(async {
                 let directory = tempfile::tempdir().unwrap();
                 let point = directory.path();
-                let check = DiskCheck::new(point).unwrap().require_mount_point();
+                let check = DiskCheck::new(point).require_mount_point();
                 let disk = Monitored::start(check);
                 let missing = disk.run_now().await;
                 assert_eq!(missing.status(), CheckStatus::Unhealthy, "{missing:?}");

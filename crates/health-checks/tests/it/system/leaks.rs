@@ -8,10 +8,10 @@ use crate::harness::{alone, leaks_nothing};
 /// All checks, with limits that this machine never exceeds.
 fn all() -> Vec<Registration> {
     vec![
-        MemoryCheck::new().limits(1.0, 1.0).unwrap().into(),
-        MemoryCheck::of_process(u64::MAX).unwrap().into(),
-        DiskCheck::new("/dev/shm").unwrap().into(),
-        CpuLoadCheck::new().limits(1e5, 1e5).unwrap().into(),
+        MemoryCheck::new().limits(1.0, 1.0).into(),
+        MemoryCheck::of_process(u64::MAX).into(),
+        DiskCheck::new("/dev/shm").into(),
+        CpuLoadCheck::new().limits(1e5, 1e5).into(),
         DescriptorCheck::new().into(),
     ]
 }

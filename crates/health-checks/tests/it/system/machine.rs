@@ -11,7 +11,7 @@ async fn the_status_of_the_memory_follows_its_limits() {
     let low = 1e-9;
     for (unhealthy, status) in [(low, CheckStatus::Unhealthy), (1.0, CheckStatus::Degraded)] {
         let check = MemoryCheck::of_machine().limits(low, unhealthy);
-        let state = result(check.unwrap()).await;
+        let state = result(check).await;
         assert_eq!(state.status(), status, "{state:?}");
     }
 }

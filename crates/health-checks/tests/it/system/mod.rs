@@ -15,7 +15,7 @@ use health_core::{CheckExt, Registration};
 #[test]
 fn defaults_can_be_overridden() {
     let memory: Registration = MemoryCheck::new().into();
-    let disk = DiskCheck::new("/").unwrap().named("disk-root");
+    let disk = DiskCheck::new("/").named("disk-root");
     for (registration, name) in [(&memory, "memory"), (&disk, "disk-root")] {
         let spec = registration.spec();
         assert_eq!(spec.name(), name);

@@ -12,7 +12,7 @@ async fn the_status_of_the_memory_follows_its_limit() {
         (1000, CheckStatus::Unhealthy),
         (1 << 40, CheckStatus::Healthy),
     ] {
-        let state = result(MemoryCheck::of_process(limit_bytes).unwrap()).await;
+        let state = result(MemoryCheck::of_process(limit_bytes)).await;
         assert_eq!(state.status(), status, "{limit_bytes} bytes: {state:?}");
         assert!(state.message().starts_with("memory "), "{state:?}");
     }
@@ -23,7 +23,7 @@ fn allocated_memory_is_reported() {
     const TAKEN: usize = 128 << 20;
     alone("system::process::allocated_memory_is_reported", || {
         block_on(async {
-            let memory = Monitored::start(MemoryCheck::of_process(100 << 20).unwrap());
+            let memory = Monitored::start(MemoryCheck::of_process(100 << 20));
             assert_eq!(memory.run_now().await.status(), CheckStatus::Healthy);
             let taken = std::hint::black_box(vec![1_u8; TAKEN]);
             assert_eq!(memory.run_now().await.status(), CheckStatus::Unhealthy);

@@ -19,8 +19,7 @@ const UNHEALTHY: Duration = Duration::from_secs(30 * 60);
 
 fn drift(servers: &[FakeNtpServer]) -> Registration {
     NtpDriftCheck::new(servers.iter().map(|server| server.address.to_string()))
-        .and_then(|check| check.limits(DEGRADED, UNHEALTHY))
-        .unwrap()
+        .limits(DEGRADED, UNHEALTHY)
         .timeout(TIMEOUT)
 }
 
@@ -92,22 +91,19 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
     let mut cases = tokio::task::JoinSet::new();
     for (answers, reason) in [
         (Reply::Kiss(*b"RATE"), "kiss code RATE"),
-        (Reply::Kiss(*b"DENY"), "denies its service"),
+        (Reply::Kiss(*b"DENY"), "denies access"),
         (Reply::Unsynchronized, "not synchronized"),
-        (Reply::Silent, "no answer in time"),
-        (Reply::Garbage, "does not answer the request"),
-        (Reply::WrongOrigin, "does not answer the request"),
-        (Reply::FromElsewhere, "no answer in time"),
-        (Reply::Flood, "does not answer the request"),
+        (Reply::Silent, "no response in time"),
+        (Reply::Garbage, "does not match the request"),
+        (Reply::WrongOrigin, "does not match the request"),
+        (Reply::FromElsewhere, "no response in time"),
+        (Reply::Flood, "does not match the request"),
     ] {
         cases.spawn(async move {
             let state = run(&[answers, answers, Reply::Ahead(0)]).await;
             let shown = format!("{answers:?}: {state:?}");
             assert_eq!(state.status(), CheckStatus::Unhealthy, "{shown}");
-            assert!(
-                state.message().starts_with("1 of 3 NTP servers answer"),
-                "{shown}"
-            );
+            assert!(state.message().starts_with("1 of 3 NTP servers"), "{shown}");
             assert!(state.message().contains(reason), "{shown}");
         });
         cases.spawn(async move {
@@ -136,7 +132,7 @@ async fn unreachable_servers() {
         (address.as_str(), "not reachable"),
         ("no-such-host.invalid", "its name cannot be resolved"),
     ] {
-        let check: Registration = NtpDriftCheck::new([server]).unwrap().into();
+        let check: Registration = NtpDriftCheck::new([server]).into();
         let state = result(check).await;
         assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
         assert!(state.message().contains(reason), "{state:?}");
@@ -148,9 +144,7 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
     // With IPv6 the name also stands for ::1, where no server answers.
     let server = FakeNtpServer::start(Reply::Ahead(0));
     let name = format!("localhost:{}", server.address.port());
-    let check = NtpDriftCheck::new([name])
-        .and_then(|check| check.limits(DEGRADED, UNHEALTHY))
-        .unwrap();
+    let check = NtpDriftCheck::new([name]).limits(DEGRADED, UNHEALTHY);
     let state = result(check).await;
     assert_eq!(state.status(), CheckStatus::Healthy, "{state:?}");
 }
@@ -188,7 +182,7 @@ fn many_runs_leak_nothing() {
 
 #[test]
 fn defaults_can_be_overridden() {
-    let registration: Registration = NtpDriftCheck::new(["a"]).unwrap().into();
+    let registration: Registration = NtpDriftCheck::new(["a"]).into();
     let spec = registration.spec();
     assert_eq!(spec.name(), "ntp-drift");
     assert_eq!(spec.interval(), Duration::from_secs(5 * 60));

@@ -45,8 +45,7 @@ fn drift(server: &Server) -> Registration {
     // Far more than a busy machine takes to answer.
     let (degraded, unhealthy) = (Duration::from_secs(60), Duration::from_secs(30 * 60));
     NtpDriftCheck::new([address])
-        .and_then(|check| check.limits(degraded, unhealthy))
-        .unwrap()
+        .limits(degraded, unhealthy)
         .timeout(Duration::from_secs(3))
 }
 
@@ -61,7 +60,7 @@ async fn the_clock_of_this_machine_has_no_drift() {
 
     server.suspend();
     let state = monitored.run_now().await;
-    assert!(state.message().contains("no answer in time"), "{state:?}");
+    assert!(state.message().contains("no response in time"), "{state:?}");
 
     server.kill();
     let state = monitored.run_now().await;

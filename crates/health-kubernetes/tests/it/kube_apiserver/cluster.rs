@@ -56,8 +56,8 @@ impl Pod {
 async fn a_cluster_survives_a_frozen_and_a_restarted_server() {
     let namespace = Namespace::on(ApiServer::start().await, "outages", &[LEASES]).await;
     let mut server = namespace.server.process.lock().await;
-    let pod = Pod::start("a", namespace.store("shop"), |it| {
-        it.lease(SECOND * 2).interval(SECOND / 2)
+    let pod = Pod::start("a", namespace.store("shop"), |builder| {
+        builder.lease(SECOND * 2).interval(SECOND / 2)
     })
     .await;
     pod.wait_until_leader().await;
@@ -88,12 +88,12 @@ async fn the_lease_role_suffices_and_each_cluster_shows_its_leader() {
         let lease = namespace.leases().get(name).await.unwrap();
         lease.spec.unwrap().holder_identity.unwrap_or_default()
     };
-    let a = Pod::start("a", namespace.store("shop"), |it| it).await;
+    let a = Pod::start("a", namespace.store("shop"), |builder| builder).await;
     a.wait_until_leader().await;
-    let b = Pod::start("b", namespace.store("shop"), |it| it).await;
-    let other = Pod::start("other", namespace.store("mail"), |it| it).await;
+    let b = Pod::start("b", namespace.store("shop"), |builder| builder).await;
+    let other = Pod::start("other", namespace.store("mail"), |builder| builder).await;
     other.wait_until_leader().await;
-    assert_eq!([&b, &other].map(|it| it.cluster.members().len()), [2, 1]);
+    assert_eq!([&b, &other].map(|pod| pod.cluster.members().len()), [2, 1]);
     assert_eq!(holder("health.shop.leader").await, "a");
 
     a.health.stop().await;
@@ -114,8 +114,8 @@ async fn members_share_their_configuration() {
 async fn commands_reach_other_members_and_the_audit_log_verifies() {
     let namespace = Namespace::new("admin", &[LEASES, CONFIG_MAPS]).await;
     let start = |name| {
-        Pod::start(name, namespace.store("shop"), |it| {
-            it.interval(SECOND * 2).audit_key([7; 16])
+        Pod::start(name, namespace.store("shop"), |builder| {
+            builder.interval(SECOND * 2).audit_key([7; 16])
         })
     };
     let a = start("a").await;
@@ -136,8 +136,8 @@ async fn the_leases_of_stopped_and_crashed_pods_are_deleted() {
     let namespace = Namespace::new("cleanup", &[LEASES]).await;
     // Long timeouts, because the test skips 10 minutes.
     let start = |name| {
-        Pod::start(name, namespace.store("shop"), |it| {
-            it.lease(SECOND * 600).interval(SECOND * 100)
+        Pod::start(name, namespace.store("shop"), |builder| {
+            builder.lease(SECOND * 600).interval(SECOND * 100)
         })
     };
     let members = ListParams::default().labels("health-cluster/group=member");
@@ -158,7 +158,11 @@ async fn the_leases_of_stopped_and_crashed_pods_are_deleted() {
 #[tokio::test]
 async fn a_leader_that_may_not_delete_is_degraded_and_keeps_leading() {
     let namespace = Namespace::new("no-cleanup", &[&LEASES.replace(", delete]", "]")]).await;
-    let start = |name| Pod::start(name, namespace.store("shop"), |it| it.interval(SECOND));
+    let start = |name| {
+        Pod::start(name, namespace.store("shop"), |builder| {
+            builder.interval(SECOND)
+        })
+    };
     let leader = start("leader").await;
     leader.wait_until_leader().await;
     let epoch = leader.cluster.epoch();
@@ -189,8 +193,8 @@ async fn a_quiet_member_sends_at_most_one_request_a_second() {
             let client = ClientBuilder::try_from(namespace.config()).unwrap();
             let client = client.with_layer(&count).build();
             let store = KubernetesStore::new(client.clone(), cluster);
-            let pod = Pod::start(&format!("{cluster}-{number}"), store, |it| {
-                it.audit_key([7; 16])
+            let pod = Pod::start(&format!("{cluster}-{number}"), store, |builder| {
+                builder.audit_key([7; 16])
             })
             .await;
             pod.cluster

@@ -156,7 +156,7 @@ impl Namespace {
             let review = post(&this.client(), path, json!({"spec": {"namespace": name}})).await;
             let granted = review["status"]["resourceRules"].as_array().unwrap().iter();
             granted
-                .filter(|it| !it.to_string().contains("selfsubject"))
+                .filter(|event| !event.to_string().contains("selfsubject"))
                 .count()
                 == roles.len()
         })

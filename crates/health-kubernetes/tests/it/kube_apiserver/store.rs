@@ -45,7 +45,7 @@ async fn each_verb_of_the_roles_is_needed_and_is_named_when_missing() {
                     .await
                     .unwrap_err(),
                 &format!(
-                    "cannot {verb} {resource} in the namespace `no-{verb}`: the API server responds with 403: "
+                    "cannot {verb} {resource} in the namespace `no-{verb}`: the API server responded with 403: "
                 ),
             );
         }

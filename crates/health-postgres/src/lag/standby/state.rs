@@ -127,7 +127,7 @@ impl<'a> StandbyState<'a> {
 fn link_error(receiver: &TextRow, silence: Duration) -> Result<Option<String>, SourceError> {
     match (text(receiver, 1)?, text(receiver, 2)?) {
         (Some(_), None) => Err(SourceError::new(
-            "postgres hides its WAL receiver from this user; GRANT pg_monitor TO it",
+            "postgres hides its WAL receiver from this user; GRANT pg_monitor to the user",
         )
         .permanent(true)),
         (_, Some("streaming")) if duration(receiver, 6)? > Some(silence) => Ok(Some(format!(
@@ -169,7 +169,7 @@ mod tests {
             let sample = state.sample(None).unwrap();
             assert!(sample.unproven && sample.leader == announced, "{case}");
             assert_eq!(
-                sample.reported_lag.map(|it| it.as_secs()),
+                sample.reported_lag.map(|lag| lag.as_secs()),
                 expected,
                 "{case}"
             );
@@ -190,7 +190,7 @@ mod tests {
             }
             .sample(Some(primary));
             assert_eq!(
-                sample.ok().map(|it| it.behind()),
+                sample.ok().map(|sample| sample.behind()),
                 behind,
                 "{wait_event} {primary:?}"
             );

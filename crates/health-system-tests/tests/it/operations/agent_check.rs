@@ -19,8 +19,8 @@ use crate::process::Directory;
 /// Starts a member that responds with its name. Returns the address part of its `server` line.
 async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>) -> String {
     let health = Health::builder().node_id(name).build();
-    let check = RateCheck::with_window(Duration::from_secs(2)).unwrap();
-    let requests = check.minimum(3).unwrap().attach(&health).unwrap();
+    let check = RateCheck::with_window(Duration::from_secs(2));
+    let requests = check.min_samples(3).attach(&health).unwrap();
     let cluster = Cluster::builder(&health)
         .lease(Duration::from_secs(3))
         .interval(Duration::from_millis(200))

@@ -1,0 +1,33 @@
+//! Passes the first problem with a check's options to `Health::register`.
+
+use health_core::Registration;
+
+/// The first problem with the options of a check, if there is one.
+pub type Validation = Result<(), String>;
+
+/// Fails with `problem` unless `is_valid`.
+pub(crate) fn require(is_valid: bool, problem: impl Into<String>) -> Validation {
+    is_valid.then_some(()).ok_or_else(|| problem.into())
+}
+
+/// Attaches a [`Validation`] to a registration.
+pub trait Validated {
+    /// Makes `Health::register` fail if `validation` has found a problem.
+    fn validated(self, validation: Validation) -> Registration;
+}
+
+impl Validated for Registration {
+    fn validated(self, validation: Validation) -> Registration {
+        match validation {
+            Ok(()) => self,
+            Err(problem) => self.invalid(problem),
+        }
+    }
+}
+
+/// Returns the problem that `Health::register` reports for `check`.
+#[cfg(test)]
+pub(crate) fn problem(check: impl Into<Registration>) -> Option<String> {
+    let registered = health_core::Health::new().register(check);
+    registered.err().map(|error| error.to_string())
+}
