@@ -83,7 +83,7 @@ async fn change_limits(replicas: &[Process], directory: &Path) -> Result<(), Box
     let restored = |answers: &[Value]| {
         answers
             .iter()
-            .all(|it| it.pointer("/details/version") == Some(&json!(2)))
+            .all(|answer| answer.pointer("/details/version") == Some(&json!(2)))
             .then_some(2)
     };
     wait(

@@ -146,7 +146,11 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
             let fits = move |_| {
                 // Without limits, the check `config:limits` keeps the node unready.
                 let limits = limits.borrow();
-                std::future::ready(limits.as_ref().is_none_or(|it| length <= it.max_queue))
+                std::future::ready(
+                    limits
+                        .as_ref()
+                        .is_none_or(|limits| length <= limits.max_queue),
+                )
             };
             health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
         }

@@ -94,7 +94,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
         let is_stopping = shared
             .health
             .upgrade()
-            .is_none_or(|it| it.lifecycle() >= Lifecycle::Stopping);
+            .is_none_or(|health| health.lifecycle() >= Lifecycle::Stopping);
         if is_stopping && !shared.lease.is_retiring() {
             shared.lease.request(Stop::Retire);
         }

@@ -83,7 +83,7 @@ fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
     let incidents = state
         .incidents
         .iter()
-        .map(|it| ([&it.check], it.members.len() as f64));
+        .map(|incident| ([&incident.check], incident.members.len() as f64));
     vec![
         Metric::gauge("health_cluster_members", "Members by status.").series(["status"], statuses),
         Metric::gauge("health_cluster_ready_members", "Members that are ready.")
@@ -132,14 +132,14 @@ fn job_row((name, job): (String, JobStatus)) -> Row {
         .map_or(CheckStatus::Healthy, |_| CheckStatus::Degraded);
     let rounds = job.state.rounds;
     // The text of the rounds includes their failure.
-    let problem = problem.filter(|it| {
+    let problem = problem.filter(|problem| {
         rounds
             .as_ref()
-            .is_none_or(|rounds| rounds.failure.as_ref() != Some(it))
+            .is_none_or(|rounds| rounds.failure.as_ref() != Some(problem))
     });
     let parts: Vec<_> = problem
         .into_iter()
-        .chain(rounds.map(|it| it.to_string()))
+        .chain(rounds.map(|rounds| rounds.to_string()))
         .collect();
     Row::new(format!("job {name}"))
         .status(status)

@@ -216,7 +216,7 @@ impl Shared {
     pub(crate) fn next_heartbeat(&self) -> Heartbeat {
         let well = self
             .requests()
-            .filter(|it| it.errors == Some(Status::Healthy));
+            .filter(|requests| requests.errors == Some(Status::Healthy));
         // The notices come first, so that a confirmation is never newer than the state beside it.
         let notices = self.lock().notices.clone();
         let member = self.member();
@@ -230,7 +230,7 @@ impl Shared {
             let heights = state
                 .member_list
                 .heartbeats()
-                .filter_map(|it| it?.member.height)
+                .filter_map(|heartbeat| heartbeat?.member.height)
                 .collect();
             state.digests.publish(&heights)
         });
@@ -253,7 +253,10 @@ impl Shared {
         let (leader, epoch) = state.leader().unzip();
         let mut members = state.member_list.members(me, now);
         // A refusal may quote the document, and this state is part of the report.
-        for config in members.iter_mut().flat_map(|it| it.config.values_mut()) {
+        for config in members
+            .iter_mut()
+            .flat_map(|member| member.config.values_mut())
+        {
             config.vote = None;
         }
         let store = match &state.store_failure {
@@ -306,14 +309,17 @@ impl Shared {
             state
                 .member_list
                 .live()
-                .map(|it| (it.id.as_str(), &it.jobs)),
+                .map(|member| (member.id.as_str(), &member.jobs)),
         );
-        let leader = state.leader.as_ref().and_then(|(it, _)| it.leader.as_ref());
+        let leader = state
+            .leader
+            .as_ref()
+            .and_then(|(record, _)| record.leader.as_ref());
         let leader_jobs = leader.and_then(|leader| {
             let mut others = state.member_list.last_known();
-            let other = others.find(|it| it.incarnation == leader.incarnation);
+            let other = others.find(|member| member.incarnation == leader.incarnation);
             other
-                .map(|it| &it.jobs)
+                .map(|member| &member.jobs)
                 .or((*leader == self.me).then_some(&own_jobs))
         });
         let grace = self.timings.lease + self.timings.interval * HANDOVER_INTERVALS;
@@ -324,7 +330,10 @@ impl Shared {
 
     #[cfg(feature = "config")]
     pub(crate) fn is_watching_config(&self) -> bool {
-        self.documents.borrow().values().any(|it| it.bake.is_some())
+        self.documents
+            .borrow()
+            .values()
+            .any(|document| document.bake.is_some())
     }
 }
 

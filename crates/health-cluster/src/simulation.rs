@@ -137,9 +137,9 @@ impl Replica {
 }
 
 fn unready(replicas: &[Replica], counts: impl Fn(&Faults) -> bool) -> usize {
-    let counted = replicas.iter().filter(|it| counts(&it.faults));
+    let counted = replicas.iter().filter(|replica| counts(&replica.faults));
     counted
-        .filter(|it| !it.cluster.health.verdict(Probe::Ready).passing)
+        .filter(|replica| !replica.cluster.health.verdict(Probe::Ready).passing)
         .count()
 }
 
@@ -167,10 +167,10 @@ async fn fail(world: Arc<World>, seed: u64) -> Vec<usize> {
         }
         for _ in 0..world.below(150) {
             sleep(SECOND / 20).await;
-            let by_store = unready(&replicas, |it| {
-                !was_active(&it.store_cut, BOUND) && !was_active(&it.store_lossy, BOUND)
+            let by_store = unready(&replicas, |faults| {
+                !was_active(&faults.store_cut, BOUND) && !was_active(&faults.store_lossy, BOUND)
             });
-            let by_peers = unready(&replicas, |it| !was_active(&it.peers_cut, BOUND));
+            let by_peers = unready(&replicas, |faults| !was_active(&faults.peers_cut, BOUND));
             let time = world.begin.elapsed();
             assert!(
                 by_store.max(by_peers) <= allowed,
@@ -181,7 +181,7 @@ async fn fail(world: Arc<World>, seed: u64) -> Vec<usize> {
         }
     }
     sleep(SECOND * 8).await;
-    let failing = replicas.iter().filter(|it| it.fails()).count();
+    let failing = replicas.iter().filter(|replica| replica.fails()).count();
     let expected = if failing <= allowed { failing } else { 0 };
     assert_eq!(unready(&replicas, |_| true), expected, "seed {seed}");
     history
@@ -242,7 +242,7 @@ fn a_sample_of_peers_tells_a_single_failure_from_a_shared_one() {
         for (failing, expected) in [(0, 0..=0), (2, 2..=2), (16, 0..=12), (40, 0..=0)] {
             replicas[..failing]
                 .iter()
-                .for_each(|it| it.db.report(false));
+                .for_each(|replica| replica.db.report(false));
             sleep(BOUND).await;
             let unready = unready(&replicas, |_| true);
             assert!(expected.contains(&unready), "{unready} of {failing}");

@@ -50,7 +50,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let newest = shared
             .lock()
             .all_notices()
-            .filter_map(|it| it.audited)
+            .filter_map(|notices| notices.audited)
             .max();
         if let Some((_, number)) = newest
             && newest > fetched
@@ -190,7 +190,7 @@ async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
         .into_iter()
         .rev()
         .take(RECENT)
-        .map(|it| it.action)
+        .map(|entry| entry.action)
         .collect();
     Ok(())
 }

@@ -134,7 +134,7 @@ pub(super) fn append(
     let segment = segment_of(next);
     for (number, action) in (next..=(segment + 1) * SEGMENT_LENGTH).zip(actions) {
         let last = segments.values().flatten().next_back();
-        let previous = last.map(|it| it.mac.clone()).unwrap_or_default();
+        let previous = last.map(|entry| entry.mac.clone()).unwrap_or_default();
         let mut entry = Entry {
             number,
             action,
@@ -184,7 +184,10 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
             }
             if entry.number != number || segment_of(number) != *segment {
                 let exists = entry.number < number
-                    || segments.values().flatten().any(|it| it.number == number);
+                    || segments
+                        .values()
+                        .flatten()
+                        .any(|other| other.number == number);
                 return Err(format!(
                     "entry {number} was {}",
                     if exists { "reordered" } else { "removed" }
@@ -204,9 +207,12 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
 
 /// Describes the entries with an unknown key. They are never intact: an attacker can change the name of a key too.
 fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String> {
-    let unknown: Vec<_> = entries.iter().filter(|it| it.key(keys).is_none()).collect();
+    let unknown: Vec<_> = entries
+        .iter()
+        .filter(|entry| entry.key(keys).is_none())
+        .collect();
     let (first, last) = (unknown.first()?.number, unknown.last()?.number);
-    let members: BTreeSet<_> = unknown.iter().map(|it| &*it.action.member).collect();
+    let members: BTreeSet<_> = unknown.iter().map(|entry| &*entry.action.member).collect();
     Some(format!(
         "{} of {} entries, from {first} to {last}, cannot be verified: they were changed, or written with a \
          different audit key (by `{}`)",
@@ -223,7 +229,9 @@ fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
     let next = entries.last().map_or(1, |last| last.number + 1);
     let mut result = Err("no head names a retained entry; supply the latest heads".to_owned());
     for head in heads.split_whitespace() {
-        let number = head.split_once(':').and_then(|(it, _)| it.parse().ok());
+        let number = head
+            .split_once(':')
+            .and_then(|(number, _)| number.parse().ok());
         let number: u64 = number.ok_or("write a head as NUMBER:MAC, as the members log it")?;
         match entries.iter().find(|entry| entry.number == number) {
             Some(entry) if entry.head() == head => result = Ok(()),
@@ -316,7 +324,7 @@ mod tests {
 
     #[test]
     fn entries_of_a_former_key_are_reported_and_hide_no_edit() {
-        let (mut log, keys) = (log(3), [b"key", b"new"].map(|it| AuditKey::new(it)));
+        let (mut log, keys) = (log(3), [b"key", b"new"].map(|secret| AuditKey::new(secret)));
         append(&mut log, vec![Action::default(); 2], &keys[1]);
         assert!(verify(&log, &keys, None).is_ok());
         let unverifiable = "3 of 5 entries, from 1 to 3, cannot be verified";

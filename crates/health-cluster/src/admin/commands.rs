@@ -28,7 +28,8 @@ impl Extension for AdminExtension {
     fn commands(&self) -> Vec<Command> {
         let me = self.0.me.name.clone();
         let is_forced_here = move |arguments: &Value| {
-            MaintenanceRequest::deserialize(arguments).is_ok_and(|it| it.force && it.is_for(&me))
+            MaintenanceRequest::deserialize(arguments)
+                .is_ok_and(|request| request.force && request.is_for(&me))
         };
         vec![
             self.command("members", Role::Viewer, |shared, _: Value| async move {
@@ -71,11 +72,11 @@ impl AdminExtension {
 
 fn members(shared: &Shared) -> Value {
     let state = shared.cluster_state();
-    let rows = state.members.iter().map(|it| {
+    let rows = state.members.iter().map(|member| {
         json!({
-            "member": it.id, "leader": state.leader.as_ref() == Some(&it.id), "status": it.status,
-            "ready": it.ready, "version": it.version, "maintenance": it.maintenance, "failing": it.failing,
-            "jobs": it.jobs.keys().collect::<Vec<_>>(), "seen": it.seen.map(|seen| seen.as_secs()),
+            "member": member.id, "leader": state.leader.as_ref() == Some(&member.id), "status": member.status,
+            "ready": member.ready, "version": member.version, "maintenance": member.maintenance, "failing": member.failing,
+            "jobs": member.jobs.keys().collect::<Vec<_>>(), "seen": member.seen.map(|seen| seen.as_secs()),
         })
     });
     rows.collect()
@@ -87,7 +88,7 @@ async fn maintenance(
 ) -> Result<Value, CommandError> {
     let name = request.member.as_deref().unwrap_or(&shared.me.name);
     let reason = request.reason();
-    let reason = reason.map(|it| shared.redaction.line(it).chars().take(256).collect());
+    let reason = reason.map(|text| shared.redaction.line(text).chars().take(256).collect());
     if request.force && name == shared.me.name {
         let version = reconciler::force(&shared, reason, request.for_ms);
         if shared.lock().store_failure.is_none() {
@@ -100,7 +101,9 @@ async fn maintenance(
         return describe(&shared.member(), request.on);
     }
     let desired = change(&shared, |desired, members| {
-        if !desired.maintenance.contains_key(name) && !members.iter().any(|it| it.id == name) {
+        if !desired.maintenance.contains_key(name)
+            && !members.iter().any(|member| member.id == name)
+        {
             return Err(format!("the member `{name}` is unknown"));
         }
         if request.on && !request.force && !desired.has_substitute(name, members) {
@@ -151,10 +154,10 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
         .ok_or_else(|| CommandError::new("no member leads at the moment"))?;
     change(&shared, |desired, members| {
         // A job that the successor lacks would stop running.
-        let leading = members.iter().filter(|it| it.id == leader);
-        let jobs = leading.flat_map(|it| it.jobs.keys());
+        let leading = members.iter().filter(|member| member.id == leader);
+        let jobs = leading.flat_map(|member| member.jobs.keys());
         let mut candidates = members.to_vec();
-        candidates.retain(|it| jobs.clone().all(|job| it.jobs.contains_key(job)));
+        candidates.retain(|member| jobs.clone().all(|job| member.jobs.contains_key(job)));
         if !desired.has_substitute(&leader, &candidates) {
             return Err(format!(
                 "no other member is ready and has all the jobs of `{leader}`"
@@ -228,10 +231,10 @@ async fn read_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
     let state = shared.lock();
     let others = heartbeats
         .into_iter()
-        .filter(|it| it.member.member_id() != shared.me)
-        .map(|it| Member {
-            ready: it.member.ready && state.member_list.is_alive(&it, now),
-            ..it.member
+        .filter(|heartbeat| heartbeat.member.member_id() != shared.me)
+        .map(|heartbeat| Member {
+            ready: heartbeat.member.ready && state.member_list.is_alive(&heartbeat, now),
+            ..heartbeat.member
         });
     Ok(others.chain([me]).collect())
 }
@@ -242,7 +245,9 @@ async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option
     let prefix = format!("{}{name}/", keys::MEMBERS);
     let heartbeat = poll(shared, || async {
         let heartbeats = shared.store.list(&prefix, shared.timings.lease).await;
-        let confirms = |it: &Heartbeat| it.member.id == name && it.notices.maintenance >= version;
+        let confirms = |heartbeat: &Heartbeat| {
+            heartbeat.member.id == name && heartbeat.notices.maintenance >= version
+        };
         heartbeats.ok()?.into_iter().find(confirms)
     })
     .await?;

@@ -69,8 +69,9 @@ impl DesiredState {
 
     /// Whether a ready member remains without `name`. The `live` members must have been read after this record.
     pub(super) fn has_substitute(&self, name: &str, live: &[Member]) -> bool {
-        live.iter()
-            .any(|it| it.ready && it.id != name && !self.maintenance_of(&it.id).is_on())
+        live.iter().any(|member| {
+            member.ready && member.id != name && !self.maintenance_of(&member.id).is_on()
+        })
     }
 
     /// Starts a revision. It exceeds the `announced` one even if the store has lost the record.
@@ -115,7 +116,10 @@ mod tests {
         let on = Maintenance::default().next(Some("disk".into()), None, 1);
         desired.maintenance.insert("c".into(), on);
         for (members, expected) in [("a b", true), ("a b:out", false), ("a c", false)] {
-            let live: Vec<_> = parse(members).iter().map(|it| it.member.clone()).collect();
+            let live: Vec<_> = parse(members)
+                .iter()
+                .map(|other| other.member.clone())
+                .collect();
             assert_eq!(desired.has_substitute("a", &live), expected, "{members}");
         }
     }

@@ -96,7 +96,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// The latest revision that a member has announced.
 pub(super) fn announced(shared: &Shared) -> u64 {
     let state = shared.lock();
-    let revisions = state.all_notices().map(|it| it.revision);
+    let revisions = state.all_notices().map(|notices| notices.revision);
     revisions.max().unwrap_or_default()
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn synchronize(
     let merge = |desired: &mut DesiredState| {
         desired
             .maintenance
-            .retain(|name, it| !expired.contains(&(name.clone(), it.version)));
+            .retain(|name, setting| !expired.contains(&(name.clone(), setting.version)));
         if own.supersedes(&desired.maintenance_of(name)) {
             desired.maintenance.insert(name.clone(), own.clone());
             desired.revise(announced);
@@ -157,7 +157,9 @@ pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>
 
 fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance) {
     let unix_ms = shared.clock.unix_ms();
-    let for_ms = setting.until_unix_ms.map(|it| it.saturating_sub(unix_ms));
+    let for_ms = setting
+        .until_unix_ms
+        .map(|until| until.saturating_sub(unix_ms));
     let reason = setting.reason.clone().filter(|_| for_ms != Some(0));
     // The node itself ends the maintenance after `for_ms`, even if the store is down by then.
     if let Some(health) = shared.health.upgrade() {

@@ -53,7 +53,7 @@ pub(super) struct Applied {
 impl Admin {
     pub(crate) fn new(secrets: &[Vec<u8>]) -> Self {
         Self {
-            keys: secrets.iter().map(|it| AuditKey::new(it)).collect(),
+            keys: secrets.iter().map(|secret| AuditKey::new(secret)).collect(),
             ..Self::default()
         }
     }

@@ -40,9 +40,11 @@ impl Failure<'_> {
         let is_ready = self.kept_ready.is_some();
         // Peers that restart are no evidence of a shared outage. Without the store, their successors stay unseen.
         let is_stopping = |other: &Observed<'_>| other.member.status == CheckStatus::Stopping;
-        let restarts =
-            |it: &Observed<'_>| is_stopping(it) || !it.is_silent && !it.member.is_running();
-        let fails_too = |it: &Observed<'_>| !is_stopping(it) && it.member.fails(self.check);
+        let restarts = |other: &Observed<'_>| {
+            is_stopping(other) || !other.is_silent && !other.member.is_running()
+        };
+        let fails_too =
+            |other: &Observed<'_>| !is_stopping(other) && other.member.fails(self.check);
         if !is_ready && others.iter().any(restarts) && !others.iter().any(fails_too) {
             return None;
         }
@@ -64,9 +66,9 @@ impl Failure<'_> {
         // Members that start or stop do not count, so a deployment does not enlarge the budget.
         let running = || others.iter().filter(|other| other.member.is_running());
         let members = 1 + running()
-            .filter(|it| counts_all || is_seen(it) || is_unavailable(it))
+            .filter(|other| counts_all || is_seen(other) || is_unavailable(other))
             .count();
-        let unavailable = 1 + running().filter(|it| is_unavailable(it)).count();
+        let unavailable = 1 + running().filter(|other| is_unavailable(other)).count();
         let allowed = self.budget.of(members);
         if !others.iter().any(is_seen) {
             Some(KeptReady::Isolated)
@@ -74,7 +76,7 @@ impl Failure<'_> {
             Some(KeptReady::over_budget(unavailable, members, allowed))
         } else if !others
             .iter()
-            .any(|it| (counts_all || is_seen(it)) && it.member.fitness() == Fitness::Ready)
+            .any(|other| (counts_all || is_seen(other)) && other.member.fitness() == Fitness::Ready)
         {
             Some(KeptReady::NoHealthyMember)
         } else {

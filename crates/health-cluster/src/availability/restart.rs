@@ -44,7 +44,7 @@ impl Restarts {
     ) -> Result<(), String> {
         let running = || others.iter().filter(|other| !is_away(other));
         let is_running =
-            |name: &str| name == request.name || running().any(|it| it.member.id == name);
+            |name: &str| name == request.name || running().any(|other| other.member.id == name);
         let members = 1 + running().count();
         let age = |reservation: &Reservation| reservation.unix_ms.abs_diff(unix_ms);
         // An expired reservation gives the other members a turn of the same length.

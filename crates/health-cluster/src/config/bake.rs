@@ -30,8 +30,8 @@ pub(crate) struct BakePeriod {
 pub(super) fn absent(users: &[Process]) -> BTreeSet<String> {
     let absent = users
         .iter()
-        .filter(|it| it.liveness >= Liveness::Silent || it.member.has_failed);
-    absent.map(|it| it.member.incarnation.clone()).collect()
+        .filter(|user| user.liveness >= Liveness::Silent || user.member.has_failed);
+    absent.map(|user| user.member.incarnation.clone()).collect()
 }
 
 /// The failing checks of a member, except those of the cluster itself.
@@ -52,10 +52,10 @@ impl BakePeriod {
     }
 
     pub(super) fn start(self, users: &[Process], unix_ms: u64) -> Self {
-        let live = users.iter().filter(|it| it.liveness < Liveness::Silent);
+        let live = users.iter().filter(|user| user.liveness < Liveness::Silent);
         Self {
             deadline_ms: unix_ms.saturating_add(self.duration_ms),
-            members: count(live.map(|it| &it.member)),
+            members: count(live.map(|user| &user.member)),
             absent: absent(users),
             ..self
         }
@@ -88,7 +88,7 @@ impl BakePeriod {
         let total = all.min(self.members).max(count(live.iter().copied()));
 
         let mut failures = BTreeMap::from([(None, crashed.clone())]);
-        for member in live.into_iter().filter(|it| it.is_running()) {
+        for member in live.into_iter().filter(|member| member.is_running()) {
             for check in failing(member) {
                 failures
                     .entry(Some(check))

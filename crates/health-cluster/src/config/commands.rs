@@ -119,12 +119,12 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
     let (records, document) = open(&shared, &name).await?;
     let (latest, mut rows) = (document.active.version, Vec::new());
     for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
-        if let Some(it) = records
+        if let Some(found) = records
             .find_version(&document, version)
             .await
             .map_err(store_fails)?
         {
-            rows.push(json!({"version": version, "time": rfc3339(it.at_ms), "by": it.by, "note": it.note, "document": it.content}));
+            rows.push(json!({"version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note, "document": found.content}));
         }
     }
     Ok(rows.into())
@@ -275,7 +275,7 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
     };
     let document = records
         .cached()
-        .filter(|it| it.active.version == version)
+        .filter(|document| document.active.version == version)
         .unwrap_or_default();
     let _ = timeout(records.vote_timeout(), async {
         while matches!(progress(records, version), (applied, users) if applied < users) {
@@ -322,10 +322,10 @@ async fn advance(
 /// How many live users have reached `version`, and how many there are.
 fn progress(records: DocumentRecords<'_>, version: u64) -> (usize, usize) {
     let mut users = records.users();
-    users.retain(|it| it.liveness < Liveness::Silent);
+    users.retain(|user| user.liveness < Liveness::Silent);
     let applied = users
         .iter()
-        .filter(|it| it.member.config_version(records.name) >= Some(version));
+        .filter(|user| user.member.config_version(records.name) >= Some(version));
     (applied.count(), users.len())
 }
 

@@ -101,7 +101,7 @@ impl Coordinator {
         let is_stale = epoch != self.epoch
             || revisions
                 .difference(&self.revisions)
-                .any(|it| *it != cached.revision);
+                .any(|revision| *revision != cached.revision);
         if !(is_stale || is_open && leads()) {
             self.revisions = revisions;
             return Ok(());

@@ -123,7 +123,7 @@ impl Document {
     }
 
     pub(super) fn outcome(&self, id: &str) -> Option<Result<u64, String>> {
-        let outcome = self.outcomes.iter().find(|it| it.id == id)?;
+        let outcome = self.outcomes.iter().find(|outcome| outcome.id == id)?;
         Some(outcome.version.ok_or_else(|| outcome.reason.clone()))
     }
 
@@ -132,10 +132,13 @@ impl Document {
         if self.active.version == version && self.bake.is_some() {
             return None;
         }
-        let outcome = self.outcomes.iter().find(|it| it.version == Some(version));
+        let outcome = self
+            .outcomes
+            .iter()
+            .find(|outcome| outcome.version == Some(version));
         Some(match outcome {
-            Some(it) if it.has_passed => Ok(()),
-            Some(it) if !it.reason.is_empty() => Err(it.reason.clone()),
+            Some(outcome) if outcome.has_passed => Ok(()),
+            Some(outcome) if !outcome.reason.is_empty() => Err(outcome.reason.clone()),
             _ => Err(format!(
                 "no verdict is known, and version {} is active",
                 self.active.version
@@ -144,7 +147,7 @@ impl Document {
     }
 
     pub(super) fn pending_id(&self) -> Option<&String> {
-        self.proposal.as_ref().map(|it| &it.id)
+        self.proposal.as_ref().map(|proposal| &proposal.id)
     }
 
     /// Phase one. The proposal must have the next version.
@@ -200,7 +203,7 @@ impl Document {
     pub(super) fn activate(&mut self, Evidence { users, unix_ms, .. }: Evidence<'_>) {
         if let Some(proposal) = self.close(Ok(self.active.version + 1)) {
             self.active = proposal.candidate;
-            self.bake = proposal.bake.map(|it| it.start(users, unix_ms));
+            self.bake = proposal.bake.map(|bake| bake.start(users, unix_ms));
         }
     }
 
@@ -214,7 +217,11 @@ impl Document {
         self.bake = None;
         self.rollbacks += u64::from(verdict.is_err());
         let version = Some(self.active.version);
-        if let Some(outcome) = self.outcomes.iter_mut().find(|it| it.version == version) {
+        if let Some(outcome) = self
+            .outcomes
+            .iter_mut()
+            .find(|outcome| outcome.version == version)
+        {
             outcome.has_passed = verdict.is_ok();
             outcome.reason = verdict.err().unwrap_or_default();
         }
@@ -254,7 +261,10 @@ impl Document {
         // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
         let active = Some(self.active.version);
         if self.outcomes.len() > MAX_OUTCOMES
-            && let Some(oldest) = self.outcomes.iter().rposition(|it| it.version != active)
+            && let Some(oldest) = self
+                .outcomes
+                .iter()
+                .rposition(|outcome| outcome.version != active)
         {
             self.outcomes.remove(oldest);
         }
@@ -270,7 +280,7 @@ impl Proposal {
             ));
         }
         let bake = self.bake.as_ref();
-        if let Some(failure) = bake.and_then(|it| it.existing_failure(evidence.users)) {
+        if let Some(failure) = bake.and_then(|bake| bake.existing_failure(evidence.users)) {
             return Some(Decision::Abort(format!(
                 "the change cannot be watched, because {failure} already; wait, roll back, or set it without a watch"
             )));
@@ -286,10 +296,10 @@ impl Proposal {
             let vote = member
                 .config
                 .get(evidence.name)
-                .and_then(|it| it.vote.as_ref());
+                .and_then(|state| state.vote.as_ref());
             match vote
-                .filter(|it| it.proposal == self.id)
-                .map(|it| &it.refusal)
+                .filter(|vote| vote.proposal == self.id)
+                .map(|vote| &vote.refusal)
             {
                 Some(Some(reason)) => {
                     return Some(Decision::Abort(format!(
@@ -393,7 +403,7 @@ mod tests {
                 ..EVIDENCE
             };
             assert_eq!(
-                [false, true].map(|it| proposal(1, it).count_votes(evidence)),
+                [false, true].map(|is_rollback| proposal(1, is_rollback).count_votes(evidence)),
                 [change, rollback],
                 "{text}"
             );

@@ -32,7 +32,7 @@ impl DocumentRecords<'_> {
             .lock()
             .member_list
             .processes(me, self.shared.clock.now());
-        processes.retain(|it| it.member.config_version(self.name).is_some());
+        processes.retain(|process| process.member.config_version(self.name).is_some());
         processes
     }
 
@@ -122,7 +122,7 @@ impl DocumentRecords<'_> {
                     .1
             }
         };
-        Ok(found.filter(|it| it.version == version))
+        Ok(found.filter(|found| found.version == version))
     }
 
     pub(super) fn audit(self, result: &str) {
@@ -138,10 +138,10 @@ impl DocumentRecords<'_> {
         self.shared.documents.send_if_modified(|documents| {
             let is_newer = documents
                 .get(self.name)
-                .is_none_or(|it| document.is_newer_than(it));
+                .is_none_or(|cached| document.is_newer_than(cached));
             if is_newer {
                 let before = documents.insert(self.name.to_owned(), Arc::new(document.clone()));
-                is_rolled_back = before.is_some_and(|it| it.rollbacks < document.rollbacks);
+                is_rolled_back = before.is_some_and(|cached| cached.rollbacks < document.rollbacks);
                 self.publish(|state| state.revision = document.revision);
             }
             is_newer

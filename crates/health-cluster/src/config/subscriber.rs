@@ -126,14 +126,14 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             .lock()
             .store_failure
             .as_ref()
-            .map(|it| it.reported_from);
+            .map(|failure| failure.reported_from);
         let is_cut_off = outage.is_some_and(|from| from <= self.shared.clock.now());
         let (users, timings) = (self.records().users(), self.shared.timings);
-        let mut live = users.iter().filter(|it| it.liveness < Liveness::Silent);
+        let mut live = users.iter().filter(|user| user.liveness < Liveness::Silent);
         // The summary of a leader that has crashed is trusted for a lease.
         let has_evidence =
             self.shared.clock.now() > self.started + timings.lease + timings.interval * 3;
-        live.all(|it| it.member.config_version(&self.name) <= Some(document.active.version))
+        live.all(|user| user.member.config_version(&self.name) <= Some(document.active.version))
             && document.bake.as_ref().is_none_or(|bake| {
                 is_cut_off || has_evidence && bake.failure(&users, Liveness::Late).is_none()
             })

@@ -39,7 +39,7 @@ impl BudgetedCheck {
     fn needs_new_result(&mut self, check: &CheckState, decision: Option<KeptReady>) -> bool {
         let was_kept = check
             .kept_ready()
-            .is_some_and(|it| it != KeptReady::Undecided);
+            .is_some_and(|reason| reason != KeptReady::Undecided);
         if decision.is_some()
             || !was_kept
             || check.is_reporter()
@@ -125,7 +125,7 @@ impl<'a> Budgets<'a> {
             let decision = failure.decide(source, &others);
             let failing = others
                 .iter()
-                .filter(|it| !it.is_silent && it.member.fails(name))
+                .filter(|other| !other.is_silent && other.member.fails(name))
                 .count();
             drop(state);
 

@@ -91,7 +91,7 @@ impl Callbacks for Candidate<'_> {
             .leader
             .as_ref()
             .and_then(|(lease_record, _)| lease_record.leader.as_ref());
-        let Some(leader) = leader.filter(|it| **it != shared.me) else {
+        let Some(leader) = leader.filter(|leader| **leader != shared.me) else {
             return pause;
         };
         // The lease names the latest summary, so a long lease must not delay the news of other members.

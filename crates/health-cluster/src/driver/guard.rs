@@ -17,8 +17,8 @@ impl Guard for Shared {
             .upgrade()
             .and_then(|health| health.check_state(&failure.check));
         // This check has kept the member out of service from its start, so a restart costs the cluster nothing.
-        if check.as_ref().is_some_and(|it| {
-            is_critical(it) && it.last_success().is_none() && it.kept_ready().is_none()
+        if check.as_ref().is_some_and(|check| {
+            is_critical(check) && check.last_success().is_none() && check.kept_ready().is_none()
         }) {
             return Ok(());
         }

@@ -133,7 +133,7 @@ impl Heartbeats {
         // The store has lost its records since the write.
         if !heartbeats
             .iter()
-            .any(|it| it.member.incarnation == shared.me.incarnation)
+            .any(|heartbeat| heartbeat.member.incarnation == shared.me.incarnation)
         {
             return Ok(None);
         }

@@ -105,7 +105,7 @@ pub(crate) fn compare(members: &[(&str, &Digests)]) -> Option<Divergence> {
             Some(*hash) != majority
                 && votes.iter().any(|(_, other, theirs)| {
                     other != hash
-                        && majority.is_none_or(|it| it == *other)
+                        && majority.is_none_or(|majority| majority == *other)
                         && still_differ(ours, theirs)
                 })
         });
@@ -149,11 +149,11 @@ mod tests {
                 }
                 history.publish(&heights.into())
             });
-            assert!(digests.iter().all(|it| it.len() <= 16));
+            assert!(digests.iter().all(|published| published.len() <= 16));
             let members: Vec<_> = ["a", "b", "c"].into_iter().zip(&digests).collect();
             let named: String = compare(&members)
                 .into_iter()
-                .flat_map(|it| it.members)
+                .flat_map(|divergence| divergence.members)
                 .collect();
             assert_eq!(named, expected, "{heights:?} {wrong:?}");
         }
@@ -172,7 +172,7 @@ mod tests {
         ] {
             let digests = hashes
                 .split(' ')
-                .map(|it| (0..).zip(it.bytes().map(u64::from)).collect());
+                .map(|hashes| (0..).zip(hashes.bytes().map(u64::from)).collect());
             let digests: Vec<Digests> = digests.collect();
             let members: Vec<_> = ["a", "b", "c", "d", "e"]
                 .into_iter()

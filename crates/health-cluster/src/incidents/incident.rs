@@ -104,11 +104,11 @@ impl Incidents {
             let message = format!("fails on {} of {of} members", names.len());
             incident(check, names.into_iter().cloned().collect(), message)
         });
-        let faults = self.faults.iter().map(|it| {
+        let faults = self.faults.iter().map(|fault| {
             incident(
-                it.check,
-                it.members.iter().cloned().collect(),
-                it.message.clone(),
+                fault.check,
+                fault.members.iter().cloned().collect(),
+                fault.message.clone(),
             )
         });
         checks.chain(faults).collect()
@@ -188,8 +188,13 @@ mod tests {
         ] {
             let changes = incidents.observe(&members(failing), true, Duration::from_secs(at), wall);
             let changes = changes.into_iter().map(|change| match change {
-                IncidentChange::Begun(it) => {
-                    format!("{} on {} of {}", it.check, it.members.len(), it.of)
+                IncidentChange::Begun(incident) => {
+                    format!(
+                        "{} on {} of {}",
+                        incident.check,
+                        incident.members.len(),
+                        incident.of
+                    )
                 }
                 IncidentChange::Ended(check) => format!("{check} has ended"),
             });

@@ -635,6 +635,6 @@ mod tests {
         }
         election.candidacy.summary = Some(3);
         let action = election.step(ElectionEvent::Due, ms(250));
-        assert!(matches!(action, ElectionAction::Write(_, it) if it.summary == Some(3)));
+        assert!(matches!(action, ElectionAction::Write(_, written) if written.summary == Some(3)));
     }
 }

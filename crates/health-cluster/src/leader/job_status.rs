@@ -26,7 +26,10 @@ pub(crate) struct JobState {
 impl JobState {
     /// The problem of this term, or else the failure of the last round.
     pub(crate) fn fault(&self) -> Option<&String> {
-        let failure = self.rounds.as_ref().and_then(|it| it.failure.as_ref());
+        let failure = self
+            .rounds
+            .as_ref()
+            .and_then(|rounds| rounds.failure.as_ref());
         self.problem.as_ref().or(failure)
     }
 }
@@ -73,7 +76,10 @@ impl OwnJob {
         Self {
             timeout,
             state: JobState::default(),
-            round_counts: results.filter(|_| is_periodic).map(|it| (it, 0)).collect(),
+            round_counts: results
+                .filter(|_| is_periodic)
+                .map(|result| (result, 0))
+                .collect(),
             was_dropped: false,
         }
     }
@@ -141,7 +147,7 @@ impl ClusterJobs {
                     job.state.problem.clone_from(&state.problem);
                     if let Some(mut rounds) = state.rounds.clone() {
                         // A new leader does not know the successes of a job that does not store them.
-                        let known = job.state.rounds.and_then(|it| it.succeeded_ms);
+                        let known = job.state.rounds.and_then(|before| before.succeeded_ms);
                         rounds.succeeded_ms = rounds.succeeded_ms.max(known);
                         job.state.rounds = Some(rounds);
                     }

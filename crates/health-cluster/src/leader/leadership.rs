@@ -133,7 +133,7 @@ impl Leadership {
 
     /// The remaining time of the term `epoch`.
     fn remaining(&self, epoch: u64) -> Duration {
-        let term = self.state.borrow().term.filter(|it| it.epoch == epoch);
+        let term = self.state.borrow().term.filter(|term| term.epoch == epoch);
         term.map_or(Duration::ZERO, |term| {
             term.until.saturating_sub(self.clock.now())
         })

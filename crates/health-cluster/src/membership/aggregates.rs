@@ -24,8 +24,8 @@ pub(crate) struct Aggregates {
 impl Aggregates {
     /// Updates the aggregates from the heartbeats of the `live` members, in a cluster of `size`.
     pub(crate) fn update(&mut self, live: &[&Heartbeat], size: usize) {
-        let ready = live.iter().filter(|it| it.member.ready);
-        let mut latencies: Vec<_> = ready.filter_map(|it| it.latency).collect();
+        let ready = live.iter().filter(|heartbeat| heartbeat.member.ready);
+        let mut latencies: Vec<_> = ready.filter_map(|heartbeat| heartbeat.latency).collect();
         latencies.sort_unstable();
         self.usual_latency = latencies.get(size / 2).map(|new| {
             let is_close = |old: &Duration| old.abs_diff(*new) <= (*old / 4).max(LATENCY_NOISE);
@@ -34,7 +34,7 @@ impl Aggregates {
 
         let digests: Vec<_> = live
             .iter()
-            .map(|it| (&*it.member.id, &it.digests))
+            .map(|heartbeat| (&*heartbeat.member.id, &heartbeat.digests))
             .collect();
         self.divergence = compare(&digests).map(|new| {
             self.divergence
@@ -92,7 +92,13 @@ mod tests {
                 heartbeat
             });
             aggregates.update(&heartbeats.each_ref(), 3);
-            assert_eq!(aggregates.divergence.as_ref().map(|it| it.height), expected);
+            assert_eq!(
+                aggregates
+                    .divergence
+                    .as_ref()
+                    .map(|divergence| divergence.height),
+                expected
+            );
         }
     }
 }

@@ -31,7 +31,7 @@ impl EventTracker {
     ) -> Vec<ClusterEvent> {
         let mut present: Vec<_> = members
             .iter()
-            .filter(|it| it.is_present())
+            .filter(|member| member.is_present())
             .map(Member::member_id)
             .collect();
         // A process joins only after its predecessor has left, so the events of a name alternate.

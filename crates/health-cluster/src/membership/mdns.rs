@@ -40,7 +40,7 @@ impl Mdns {
         if !(1..=15).contains(&service.len())
             || !service
                 .chars()
-                .all(|it| it.is_ascii_alphanumeric() || it == '-')
+                .all(|character| character.is_ascii_alphanumeric() || character == '-')
         {
             return Err(format!(
                 "the mDNS service is {service:?}; use 1 to 15 letters, digits and hyphens"

@@ -241,7 +241,7 @@ impl MemberList {
         for entry in self
             .others
             .values_mut()
-            .filter(|it| it.unreachable.is_some())
+            .filter(|entry| entry.unreachable.is_some())
         {
             entry.silence += elapsed;
         }
@@ -322,7 +322,10 @@ impl MemberList {
 
     /// The other members that are neither silent nor stopping.
     pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
-        let members = self.heartbeats().flatten().map(|it| &it.member);
+        let members = self
+            .heartbeats()
+            .flatten()
+            .map(|heartbeat| &heartbeat.member);
         members.filter(|member| member.status != CheckStatus::Stopping)
     }
 
@@ -396,7 +399,7 @@ impl MemberList {
             let probes = usize::from(round.is_multiple_of(every));
             [
                 rotate(sample, round / every, probes),
-                rotate(failed.filter(|it| !self.is_silent(it)), round, 2),
+                rotate(failed.filter(|entry| !self.is_silent(entry)), round, 2),
             ]
         } else {
             [sample.collect(), rotate(failed, round, SAMPLE)]
@@ -441,7 +444,7 @@ impl MemberList {
     /// The notices of the members that are not silent.
     #[cfg(feature = "admin")]
     pub(crate) fn notices(&self) -> impl Iterator<Item = &crate::membership::member::Notices> {
-        let live = self.others.values().filter(|it| !self.is_silent(it));
+        let live = self.others.values().filter(|entry| !self.is_silent(entry));
         live.map(|entry| &entry.heartbeat.notices)
     }
 
@@ -518,7 +521,7 @@ impl MemberList {
     fn is_gone(&self, id: &MemberId, entry: &Entry) -> bool {
         let has_stopped = entry.heartbeat.member.status == CheckStatus::Stopping;
         let is_back =
-            || id.name == self.me.name || self.named(&id.name).any(|it| !self.is_silent(it));
+            || id.name == self.me.name || self.named(&id.name).any(|other| !self.is_silent(other));
         entry.absence > self.interval(entry) * SILENT_INTERVALS
             && (has_stopped || entry.absence > GONE_AFTER || is_back())
     }
@@ -538,8 +541,8 @@ impl MemberList {
 
     /// The longest interval of this member and of those that are not silent.
     pub(crate) fn longest_interval(&self) -> Duration {
-        let live = self.others.values().filter(|it| !self.is_silent(it));
-        live.map(|it| self.interval(it))
+        let live = self.others.values().filter(|entry| !self.is_silent(entry));
+        live.map(|entry| self.interval(entry))
             .fold(self.interval, Duration::max)
     }
 
@@ -634,7 +637,7 @@ fn rotate<T>(items: impl Iterator<Item = T>, round: usize, count: usize) -> Vec<
 pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
     let members = members.split_whitespace().map(|text| {
         let (name, words) = text.split_once(':').unwrap_or((text, ""));
-        let has = |word| words.split(',').any(|it| it == word);
+        let has = |word| words.split(',').any(|found| found == word);
         let member = Member {
             status: if has("new") {
                 CheckStatus::Starting
@@ -698,7 +701,7 @@ mod tests {
             let is_silent = member_list
                 .observed(Source::Store, now)
                 .first()
-                .map(|it| it.is_silent);
+                .map(|other| other.is_silent);
             assert_eq!(is_silent, (at <= 600).then_some(at > 5), "{at}");
             assert_eq!(
                 member_list.has_fitter(Rank::new(Fitness::Unready, 0), now),
@@ -740,40 +743,44 @@ mod tests {
             80,
             |list, at, now| list.observe_store(vec![heartbeat("b", at.min(1), true)], now),
             &[
-                ("ready", 1..7, |it, now| {
-                    it.members(Member::default(), now)[1].ready
+                ("ready", 1..7, |list, now| {
+                    list.members(Member::default(), now)[1].ready
                 }),
-                ("fresh", 1..4, |it, now| {
-                    it.observed(Source::Store, now)[0].is_fresh
+                ("fresh", 1..4, |list, now| {
+                    list.observed(Source::Store, now)[0].is_fresh
                 }),
-                ("live", 0..7, |it, _| {
-                    it.heartbeats().flatten().any(|it| it.member.id == "b")
+                ("live", 0..7, |list, _| {
+                    list.heartbeats()
+                        .flatten()
+                        .any(|other| other.member.id == "b")
                 }),
-                ("known", 0..80, |it, _| {
-                    it.last_known().any(|it| it.id == "b")
+                ("known", 0..80, |list, _| {
+                    list.last_known().any(|member| member.id == "b")
                 }),
-                ("quorum of 3", 1..7, |it, now| it.has_quorum(3, now)),
-                ("fitter than its equal", 0..0, |it, now| {
-                    it.has_fitter(Rank::new(Fitness::Ready, 0), now)
+                ("quorum of 3", 1..7, |list, now| list.has_quorum(3, now)),
+                ("fitter than its equal", 0..0, |list, now| {
+                    list.has_fitter(Rank::new(Fitness::Ready, 0), now)
                 }),
-                ("quorum of 4", 0..0, |it, now| it.has_quorum(4, now)),
-                ("seen", 0..7, |it, now| it.seen(None, now).contains("b")),
-                ("seen as a peer", 0..7, |it, now| {
-                    it.seen(Some(Source::Peers), now).contains("b")
+                ("quorum of 4", 0..0, |list, now| list.has_quorum(4, now)),
+                ("seen", 0..7, |list, now| list.seen(None, now).contains("b")),
+                ("seen as a peer", 0..7, |list, now| {
+                    list.seen(Some(Source::Peers), now).contains("b")
                 }),
-                ("candidate", 0..4, |it, _| {
-                    it.candidates(&id("a")).eq([&id("b")])
+                ("candidate", 0..4, |list, _| {
+                    list.candidates(&id("a")).eq([&id("b")])
                 }),
-                ("received", 1..72, |it, now| it.received(now).count() == 1),
+                ("received", 1..72, |list, now| {
+                    list.received(now).count() == 1
+                }),
                 #[cfg(feature = "admin")]
-                ("alive", 1..4, |it, now| {
-                    it.is_alive(&it.others[&id("b")].heartbeat, now)
+                ("alive", 1..4, |list, now| {
+                    list.is_alive(&list.others[&id("b")].heartbeat, now)
                 }),
                 #[cfg(feature = "admin")]
-                ("notices", 0..7, |it, _| it.notices().count() == 1),
+                ("notices", 0..7, |list, _| list.notices().count() == 1),
                 #[cfg(feature = "config")]
-                ("fresh process", 1..4, |it, now| {
-                    it.processes(Member::default(), now)[1].liveness == Liveness::Fresh
+                ("fresh process", 1..4, |list, now| {
+                    list.processes(Member::default(), now)[1].liveness == Liveness::Fresh
                 }),
             ],
         );
@@ -792,16 +799,16 @@ mod tests {
                 list.observe_summary(&leader.summary(heartbeat("leader", at, true), now), now);
             },
             &[
-                ("ready", 1..7, |it, now| {
-                    it.members(Member::default(), now)
+                ("ready", 1..7, |list, now| {
+                    list.members(Member::default(), now)
                         .iter()
-                        .any(|it| it.id == "b" && it.ready)
+                        .any(|member| member.id == "b" && member.ready)
                 }),
-                ("quorum", 0..7, |it, now| it.has_quorum(5, now)),
-                ("silent", 7..607, |it, _| {
-                    it.heartbeats().any(|it| it.is_none())
+                ("quorum", 0..7, |list, now| list.has_quorum(5, now)),
+                ("silent", 7..607, |list, _| {
+                    list.heartbeats().any(|other| other.is_none())
                 }),
-                ("gone", 607..610, |it, _| it.gone() == [id("b")]),
+                ("gone", 607..610, |list, _| list.gone() == [id("b")]),
             ],
         );
     }
@@ -811,14 +818,14 @@ mod tests {
         type Edit = fn(&mut SummaryEntry);
         let entry = &member_list().summary(heartbeat("b", 1, true), SECOND)[0];
         let edits: [(Edit, bool); 8] = [
-            (|it| it.heartbeat.beat += 1, false),
-            (|it| it.heartbeat.member.lag = Some(1.0), false),
-            (|it| it.heartbeat.member.height = Some(1), false),
-            (|it| it.heartbeat.member.ready = false, true),
-            (|it| it.heartbeat.notices.revision += 1, true),
-            (|it| it.is_confirmed = false, true),
-            (|it| it.is_silent = true, true),
-            (|it| it.reaches_store = false, true),
+            (|entry| entry.heartbeat.beat += 1, false),
+            (|entry| entry.heartbeat.member.lag = Some(1.0), false),
+            (|entry| entry.heartbeat.member.height = Some(1), false),
+            (|entry| entry.heartbeat.member.ready = false, true),
+            (|entry| entry.heartbeat.notices.revision += 1, true),
+            (|entry| entry.is_confirmed = false, true),
+            (|entry| entry.is_silent = true, true),
+            (|entry| entry.reaches_store = false, true),
         ];
         for (edit, is_change) in edits {
             let mut edited = entry.clone();
@@ -847,25 +854,27 @@ mod tests {
                 list.observe_store(heartbeats, now);
             },
             &[
-                ("former a gone", 6..20, |it, _| {
-                    it.gone().iter().any(|id| id.name == "a")
+                ("former a gone", 6..20, |list, _| {
+                    list.gone().iter().any(|id| id.name == "a")
                 }),
-                ("former a counts", 0..0, |it, _| {
-                    it.last_known().any(|it| it.id == "a")
+                ("former a counts", 0..0, |list, _| {
+                    list.last_known().any(|member| member.id == "a")
                 }),
-                ("duplicate", 0..0, |it, _| it.has_duplicate()),
-                ("former b gone", 7..20, |it, _| it.gone().contains(&id("b"))),
-                ("former b counts", 0..3, |it, _| {
-                    it.last_known().any(|it| it.incarnation == "b")
+                ("duplicate", 0..0, |list, _| list.has_duplicate()),
+                ("former b gone", 7..20, |list, _| {
+                    list.gone().contains(&id("b"))
                 }),
-                ("new b counts", 3..20, |it, _| {
-                    it.last_known().any(|it| it.incarnation == "b2")
+                ("former b counts", 0..3, |list, _| {
+                    list.last_known().any(|member| member.incarnation == "b")
                 }),
-                ("c gone", 7..20, |it, _| it.gone().contains(&id("c"))),
+                ("new b counts", 3..20, |list, _| {
+                    list.last_known().any(|member| member.incarnation == "b2")
+                }),
+                ("c gone", 7..20, |list, _| list.gone().contains(&id("c"))),
                 #[cfg(feature = "admin")]
-                ("c listed", 0..7, |it, _| it.lists("c")),
+                ("c listed", 0..7, |list, _| list.lists("c")),
                 #[cfg(feature = "admin")]
-                ("a listed", 0..20, |it, _| it.lists("a")),
+                ("a listed", 0..20, |list, _| list.lists("a")),
             ],
         );
     }
@@ -876,8 +885,8 @@ mod tests {
             20,
             |list, at, now| list.observe_store(vec![namesake("a", at.min(10))], now),
             &[
-                ("duplicate", 8..16, |it, _| it.has_duplicate()),
-                ("counts", 1..16, |it, _| it.last_known().count() == 1),
+                ("duplicate", 8..16, |list, _| list.has_duplicate()),
+                ("counts", 1..16, |list, _| list.last_known().count() == 1),
             ],
         );
     }
@@ -895,20 +904,20 @@ mod tests {
                 list.observe_responses(responses.into(), true, now);
             },
             &[
-                ("unreachable", 11..21, |it, now| {
-                    it.unreachable(now)
-                        .is_some_and(|(it, error)| (&*it.id, error) == ("b", "refused"))
+                ("unreachable", 11..21, |list, now| {
+                    list.unreachable(now)
+                        .is_some_and(|(peer, error)| (&*peer.id, error) == ("b", "refused"))
                 }),
-                ("fresh in the store", 1..18, |it, now| {
-                    it.observed(Source::Store, now)[0].is_fresh
+                ("fresh in the store", 1..18, |list, now| {
+                    list.observed(Source::Store, now)[0].is_fresh
                 }),
-                ("fresh as a peer", 0..0, |it, now| {
-                    it.observed(Source::Peers, now)[0].is_fresh
+                ("fresh as a peer", 0..0, |list, now| {
+                    list.observed(Source::Peers, now)[0].is_fresh
                 }),
-                ("seen as a peer", 0..0, |it, now| {
-                    it.seen(Some(Source::Peers), now).contains("b")
+                ("seen as a peer", 0..0, |list, now| {
+                    list.seen(Some(Source::Peers), now).contains("b")
                 }),
-                ("received", 0..0, |it, now| it.received(now).count() > 0),
+                ("received", 0..0, |list, now| list.received(now).count() > 0),
             ],
         );
     }
@@ -926,8 +935,8 @@ mod tests {
                 let responses = vec![(id("b"), Err(String::new())), (id("c"), c)];
                 list.observe_responses(responses, false, now);
             },
-            &[("silent", 24..30, |it, now| {
-                it.observed(Source::Peers, now)[0].is_silent
+            &[("silent", 24..30, |list, now| {
+                list.observed(Source::Peers, now)[0].is_silent
             })],
         );
     }
@@ -950,7 +959,10 @@ mod tests {
         list.observe_store(heartbeats.into(), SECOND);
         for (leader, expected) in [("b", "c"), ("d", "bce")] {
             let leader = id(leader);
-            let names: String = list.candidates(&leader).map(|it| &*it.name).collect();
+            let names: String = list
+                .candidates(&leader)
+                .map(|candidate| &*candidate.name)
+                .collect();
             assert_eq!(names, expected);
         }
     }
@@ -960,12 +972,12 @@ mod tests {
         let mut list = member_list();
         // The ring begins after `a`.
         let names = ["0", "b", "c", "d", "e", "x", "y", "z"];
-        list.observe_store(names.map(|it| heartbeat(it, 1, true)).into(), SECOND);
-        let failed = ["x", "y", "z"].map(|it| (id(it), Err(String::new())));
+        list.observe_store(names.map(|name| heartbeat(name, 1, true)).into(), SECOND);
+        let failed = ["x", "y", "z"].map(|name| (id(name), Err(String::new())));
         list.observe_responses(failed.into(), true, SECOND);
         for (round, expected) in [(0, "bxy"), (1, "zx"), (2, "yz"), (5, "cyz"), (20, "0yz")] {
             let peers = list.peers_to_query(true, round);
-            let names: String = peers.iter().map(|it| &*it.member.id).collect();
+            let names: String = peers.iter().map(|peer| &*peer.member.id).collect();
             assert_eq!(names, expected, "{round}");
         }
     }
@@ -1034,12 +1046,12 @@ mod tests {
         let mut member_list = member_list();
         member_list.observe_store(
             (0..100)
-                .map(|it| heartbeat(&it.to_string(), 1, true))
+                .map(|number| heartbeat(&number.to_string(), 1, true))
                 .collect(),
             SECOND,
         );
         let observed =
-            [Source::Store, Source::Peers].map(|it| member_list.observed(it, SECOND).len());
+            [Source::Store, Source::Peers].map(|source| member_list.observed(source, SECOND).len());
         assert_eq!(observed, [100, SAMPLE]);
         let mut queried = BTreeSet::new();
         for round in 0..9 {

@@ -107,9 +107,10 @@ async fn receive(stream: &mut TlsStream<TcpStream>, sender: &MemberId) -> io::Re
 pub(crate) fn default_address(bound: SocketAddr) -> SocketAddr {
     let pod = std::env::var("POD_IP").ok().and_then(|ip| ip.parse().ok());
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let usable = interfaces.filter(|it| !it.is_loopback() && !it.is_link_local());
+    let usable =
+        interfaces.filter(|interface| !interface.is_loopback() && !interface.is_link_local());
     SocketAddr::new(
-        choose_ip(bound.ip(), pod, usable.map(|it| it.ip())),
+        choose_ip(bound.ip(), pod, usable.map(|interface| interface.ip())),
         bound.port(),
     )
 }

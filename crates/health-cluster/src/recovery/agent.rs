@@ -42,7 +42,10 @@ impl Cluster {
             let mut next_log = Duration::ZERO;
             let mut was_lowered = false;
             loop {
-                let Ok(mut stream) = listener.accept().await.and_then(|(it, _)| it.into_std())
+                let Ok(mut stream) = listener
+                    .accept()
+                    .await
+                    .and_then(|(stream, _)| stream.into_std())
                 else {
                     // The process may be out of file descriptors.
                     sleep(Duration::from_millis(50)).await;

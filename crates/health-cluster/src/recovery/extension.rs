@@ -34,7 +34,9 @@ impl Extension for RecoveryExtension {
             )
             .series(
                 ["check"],
-                actions.iter().map(|(check, it)| ([check], it.failing)),
+                actions
+                    .iter()
+                    .map(|(check, action)| ([check], action.failing)),
             ),
             Metric::counter(
                 "health_cluster_recoveries_total",
@@ -42,17 +44,19 @@ impl Extension for RecoveryExtension {
             )
             .series(
                 ["check"],
-                actions.iter().map(|(check, it)| ([check], it.runs.into())),
+                actions
+                    .iter()
+                    .map(|(check, action)| ([check], action.runs.into())),
             ),
         ]
     }
 
     fn section(&self) -> Option<Section> {
         let actions = self.lock();
-        let rows = actions.iter().map(|(check, it)| {
+        let rows = actions.iter().map(|(check, action)| {
             Row::new(check)
-                .message(&it.latest)
-                .field("runs", Field::Number(it.runs.into()))
+                .message(&action.latest)
+                .field("runs", Field::Number(action.runs.into()))
         });
         Some(Section::new("Recovery", rows))
     }

@@ -129,7 +129,9 @@ impl Runner {
             .requests()
             .filter(|_| self.recovery.trigger == Trigger::Errors);
         let timings = self.shared.timings;
-        requests.map_or(Duration::ZERO, |it| it.window) + timings.interval * 3 + timings.lease
+        requests.map_or(Duration::ZERO, |requests| requests.window)
+            + timings.interval * 3
+            + timings.lease
     }
 
     /// Updates the metric, and returns the symptom if this member should respond to it.
@@ -138,8 +140,10 @@ impl Runner {
         let (shared, check) = (&self.shared, self.recovery.check.clone());
         let mut running = shared.cluster_state().members;
         running.retain(Member::is_present);
-        let failing = running.iter().filter(|it| it.failing.contains(&check));
-        let mut members: Vec<_> = failing.map(|it| it.id.clone()).collect();
+        let failing = running
+            .iter()
+            .filter(|member| member.failing.contains(&check));
+        let mut members: Vec<_> = failing.map(|member| member.id.clone()).collect();
         let share = members.len() as f64 / running.len().max(1) as f64;
         self.show(|state| state.failing = share);
         let applies = match self.recovery.trigger {
@@ -177,7 +181,7 @@ impl Runner {
                 .get::<Cooldowns>(keys::COOLDOWNS, limit)
                 .await
                 .ok()?;
-            if stored.is_some_and(|(_, it)| it.ends.get(&key) > Some(&now)) {
+            if stored.is_some_and(|(_, cooldowns)| cooldowns.ends.get(&key) > Some(&now)) {
                 return Some(false);
             }
             let mut failure = CriticalFailure::new(member, &symptom.check, &symptom.to_string());

@@ -31,8 +31,8 @@ impl User {
         let applied = Arc::<Mutex<Vec<_>>>::default();
         let (member, log) = (cluster.clone(), applied.clone());
         let task = tokio::spawn(process(suspensions, async move {
-            let validate = move |it: &u64| {
-                (name != 1 || !it.is_multiple_of(5))
+            let validate = move |value: &u64| {
+                (name != 1 || !value.is_multiple_of(5))
                     .then_some(())
                     .ok_or_else(String::new)
             };
@@ -58,7 +58,10 @@ impl User {
 
     async fn set(&self, number: u64, watch_ms: Option<u64>) -> Result<Value, String> {
         let commands = commands::all(&self.cluster.shared);
-        let set = commands.iter().find(|it| it.name == "config-set").unwrap();
+        let set = commands
+            .iter()
+            .find(|command| command.name == "config-set")
+            .unwrap();
         let arguments =
             json!({"name": "number", "document": number.to_string(), "watch_ms": watch_ms});
         set.run("ada", arguments)
@@ -74,7 +77,10 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
         document = serde_json::from_slice(&value).unwrap();
         let (version, number) = (
             document.active.version,
-            document.active.text().map_or(0, |it| it.parse().unwrap()),
+            document
+                .active
+                .text()
+                .map_or(0, |text| text.parse().unwrap()),
         );
         assert_eq!(
             *activated.entry(version).or_insert(number),
@@ -159,8 +165,8 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
         sleep(world.up_to(SECOND * FAULTS)).await;
         users
             .iter()
-            .filter(|it| it.cluster.is_leader())
-            .for_each(|it| it.task.abort());
+            .filter(|user| user.cluster.is_leader())
+            .for_each(|user| user.task.abort());
     };
     let (results, ()) = tokio::join!(join_all(proposals), kill);
     sleep_until(end + SECOND * 40).await;
@@ -168,7 +174,7 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     let is_refused = |number: &u64| *number > 0 && number.is_multiple_of(5);
     // A change does not wait for a member that is silent, which takes 5 intervals. The others' view of the store
     // can be one interval old.
-    for number in activated.values().filter(|it| is_refused(it)) {
+    for number in activated.values().filter(|value| is_refused(value)) {
         let silence = longest_silence_before(&world, *number);
         assert!(
             silence > SECOND * 4,
@@ -188,7 +194,8 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
                 "seed {seed}"
             ),
             Err(error) => assert!(
-                error.contains("outcome is unknown") || activated.values().all(|it| *it != number),
+                error.contains("outcome is unknown")
+                    || activated.values().all(|value| *value != number),
                 "seed {seed}: {error}"
             ),
         }
@@ -220,7 +227,7 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
             .collect();
         sleep(SECOND * 3).await;
         let (leaders, others): (Vec<_>, Vec<_>) =
-            users.iter().partition(|it| it.cluster.is_leader());
+            users.iter().partition(|user| user.cluster.is_leader());
         let kill = async {
             let mut log = world.log.subscribe();
             let count = log.borrow().len() + usize::try_from(step).unwrap();

@@ -69,7 +69,7 @@ fn start_member(world: &Arc<World>, name: u64, calls: &Calls) {
 fn records(world: &World) -> Vec<Value> {
     let writes = world.writes(KEY).into_iter();
     writes
-        .map(|it| serde_json::from_slice(&it).unwrap())
+        .map(|value| serde_json::from_slice(&value).unwrap())
         .collect()
 }
 

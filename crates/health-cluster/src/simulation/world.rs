@@ -95,8 +95,8 @@ impl World {
     pub(super) fn writes(&self, key: &str) -> Vec<Vec<u8>> {
         let log = self.log.borrow();
         log.iter()
-            .filter(|it| it.0 == key)
-            .map(|it| it.1.clone())
+            .filter(|write| write.0 == key)
+            .map(|write| write.1.clone())
             .collect()
     }
 

@@ -105,7 +105,7 @@ async fn simultaneous_maintenance_leaves_one_ready_member() {
             errors.len() == 1 && errors[0].contains("no ready member"),
             "{errors:?}"
         );
-        assert_eq!(nodes.iter().filter(|it| is_ready(it)).count(), 1);
+        assert_eq!(nodes.iter().filter(|node| is_ready(node)).count(), 1);
     }
 }
 
@@ -265,7 +265,7 @@ async fn a_new_member_does_not_count_dead_ones_as_ready() {
         for _ in 0..20 {
             let members = run(&new, "members", json!({})).await.unwrap();
             let ready = members.as_array().unwrap().iter();
-            assert_eq!(ready.filter(|it| it["ready"] == true).count(), 1);
+            assert_eq!(ready.filter(|member| member["ready"] == true).count(), 1);
             let error = take_out(&new, size).await.unwrap_err();
             assert!(error.contains("no ready member"), "{error}");
             sleep(LEASE / 6).await;

@@ -90,7 +90,7 @@ impl User {
         assert_eq!(*self.limit.borrow(), None);
         let probes = [Probe::Ready, Probe::Live, Probe::Startup];
         assert_eq!(
-            probes.map(|it| self.health.verdict(it).passing),
+            probes.map(|probe| self.health.verdict(probe).passing),
             [false, true, true]
         );
     }
@@ -301,13 +301,15 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
     );
     assert_eq!(verdict(2).await, "pending");
 
-    for it in &users {
-        it.db.report(false);
+    for user in &users {
+        user.db.report(false);
     }
     sleep(SECOND * 30).await;
     assert_eq!(verdict(2).await, "failed");
     let metrics = extension_metrics(&users[2].health);
-    let rollbacks = metrics.iter().find(|it| it.name.contains("rollbacks"));
+    let rollbacks = metrics
+        .iter()
+        .find(|metric| metric.name.contains("rollbacks"));
     assert_eq!(rollbacks.unwrap().samples[0].value.to_string(), "1");
     let error = set().await.unwrap_err();
     assert!(
@@ -320,8 +322,8 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
         .await
         .unwrap();
 
-    for it in &users {
-        it.db.report(true);
+    for user in &users {
+        user.db.report(true);
     }
     sleep(SECOND * 10).await;
     assert_eq!(set().await.unwrap()["version"], 5);
@@ -383,7 +385,7 @@ async fn failures_roll_back_only_the_watched_version_and_only_once() {
                 "ends the watch of version 2"
             );
         }
-        users[1..].iter().for_each(|it| it.db.report(false));
+        users[1..].iter().for_each(|user| user.db.report(false));
         sleep(SECOND * 20).await;
         assert_limit(&users, expected);
         assert_eq!(
@@ -483,7 +485,7 @@ async fn a_deployment_rolls_nothing_back() {
 async fn after_an_outage_of_the_store_only_lasting_failures_count() {
     for (recovers, expected) in [(true, 2), (false, 1)] {
         let (store, users) = watching("a b c").await;
-        let report = |is_healthy| users.iter().for_each(|it| it.db.report(is_healthy));
+        let report = |is_healthy| users.iter().for_each(|user| user.db.report(is_healthy));
         store.set(Fault::Unavailable);
         report(false);
         sleep(SECOND * 70).await;

@@ -37,7 +37,7 @@ async fn start(
 #[tokio::test(start_paused = true)]
 async fn three_idle_members_make_at_most_ten_calls_a_second() {
     let store = FaultyStore::default();
-    let _members = start(&store, |it| it).await;
+    let _members = start(&store, |builder| builder).await;
     store.count_all();
     sleep(SECOND * 60).await;
     let calls = store.count_all();
@@ -48,7 +48,7 @@ async fn three_idle_members_make_at_most_ten_calls_a_second() {
 #[tokio::test(start_paused = true)]
 async fn a_planned_handover_takes_less_than_half_a_second() {
     for round in 0..20 {
-        let members = start(&FaultyStore::default(), |it| it).await;
+        let members = start(&FaultyStore::default(), |builder| builder).await;
         sleep(SECOND * round / 5).await;
         members[0].0.begin_shutdown();
         let handover = async {
@@ -66,8 +66,10 @@ async fn a_planned_handover_takes_less_than_half_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn stalls_of_five_seconds_end_no_term() {
-    let options: [fn(ClusterBuilder) -> ClusterBuilder; 2] =
-        [|it| it, |it| it.size(3).require_quorum()];
+    let options: [fn(ClusterBuilder) -> ClusterBuilder; 2] = [
+        |builder| builder,
+        |builder| builder.size(3).require_quorum(),
+    ];
     for options in options {
         for fault in [Fault::Stalls, Fault::Unavailable, Fault::RefusesWrites] {
             let store = FaultyStore::default();

@@ -37,7 +37,7 @@ impl FaultyStore {
             .lock()
             .unwrap()
             .drain(..)
-            .filter(|it| *it == verb)
+            .filter(|called| *called == verb)
             .count()
     }
 
@@ -50,7 +50,7 @@ impl FaultyStore {
         self.calls.lock().unwrap().push(verb);
         let mut faults = self.fault.subscribe();
         let fault = *faults
-            .wait_for(|it| !matches!(it, Fault::Stalls))
+            .wait_for(|fault| !matches!(fault, Fault::Stalls))
             .await
             .unwrap();
         match (fault, verb) {

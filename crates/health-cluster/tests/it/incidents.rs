@@ -12,7 +12,12 @@ use super::{LEASE, crash, join, node, wait_for_leadership};
 /// The members that an incident names.
 fn named(cluster: &Cluster, check: &str) -> Option<String> {
     let mut incidents = cluster.state().incidents.into_iter();
-    Some(incidents.find(|it| it.check == check)?.members.join(" "))
+    Some(
+        incidents
+            .find(|incident| incident.check == check)?
+            .members
+            .join(" "),
+    )
 }
 
 #[tokio::test(start_paused = true)]
@@ -36,7 +41,7 @@ async fn a_failover_sends_events_and_opens_no_incident() {
     let leader = second.state().leader.zip(Some(epoch + 1));
     let events = iter::from_fn(|| events.try_recv().ok());
     let events: Vec<_> = events
-        .filter(|it| *it != ClusterEvent::LeaderChanged(None))
+        .filter(|event| *event != ClusterEvent::LeaderChanged(None))
         .collect();
     assert_eq!(
         events,
@@ -131,7 +136,13 @@ async fn all_members_name_a_diverged_one_while_the_summary_rarely_changes() {
                 );
             }
             sleep(Duration::from_millis(20)).await;
-            summaries.push(store.get(keys::SUMMARY).await.unwrap().map(|it| it.version));
+            summaries.push(
+                store
+                    .get(keys::SUMMARY)
+                    .await
+                    .unwrap()
+                    .map(|record| record.version),
+            );
         }
         for member in &members {
             assert_eq!(named(member, Incident::DIGEST).as_deref(), expected);

@@ -291,7 +291,7 @@ async fn a_job_does_not_start_again_while_it_blocks_its_thread() {
         let (blocked, started) = (blocked.take(), started.clone());
         async move {
             started.send(epoch).unwrap();
-            let _ = tokio::task::block_in_place(|| blocked.map(|it| it.recv()));
+            let _ = tokio::task::block_in_place(|| blocked.map(|receiver| receiver.recv()));
         }
     });
     added.unwrap();
@@ -337,7 +337,7 @@ async fn a_job_that_blocks_its_thread_is_hung_too() {
     let added = crate::spawn_endless(&a, "billing", Duration::from_millis(100), move |_, _| {
         let blocked = blocked.take();
         async move {
-            let _ = blocked.map(|it| it.recv());
+            let _ = blocked.map(|receiver| receiver.recv());
         }
     });
     added.unwrap();

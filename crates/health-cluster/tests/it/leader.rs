@@ -62,7 +62,7 @@ async fn lost_records_give_neither_two_leaders_nor_an_old_epoch() {
         join("b", &store).await,
         join("c", &store).await,
     ];
-    let epochs = || members.iter().filter_map(|(_, it)| it.epoch());
+    let epochs = || members.iter().filter_map(|(_, cluster)| cluster.epoch());
     sleep(LEASE).await;
     for prefix in ["leader", ""] {
         let before = epochs().next().unwrap();

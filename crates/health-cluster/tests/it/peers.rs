@@ -60,7 +60,11 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
         eventually(what, || (!holds()).then(|| log.text())).await;
     };
     let [a, b, c] = &replicas;
-    let know_each_other = || replicas.iter().all(|it| it.cluster.members().len() == 3);
+    let know_each_other = || {
+        replicas
+            .iter()
+            .all(|replica| replica.cluster.members().len() == 3)
+    };
     wait("all members", &know_each_other).await;
     store.set(Fault::Unavailable);
     wait("the end of the term", &|| {
@@ -96,7 +100,8 @@ async fn a_wrong_address_degrades_the_check_before_an_outage() {
             .unwrap()
             .message()
             .to_owned();
-        Some(message).filter(|it| !it.starts_with("cannot reach the member `b` (127.0.0.1:1)"))
+        Some(message)
+            .filter(|message| !message.starts_with("cannot reach the member `b` (127.0.0.1:1)"))
     })
     .await;
 }

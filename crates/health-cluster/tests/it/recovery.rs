@@ -42,14 +42,14 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
     for (failing, ratio, expected) in [(0, 0.25, 0), (1, 0.5, 1), (2, 0.75, 1), (3, 1.0, 2)] {
         members
             .iter()
-            .find(|it| it.1.is_leader())
-            .inspect(|it| it.1.step_down());
+            .find(|member| member.1.is_leader())
+            .inspect(|member| member.1.step_down());
         members[failing].2.set_unhealthy("full");
         sleep(MINUTE).await;
         let metrics = extension_metrics(&members[0].0);
         let metric = metrics
             .iter()
-            .find(|it| it.name == "health_cluster_failing_ratio")
+            .find(|metric| metric.name == "health_cluster_failing_ratio")
             .unwrap();
         assert_eq!(
             (metric.samples[0].value, runs.load(Ordering::Relaxed)),

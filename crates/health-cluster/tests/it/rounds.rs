@@ -266,11 +266,11 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     let value = |node: &Health, name: &str, labels: &str| {
         let metric = extension_metrics(node)
             .into_iter()
-            .find(|it| it.name == name);
+            .find(|metric| metric.name == name);
         let mut samples = metric.unwrap().samples.into_iter();
         samples
-            .find(|it| format!("{:?}", it.labels) == labels)
-            .map(|it| it.value)
+            .find(|sample| format!("{:?}", sample.labels) == labels)
+            .map(|sample| sample.value)
     };
     let succeeded = r#"[("job_name", "import"), ("result", "succeeded")]"#;
     let counts =
