@@ -56,7 +56,7 @@ pub(crate) async fn run(keep: bool) -> Result<(), Box<dyn Error>> {
     wait(&replicas, "/health/checks/db", "the check says", reason).await?;
 
     if keep {
-        println!("\nCtrl-C ends the replicas");
+        println!("\npress Ctrl-C to stop the replicas");
         tokio::signal::ctrl_c().await?;
     }
     for replica in &mut replicas {
@@ -163,7 +163,7 @@ impl Process {
             let line = lines
                 .next_line()
                 .await?
-                .ok_or("the replica does not start")?;
+                .ok_or("the replica did not start")?;
             if let Some(address) = line.strip_prefix("listening on http://") {
                 break address.to_owned();
             }
@@ -176,7 +176,7 @@ impl Process {
     fn send(&self, signal: Signal) -> Result<(), Box<dyn Error>> {
         let id = self.child.id();
         let id = id.and_then(|id| Pid::from_raw(id.try_into().ok()?));
-        Ok(kill_process(id.ok_or("the replica has ended")?, signal)?)
+        Ok(kill_process(id.ok_or("the replica has exited")?, signal)?)
     }
 
     /// The JSON at `path`; `None` if there is none.
@@ -206,7 +206,9 @@ async fn wait<T: Display>(
             sleep(Duration::from_millis(20)).await;
         }
     };
-    let result = timeout(PATIENCE, asks).await?;
+    let result = timeout(PATIENCE, asks)
+        .await
+        .map_err(|_| format!("timed out polling {path}"))?;
     println!("after {:.1?} {what}: {result}", begin.elapsed());
     Ok(result)
 }

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::{Router, routing::get};
-use health_cluster::{Cluster, Job};
+use health_cluster::{Budget, Cluster, Job};
 use health_core::{CheckExt, Health};
 use health_http::{HealthService, Token, axum::RouterExt};
 use health_lag::LagMonitor;
@@ -22,7 +22,8 @@ use tokio::net::TcpListener;
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let secs = Duration::from_secs;
-    let variable = |name| std::env::var(name).map_err(|_| format!("set {name}"));
+    let variable =
+        |name| std::env::var(name).map_err(|_| format!("the variable {name} is not set"));
     let url = variable("DATABASE_URL")?;
     let token = Token::new(&variable("HEALTH_TOKEN")?)?;
     let address = variable("LISTEN").unwrap_or("127.0.0.1:8080".into());
@@ -30,7 +31,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 
     let health = Health::new();
     let store = PostgresStore::connect(&url, "everything")?;
-    let cluster = Cluster::builder(&health).peers(peers).join(store).await?;
+    let cluster = Cluster::builder(&health)
+        .listen_for_peers(peers)
+        .join(store)
+        .await?;
     let announce = Job::every("announce", secs(30), |round| async move {
         tracing::info!("leading in epoch {}", round.epoch());
     });
@@ -38,7 +42,7 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 
     // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
     let database = PostgresCheck::connect(&url)?.interval(secs(2));
-    health.register(database.critical().within(cluster.budget(0.3)))?;
+    health.register(database.critical().within(Budget::new(0.3)))?;
 
     let shutdown = Shutdown::builder(&health)
         .on_critical_failure(CriticalPolicy::after(secs(20)))
@@ -56,7 +60,9 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
     let app = Router::new()
         .route("/", get(|| async { "hello\n" }))
         .with_health(endpoints);
-    let listener = TcpListener::bind(address).await?;
+    let listener = TcpListener::bind(&address)
+        .await
+        .map_err(|error| format!("cannot listen on {address}: {error}"))?;
     tracing::info!(
         "listening on http://{}/internal/health/ui",
         listener.local_addr()?

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use axum::Router;
 use clap::Args;
-use health_cluster::{Cluster, ClusterBuilder, Job, JoinError};
-use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state, model::Budget};
+use health_cluster::{Budget, Cluster, ClusterBuilder, Job, JoinError};
+use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state};
 use health_http::{HealthService, admin::AdminServer, axum::RouterExt};
 use health_postgres::{PostgresCheck, PostgresStore};
 use health_shutdown::{CriticalPolicy, Shutdown};
@@ -24,7 +24,7 @@ pub(crate) struct Flags {
     /// The name of this replica [default: the host name]
     #[arg(long)]
     id: Option<String>,
-    /// Where it listens
+    /// The address of the HTTP server
     #[arg(long, default_value = "127.0.0.1:8080")]
     listen: String,
     /// Where it listens for the other replicas, which query it while the store is down
@@ -68,7 +68,7 @@ pub(crate) struct Flags {
     /// Check the PostgreSQL server of the variable `DATABASE_URL`: critical, with the budget
     #[arg(long)]
     check_database: bool,
-    /// End when a critical check has failed for this long, one replica after the other
+    /// Exit when a critical check has failed for this long, one replica after the other
     #[arg(long, value_parser = humantime::parse_duration)]
     restart_after: Option<Duration>,
     /// Simulate a queue of this length: the check `queue` fails while `max_queue` of the document `limits` is lower
@@ -102,7 +102,7 @@ fn percent(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').unwrap_or(text).parse::<u8>();
     let number = number.ok().filter(|percent| *percent <= 100);
     let share = number.map(|percent| f64::from(percent) / 100.0);
-    share.ok_or_else(|| "write a share from 0% to 100%".to_owned())
+    share.ok_or_else(|| "expected a share from 0% to 100%".to_owned())
 }
 
 /// Runs until SIGTERM or Ctrl-C.
@@ -118,7 +118,9 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     }
     let shutdown = shutdown.install()?;
 
-    let listener = TcpListener::bind(flags.listen).await?;
+    let listener = TcpListener::bind(&flags.listen)
+        .await
+        .map_err(|error| format!("cannot listen on {}: {error}", flags.listen))?;
     let address = listener.local_addr()?;
     let mut cluster = Cluster::builder(&health);
     if let Some(lease) = flags.lease {
@@ -128,7 +130,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         cluster = cluster.interval(interval);
     }
     if let Some(address) = flags.peer_listen {
-        cluster = cluster.peers(address);
+        cluster = cluster.listen_for_peers(address);
     }
     if let Some(address) = flags.peer_advertise {
         cluster = cluster.advertise(address);
@@ -141,7 +143,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     let cluster = join(cluster, &flags.store).await?;
     // In Kubernetes a document needs the optional Role for ConfigMaps.
     if flags.admin.is_some() || flags.queue.is_some() || !flags.store.starts_with("kubernetes:") {
-        let limits = cluster.config("limits", Limits::validate).await?;
+        let limits = cluster.register_config("limits", Limits::validate).await?;
         if let Some(length) = flags.queue {
             let fits = move |_| {
                 // Without limits, the check `config:limits` keeps the node unready.
@@ -156,12 +158,12 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
         }
     }
     for text in &flags.file_check {
-        health.register(file_check(text, cluster.budget(flags.budget))?)?;
+        health.register(file_check(text, Budget::new(flags.budget))?)?;
     }
     if flags.check_database {
         let url = std::env::var("DATABASE_URL").or(Err("--check-database: set DATABASE_URL"))?;
         let check = PostgresCheck::connect(&url)?.critical();
-        health.register(check.within(cluster.budget(flags.budget)))?;
+        health.register(check.within(Budget::new(flags.budget)))?;
     }
     if let Some((address, operators)) = flags.admin.zip(flags.operators) {
         let mut admin = AdminServer::new(&health, operators);
@@ -169,7 +171,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
             admin = admin.tls(read(&chain)?, read(&key)?);
         }
         let admin = admin.serve(address)?;
-        tracing::info!("the admin service listens on {}", admin.local_addr());
+        tracing::info!("the admin service is listening on {}", admin.local_addr());
         admin.detach();
     }
     // The work stops before another replica leads.
@@ -191,7 +193,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))
+    std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))
 }
 
 async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn Error>> {
@@ -221,7 +223,7 @@ async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn E
         }
         _ => {
             return Err(
-                "--store: write sqlite:PATH, postgres://…, etcd://… or kubernetes:NAME".into(),
+                "--store: expected sqlite:PATH, postgres://…, etcd://… or kubernetes:NAME".into(),
             );
         }
     };
@@ -231,7 +233,7 @@ async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn E
 /// Reads `NAME=PATH[:critical[:budget]]`.
 fn file_check(text: &str, budget: Budget) -> Result<Registration, Box<dyn Error>> {
     const USAGE: &str =
-        "--file-check: write NAME=PATH, NAME=PATH:critical or NAME=PATH:critical:budget";
+        "--file-check: expected NAME=PATH, NAME=PATH:critical or NAME=PATH:critical:budget";
     let (name, path) = text.split_once('=').ok_or(USAGE)?;
     let (path, has_budget) = match path.strip_suffix(":budget") {
         Some(path) => (path, true),

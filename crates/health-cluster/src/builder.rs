@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 #[cfg(any(feature = "admin", feature = "config", feature = "peers"))]
 use futures_util::FutureExt;
-use health_core::integration::{WeakHealth, redaction};
+use health_core::integration::{WeakHealth, debug_as_sentence, redaction};
 use health_core::{Health, ReporterSpec};
 use thiserror::Error;
 use tokio::sync::{Notify, broadcast};
@@ -17,12 +17,12 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
-use crate::leader::context::Context;
+use crate::leader::context::{Context, NAME};
 use crate::leader::leadership::TermPublisher;
 use crate::membership::member::MemberId;
 #[cfg(feature = "peers")]
 use crate::membership::peers::{self, PeerTls};
-use crate::shared::{NAME, Shared, State};
+use crate::shared::{Shared, State};
 use crate::store::client::StoreClient;
 use crate::store::{Store, Timings};
 
@@ -53,37 +53,43 @@ pub struct ClusterBuilder {
 }
 
 /// Why a node cannot join.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// The lease is out of range.
-    #[error("the lease is {0:?}; choose one from {MIN_LEASE:?} to {MAX_PERIOD:?}")]
+    /// The [lease](ClusterBuilder::lease) is shorter than 100 ms or longer than an hour.
+    #[error("the cluster's lease is {0:?}; expected {MIN_LEASE:?} to {MAX_PERIOD:?}")]
     Lease(Duration),
-    /// The interval is out of range.
-    #[error("the interval is {0:?}; choose a positive one of at most {MAX_PERIOD:?}")]
+    /// The [interval](ClusterBuilder::interval) is zero or longer than an hour.
+    #[error(
+        "the cluster's heartbeat interval is {0:?}; expected more than zero and at most {MAX_PERIOD:?}"
+    )]
     Interval(Duration),
-    /// The advertised address is not `HOST:PORT`, or other members cannot connect to it.
-    #[error("other members cannot connect to {0:?}; advertise this member's HOST:PORT")]
+    /// The advertised address is not a `HOST:PORT` that other members can connect to.
+    #[error(
+        "other members cannot connect to the advertised address {0:?}; expected this member's HOST:PORT"
+    )]
     Address(String),
-    /// An address is advertised without a listener.
-    #[error("`advertise` has no effect without a listener; add `peers`")]
+    /// An address is advertised, but the member has no peer listener.
+    #[error("`advertise` has no effect without `listen_for_peers`")]
     NoListener,
-    /// An audit key is too short.
+    /// An audit key has only this many bytes.
     #[error("the audit key has {0} bytes; at least {MIN_AUDIT_KEY} are required")]
     AuditKey(usize),
-    /// The size is 0, or a quorum is required without a size.
-    #[error("a quorum needs the number of members; set `size` to at least 1")]
+    /// The [size](ClusterBuilder::size) is 0, or a quorum is required without a size.
+    #[error("a quorum needs the number of members; set the cluster's `size` to at least 1")]
     Size,
-    /// The peer listener cannot start.
+    /// The peer listener cannot start on this address.
     #[error("cannot listen for peers on {0}: {1}")]
     Listen(String, #[source] io::Error),
-    /// The system provides no random number to identify this process.
-    #[error("cannot get a random number from the system: {0}")]
+    /// The operating system cannot provide the random number that identifies this process.
+    #[error("cannot get a random number from the operating system: {0}")]
     Random(#[source] io::Error),
-    /// There is a check or an extension named `cluster`, probably because the node has joined already.
-    #[error(transparent)]
+    /// The node already has a check or an extension named `cluster`, usually because it has already joined.
+    #[error("cannot join the cluster: {0}")]
     Health(#[from] health_core::Error),
 }
+
+debug_as_sentence!(JoinError);
 
 impl Cluster {
     /// Joins the cluster in `store`, with the default options.
@@ -136,12 +142,12 @@ impl ClusterBuilder {
     /// TLS uses the crypto provider of rustls that the process has installed, or else that of the feature `aws-lc-rs`
     /// or `ring`. Without one, joining fails.
     #[cfg(feature = "peers")]
-    pub fn peers(mut self, address: impl Into<String>) -> Self {
+    pub fn listen_for_peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());
         self
     }
 
-    /// Where the other members reach the [listener](Self::peers), as `HOST:PORT`.
+    /// Where the other members reach the [listener](Self::listen_for_peers), as `HOST:PORT`.
     ///
     /// The default is the listener's address. If that is `[::]` or `0.0.0.0`, the host is the environment variable
     /// `POD_IP`, or else the address of the first network interface.

@@ -3,17 +3,16 @@
 use std::fmt;
 use std::sync::Arc;
 
+use health_core::Health;
 use health_core::integration::validate_name;
-use health_core::model::Budget;
-use health_core::{Error, Health};
 use tokio::sync::{broadcast, watch};
 
-use crate::leader::job::Job;
+use crate::leader::job::{Job, JobError};
 use crate::leader::job_status::OwnJob;
 use crate::leader::supervisor;
 use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
-use crate::shared::{ClusterState, NAME, Shared};
+use crate::shared::{ClusterState, Shared};
 
 /// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
 ///
@@ -74,31 +73,33 @@ impl Cluster {
     /// use health_cluster::Job;
     ///
     /// # async fn send_invoices(_epoch: u64) -> std::io::Result<()> { Ok(()) }
-    /// # fn example(cluster: health_cluster::Cluster) -> Result<(), health_core::Error> {
+    /// # fn example(cluster: health_cluster::Cluster) -> Result<(), health_cluster::JobError> {
     /// let billing = Job::every("billing", Duration::from_secs(3600), |round| async move {
     ///     Ok(send_invoices(round.epoch()).await?)
     /// });
     /// cluster.spawn_job(billing.timeout(Duration::from_secs(600)))?;
     /// # Ok(()) }
     /// ```
-    pub fn spawn_job(&self, job: Job) -> Result<(), Error> {
+    pub fn spawn_job(&self, job: Job) -> Result<(), JobError> {
         self.health.spawn(self.add_job(job)?);
         Ok(())
     }
 
     /// Publishes that this member has the job, and returns the task of its supervisor.
-    pub(crate) fn add_job(&self, job: Job) -> Result<impl Future<Output = ()> + use<>, Error> {
+    pub(crate) fn add_job(&self, job: Job) -> Result<impl Future<Output = ()> + use<>, JobError> {
         let name = &job.name;
-        validate_name(name)?;
-        if job.timeout.is_zero() || job.period.is_some_and(|period| period.is_zero()) {
-            return Err(Error::InvalidOption {
-                check: NAME.to_owned(),
-                problem: format!("the period or the timeout of the job `{name}` is zero"),
-            });
+        if validate_name(name).is_err() {
+            return Err(JobError::InvalidName(job.name));
+        }
+        if job.period.is_some_and(|period| period.is_zero()) {
+            return Err(JobError::ZeroPeriod(job.name));
+        }
+        if job.timeout.is_zero() {
+            return Err(JobError::ZeroTimeout(job.name));
         }
         let mut jobs = self.shared.context.jobs();
         if jobs.contains_key(name) {
-            return Err(Error::Taken(job.name));
+            return Err(JobError::Duplicate(job.name));
         }
         jobs.insert(name.clone(), OwnJob::new(job.timeout, job.period.is_some()));
         self.shared.wake_heartbeats.notify_one();
@@ -169,41 +170,6 @@ impl Cluster {
                 () = task => {}
             }
         });
-    }
-
-    /// For [`CheckExt::within`](health_core::CheckExt::within): a critical check makes this node unready only
-    /// if at most this share (0 to 1) of the members fails the same check. The share is rounded up, and one member always
-    /// stays ready.
-    ///
-    /// When the check fails, the member publishes the failure and waits while the others run the same check: for 1.5
-    /// [intervals](crate::ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
-    /// unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance are
-    /// unavailable, and so is a silent member that was last seen unready, for 10 minutes.
-    ///
-    /// - A member on which the check has never passed is unready. So a faulty deployment does not replace the
-    ///   members that work.
-    /// - A member that sees neither the store nor a peer (feature `peers`) keeps its last decision.
-    ///
-    /// # Guarantee
-    ///
-    /// Among members that have reached the store or each other for 5 intervals and a lease, the check keeps at most the
-    /// budget unready. Members that are cut off, or on which the check has never passed, come in addition.
-    ///
-    /// Without the store a member queries 12 peers. In a larger cluster the budget then applies to each such sample of 13,
-    /// rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit some failing members stay ready.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// use health_core::CheckExt;
-    /// # use health_cluster::Cluster;
-    /// # use health_core::{Health, check_fn};
-    /// # fn example(health: &Health, cluster: &Cluster) -> Result<(), health_core::Error> {
-    /// health.register(check_fn("db", |_| async {}).critical().within(cluster.budget(0.3)))?;
-    /// # Ok(()) }
-    /// ```
-    pub fn budget(&self, share: f64) -> Budget {
-        Budget::new(share)
     }
 
     /// The cluster as this member sees it. `health-http` serves it at `/health/cluster`, and the page shows it.

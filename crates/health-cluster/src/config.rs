@@ -63,14 +63,14 @@ impl Cluster {
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = Cluster::join(&health_core::Health::new(), MemoryStore::new()).await?;
-    /// let limits = cluster.config::<Limits>("limits", |limits| match limits.max_queue {
+    /// let limits = cluster.register_config::<Limits>("limits", |limits| match limits.max_queue {
     ///     Some(0) => Err("max_queue must be at least 1".into()),
     ///     _ => Ok(()),
     /// }).await?;
     /// assert!(matches!(*limits.borrow(), Some(Limits { max_queue: None })));
     /// # Ok(()) }
     /// ```
-    pub async fn config<T>(
+    pub async fn register_config<T>(
         &self,
         name: &str,
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
@@ -83,7 +83,7 @@ impl Cluster {
         Ok(receiver)
     }
 
-    /// The receiver of [`config`](Self::config), and the future that its task runs.
+    /// The receiver of [`register_config`](Self::register_config), and the future that its task runs.
     pub(crate) async fn subscribe_config<T, V>(
         &self,
         name: &str,

@@ -15,10 +15,11 @@ use health_core::model::Lifecycle;
 use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
+use crate::leader::context::NAME;
 use crate::leader::leadership::{Stop, TermPublisher};
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
-use crate::shared::{NAME, Shared};
+use crate::shared::Shared;
 use budgets::Budgets;
 use candidate::Candidate;
 pub(crate) use heartbeats::Heartbeats;

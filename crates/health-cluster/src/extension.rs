@@ -167,7 +167,7 @@ fn rows(state: ClusterState) -> Vec<Row> {
         };
         let message = match member.failing.as_slice() {
             [] => String::new(),
-            failing => format!("{} not healthy", failing.join(", ")),
+            failing => format!("failing: {}", failing.join(", ")),
         };
         let seen = match member.seen {
             Some(seen) => Field::Seconds(seen.as_secs_f64()),

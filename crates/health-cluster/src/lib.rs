@@ -88,11 +88,11 @@
 //! # Features
 //!
 //! - `admin` adds cluster commands to the admin service of `health-http`, and an audit log (`ClusterBuilder::audit_key`).
-//! - `config` adds `Cluster::config`, for configuration documents that all members validate and share.
+//! - `config` adds `Cluster::register_config`, for configuration documents that all members validate and share.
 //! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
-//! - `peers` adds `ClusterBuilder::peers`, so that members can query each other over mutual TLS while the store is down.
+//! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over mutual TLS while the store is down.
 //!   It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
-//! - `recovery` adds `Cluster::recover`, which runs recovery actions, and `Cluster::serve_agent`, which gives HAProxy a
+//! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and `Cluster::serve_agent`, which gives HAProxy a
 //!   weight for each member.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -122,13 +122,19 @@ mod store;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;
+#[cfg(feature = "recovery")]
+#[doc(no_inline)]
+pub use health_core::extension::{RecoveryAction, Symptom};
+#[doc(inline)]
 pub use health_core::integration::{TaskOutput, Worker};
+#[doc(inline)]
+pub use health_core::model::Budget;
 pub use incidents::incident::Incident;
-pub use leader::job::{Interrupted, Job, JobBuilder, Round};
+pub use leader::job::{Interrupted, Job, JobBuilder, JobError, Round};
 pub use membership::discovery::Discovery;
 pub use membership::event::ClusterEvent;
 #[cfg(feature = "mdns")]
-pub use membership::mdns::Mdns;
+pub use membership::mdns::{Mdns, MdnsError};
 pub use membership::member::Member;
 #[cfg(feature = "dns")]
 pub use membership::srv::DnsSrv;
@@ -137,3 +143,9 @@ pub use recovery::{Recovery, RecoveryError};
 pub use shared::ClusterState;
 pub use store::memory::MemoryStore;
 pub use store::{Record, Records, Store, StoreError, Timings, Version, keys};
+
+#[doc(no_inline)]
+pub use {
+    health_core::{BoxError, async_trait},
+    tokio::sync::{broadcast, watch},
+};

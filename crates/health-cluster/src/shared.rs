@@ -30,8 +30,6 @@ use crate::membership::transport::Responder;
 use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
 
-/// The name of the check and of the extension.
-pub(crate) const NAME: &str = "cluster";
 /// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
 const HANDOVER_INTERVALS: u32 = 5;
 
@@ -105,6 +103,8 @@ pub(crate) struct State {
     pub(crate) store_failure: Option<StoreFailure>,
     /// Why the store refuses to delete the records of members that are gone, while this member leads.
     pub(crate) delete_refusal: Option<String>,
+    /// The reason with which the check `cluster` last changed its status, and which is therefore in the log.
+    pub(crate) logged_reason: String,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
     pub(crate) config: BTreeMap<String, ConfigState>,
@@ -144,6 +144,7 @@ impl State {
             source: None,
             store_failure: None,
             delete_refusal: None,
+            logged_reason: String::new(),
             may_be_restarting: true,
             config: BTreeMap::new(),
             beat: 0,

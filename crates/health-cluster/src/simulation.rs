@@ -20,11 +20,12 @@ use health_core::model::Budget;
 use health_core::{Probe, Reporter, ReporterSpec, Status};
 use tokio::time::{sleep, sleep_until};
 
+use crate::Budget;
 use crate::{Cluster, Job, Store};
 use world::{Faults, SECOND, World, process, was_active};
 
 const LEASE: Duration = SECOND;
-/// The time bound in the guarantee of [`Cluster::budget`]: 5 intervals and a lease.
+/// The time bound in the guarantee of a [`Budget`]: 5 intervals and a lease.
 const BOUND: Duration = Duration::from_secs(6);
 
 fn seeds(count: u64) -> Range<u64> {
@@ -119,9 +120,7 @@ impl Replica {
     fn start(world: &Arc<World>, name: u64, faults: Faults) -> Self {
         let (cluster, driver) = world.join(name, LEASE, faults.clone());
         tokio::spawn(driver.run());
-        let spec = ReporterSpec::new("db")
-            .critical()
-            .within(cluster.budget(0.3));
+        let spec = ReporterSpec::new("db").critical().within(Budget::new(0.3));
         let db = cluster.health.register_reporter(spec).unwrap();
         db.set_healthy();
         Self {

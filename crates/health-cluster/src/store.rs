@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::BoxError;
+use health_core::integration::debug_as_sentence;
 use thiserror::Error;
 
 /// The keys that a cluster uses, for a store that treats them differently.
+#[doc(hidden)]
 pub mod keys {
     /// The lease of the leader. Its JSON has `leader.name`, `epoch` and `lease_ms`.
     pub const LEADER: &str = "leader";
@@ -65,11 +67,11 @@ impl Version {
 }
 
 /// Why a call to a store failed. The `cluster` check shows the error's text; only the log shows its sources.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum StoreError {
     /// The record does not have the expected version. Nothing was written.
-    #[error("another member wrote first")]
+    #[error("another member changed the record first")]
     Conflict,
     /// The store cannot be reached, or the response was lost. A write may have been applied.
     #[error(transparent)]
@@ -79,6 +81,8 @@ pub enum StoreError {
     #[error(transparent)]
     Refused(BoxError),
 }
+
+debug_as_sentence!(StoreError);
 
 /// The default timings that suit a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -66,7 +66,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
                 Ok(())
             }
         };
-        let text = cluster.config("text", validate).await.unwrap();
+        let text = cluster.register_config("text", validate).await.unwrap();
         health.start().unwrap();
         (health, text)
     };

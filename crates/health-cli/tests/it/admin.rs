@@ -97,7 +97,7 @@ async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
             .await
             .unwrap();
         let validate = |_: &u32| Ok::<_, String>(());
-        cluster.config("limit", validate).await.unwrap();
+        cluster.register_config("limit", validate).await.unwrap();
         node.write("document", "7");
         until("a leader", || cluster.state().leader.is_some());
         clusters.push(cluster);

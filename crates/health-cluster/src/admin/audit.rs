@@ -73,7 +73,7 @@ pub(crate) async fn flush(shared: &Shared) -> Result<(), StoreError> {
         }
         Ok(())
     };
-    let timed_out = |_| StoreError::Unavailable("the store is too slow".into());
+    let timed_out = |_| StoreError::Unavailable("timed out waiting for the store".into());
     timeout(shared.timings.lease * 2, work)
         .await
         .map_err(timed_out)?
@@ -239,11 +239,13 @@ pub(super) async fn verify(
     let entries = chain::verify(&segments, &shared.admin.keys, request.heads.as_deref())
         .map_err(CommandError::new)?;
     let last = entries.last().ok_or_else(|| {
-        CommandError::new("the audit log is empty: it was removed, or no member has led yet")
+        CommandError::new(
+            "the audit log is empty: it was removed, or the cluster has not had a leader yet",
+        )
     })?;
     let result = match request.heads {
         Some(_) => "intact",
-        None => "intact up to its head; give --head to detect a cut-off end",
+        None => "intact up to its head; pass --head to detect a cut-off end",
     };
     Ok(json!({ "entries": entries.len(), "head": last.head(), "result": result }))
 }

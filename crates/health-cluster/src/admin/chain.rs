@@ -232,7 +232,8 @@ fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
         let number = head
             .split_once(':')
             .and_then(|(number, _)| number.parse().ok());
-        let number: u64 = number.ok_or("write a head as NUMBER:MAC, as the members log it")?;
+        let number: u64 =
+            number.ok_or("expected a head of the form NUMBER:MAC, as the members log it")?;
         match entries.iter().find(|entry| entry.number == number) {
             Some(entry) if entry.head() == head => result = Ok(()),
             Some(_) => {

@@ -151,7 +151,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
         .map_err(store_failed)?;
     let (leader, epoch) = lease
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
-        .ok_or_else(|| CommandError::new("no member leads at the moment"))?;
+        .ok_or_else(|| CommandError::new("the cluster has no leader at the moment"))?;
     change(&shared, |desired, members| {
         // A job that the successor lacks would stop running.
         let leading = members.iter().filter(|member| member.id == leader);
@@ -173,7 +173,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
     match successor.await {
         Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
         _ => Err(CommandError::new(format!(
-            "`{leader}` was asked to end epoch {epoch}, but no other member has taken over yet; its jobs may still be running"
+            "`{leader}` was asked to step down in epoch {epoch}, but no other member has taken over yet; its jobs may still be running"
         ))),
     }
 }
@@ -211,7 +211,7 @@ async fn change(
         }
     };
     let result = poll(shared, || async { attempt().await.transpose() }).await;
-    match result.unwrap_or_else(|| Err(CommandError::new("the store accepted no write in time"))) {
+    match result.unwrap_or_else(|| Err(CommandError::new("timed out writing to the store"))) {
         Err(error) if may_be_stored.into_inner() => Err(CommandError::new(format!(
             "{error}; the change may have been stored, so check the members"
         ))),
@@ -278,6 +278,6 @@ async fn poll<T, F: Future<Output = Option<T>>>(
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn store_failed(error: StoreError) -> CommandError {
     CommandError::new(format!(
-        "the store fails: {error}; only local maintenance with --force works without it"
+        "the store is unavailable: {error}; only local maintenance with --force works without it"
     ))
 }

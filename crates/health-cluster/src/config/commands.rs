@@ -122,7 +122,7 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
         if let Some(found) = records
             .find_version(&document, version)
             .await
-            .map_err(store_fails)?
+            .map_err(store_unavailable)?
         {
             rows.push(json!({"version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note, "document": found.content}));
         }
@@ -151,7 +151,7 @@ async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String>
         (Some(ms @ 1..=MAX_WATCH_MS), threshold @ 0.0..1.0) => Some(BakePeriod::new(ms, threshold)),
         _ => {
             return Err(
-                "a watch needs a duration from 1 ms to 1 h, and a threshold from 0 to below 1"
+                "a watch needs a duration from 1 ms to 1 h, and a threshold of at least 0 and below 1"
                     .to_owned(),
             );
         }
@@ -187,7 +187,7 @@ async fn rollback(
     let old = records
         .find_version(&document, version)
         .await
-        .map_err(store_fails)?;
+        .map_err(store_unavailable)?;
     let old = old.ok_or_else(|| format!("the history of `{name}` has no version {version}"))?;
     let candidate = DocumentVersion {
         version: document.active.version + 1,
@@ -241,10 +241,10 @@ async fn open<'a>(
             .collect::<Vec<_>>()
             .join(", ");
         return Err(format!(
-            "no member uses a document `{name}`; known documents: [{known}]"
+            "no member uses a document named `{name}`; known documents: [{known}]"
         ));
     }
-    Ok((records, records.read().await.map_err(store_fails)?.1))
+    Ok((records, records.read().await.map_err(store_unavailable)?.1))
 }
 
 /// Proposes a change, and waits for the decision and its effect. If this is cancelled, the leader still decides.
@@ -267,7 +267,7 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
             {
                 return Err(format!(
                     "{}; the outcome is unknown, so check the history",
-                    store_fails(error)
+                    store_unavailable(error)
                 ));
             }
             _ => sleep(timings.interval / 4).await,
@@ -329,6 +329,6 @@ fn progress(records: DocumentRecords<'_>, version: u64) -> (usize, usize) {
     (applied.count(), users.len())
 }
 
-fn store_fails(error: impl std::fmt::Display) -> String {
-    format!("the store fails: {error}")
+fn store_unavailable(error: impl std::fmt::Display) -> String {
+    format!("the store is unavailable: {error}")
 }

@@ -185,7 +185,7 @@ impl Coordinator {
             }
             Some(Decision::Pass) => {
                 document.end_bake(Ok(()));
-                format!("version {version} has passed its watch")
+                format!("version {version} passed its watch")
             }
             Some(Decision::RollBack(failure)) => {
                 if let Some(previous) = records

@@ -149,8 +149,8 @@ impl DocumentRecords<'_> {
         if is_rolled_back {
             tracing::warn!(
                 document = self.name,
-                note = document.active.note,
-                "a version of the configuration has failed its watch"
+                reason = document.active.note,
+                "the configuration change failed its watch"
             );
         }
     }

@@ -105,10 +105,10 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             && self.validator.running_calls() <= 1;
         if self.handled.is_none() && !self.may_start_with(&document) {
             self.reporter
-                .set_unhealthy("waits for the other members to confirm the active version");
+                .set_unhealthy("waiting for the other members to confirm the active version");
         } else if self.handled != id || retries {
-            self.handled = id;
-            self.apply(&document.active).await;
+            let is_retry = std::mem::replace(&mut self.handled, id) == id;
+            self.apply(&document.active, is_retry).await;
         }
         if self.voted_on.as_ref() != document.pending_id() {
             self.voted_on = document.pending_id().cloned();
@@ -139,7 +139,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             })
     }
 
-    async fn apply(&mut self, active: &DocumentVersion) {
+    async fn apply(&mut self, active: &DocumentVersion, is_retry: bool) {
         let value = match self
             .prepared
             .take_if(|(text, _)| Some(text.as_str()) == active.text())
@@ -167,15 +167,14 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                     None => Status::Unhealthy,
                 };
                 // The reason may quote the document, so only the log has it.
-                let message = format!("cannot accept version {version}; the log has the reason");
-                self.reporter.report(Outcome::new(status, message));
-                let reason = self.shared.redaction.line(&reason);
-                tracing::warn!(
-                    document = self.name,
-                    version,
-                    reason,
-                    "cannot accept the active version"
-                );
+                let error = self.shared.redaction.line(&reason);
+                let (context, document) = (&self.shared.context, &self.name);
+                if !is_retry && context.check_is(&check_name(document), Some(status).into()) {
+                    tracing::warn!(document, version, error, "cannot accept the active version");
+                }
+                let message = format!("cannot accept version {version}");
+                self.reporter
+                    .report(Outcome::new(status, message).with_error(error));
             }
         }
     }

@@ -55,9 +55,9 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
         let Some(text) = text.map(str::to_owned) else {
             return Ok(Ok(T::default()));
         };
-        let permit = Arc::clone(&self.threads)
-            .try_acquire_owned()
-            .map_err(|_| format!("{MAX_THREADS} calls of the validator hang"))?;
+        let permit = Arc::clone(&self.threads).try_acquire_owned().map_err(|_| {
+            format!("{MAX_THREADS} earlier calls of the validator are still running")
+        })?;
         let validate = Arc::clone(&self.validate);
         let parse = catch_panic(move || async move {
             let _permit = permit;
@@ -68,7 +68,7 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
         // The future blocks instead of yielding, so one poll completes it.
         let call = move || drop(parse.now_or_never().map(|result| sender.send(result)));
         (self.spawn)(Box::new(call))
-            .map_err(|error| format!("no thread for the validator: {error}"))?;
+            .map_err(|error| format!("cannot start a thread for the validator: {error}"))?;
         let result = wait(receiver)
             .await
             .ok_or_else(|| format!("the validator did not return within {TIMEOUT:?}"))?;

@@ -157,13 +157,13 @@ impl<'a> Budgets<'a> {
         if let (Some(reason), None | Some(KeptReady::Undecided)) = (decision, check.kept_ready()) {
             let remedy = match (reason, &self.shared.endpoint) {
                 (KeptReady::Isolated, None) => {
-                    "; without the store, members need `ClusterBuilder::peers`"
+                    "; without the store, members need `ClusterBuilder::listen_for_peers`"
                 }
                 _ => "",
             };
             tracing::warn!(
                 check = check.name(),
-                "the check fails, but this member {reason}{remedy}"
+                "the check is failing, but this member {reason}{remedy}"
             );
         }
         keep_ready(health, check.name(), decision);

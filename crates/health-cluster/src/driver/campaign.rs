@@ -17,6 +17,7 @@ pub(super) async fn run(context: &Context, terms: &TermPublisher, member: impl C
         member,
         election: Election::new(context.me.clone(), context.timings.lease),
         due: Duration::ZERO,
+        logged_epoch: None,
         renewal_error: None,
     };
     campaign.advance(ElectionEvent::Due).await;
@@ -53,6 +54,8 @@ struct Campaign<'a, M> {
     election: Election,
     /// When the election wants its next step.
     due: Duration,
+    /// The term whose start is in the log, until its end is too.
+    logged_epoch: Option<u64>,
     /// Why the latest renewal failed. It is logged if the term ends.
     renewal_error: Option<String>,
 }
@@ -69,7 +72,7 @@ impl<M: Callbacks> Campaign<'_, M> {
     async fn lead(&mut self) {
         while self.leads() && self.wait_unless(self.terms.stop_pending()).await {
             if self.leads() && self.member.should_hand_over() {
-                tracing::info!("another member is fitter to lead; handing over");
+                tracing::info!("handing over to a member that is healthier or has more jobs");
                 return;
             }
             self.renew().await;
@@ -90,6 +93,10 @@ impl<M: Callbacks> Campaign<'_, M> {
     /// Gives up the lease if this member was asked to stop, and returns that request.
     async fn release(&mut self) -> Option<Stop> {
         let stop = self.terms.take_stop()?;
+        if self.leads() {
+            let epoch = self.logged_epoch.take();
+            tracing::info!(epoch, "stepped down as the leader");
+        }
         let event = match stop {
             Stop::StepDown(_) => ElectionEvent::StepDown,
             Stop::Retire | Stop::Leave => ElectionEvent::Retire,
@@ -101,7 +108,11 @@ impl<M: Callbacks> Campaign<'_, M> {
     async fn renew(&mut self) {
         // The majority may have another leader, so this does not wait for the jobs.
         if self.leads() && self.member.candidacy().lacks_quorum {
-            tracing::warn!("this member is in a minority; stepping down");
+            let epoch = self.logged_epoch.take();
+            tracing::warn!(
+                epoch,
+                "stepped down, because a majority of the members is missing"
+            );
             self.advance(ElectionEvent::StepDown).await;
         } else {
             self.advance(ElectionEvent::Due).await;
@@ -175,10 +186,21 @@ impl<M: Callbacks> Campaign<'_, M> {
     fn publish(&mut self, now: Duration) {
         let term = self.election.term(now);
         self.member.on_leader(self.election.leader(now), now);
+        let epoch = term.map(|term| term.epoch);
+        self.log_change(epoch);
         self.terms.publish(term);
-        if let Some(error) = self.renewal_error.take_if(|_| term.is_none()) {
-            tracing::warn!(error, "the lease could not be renewed");
+        self.member.on_step(epoch, now);
+    }
+
+    /// Logs the start of a term, and an end that this member did not choose.
+    fn log_change(&mut self, epoch: Option<u64>) {
+        if let Some(lost) = self.logged_epoch.take_if(|logged| Some(*logged) != epoch) {
+            let error = self.renewal_error.take();
+            tracing::warn!(epoch = lost, error, "lost the lease; no longer the leader");
         }
-        self.member.on_step(term.map(|term| term.epoch), now);
+        if epoch.is_some() && self.logged_epoch.is_none() {
+            self.logged_epoch = epoch;
+            tracing::info!(epoch, "became the leader");
+        }
     }
 }

@@ -136,8 +136,15 @@ impl Callbacks for Candidate<'_> {
             && self.audited_epoch.replace(epoch) != Some(epoch)
             && shared.lock().stability.should_audit(now)
         {
-            let result = format!("leads in epoch {epoch}");
-            shared.audit(&shared.me.name, "leader-change", &result);
+            // The campaign has logged the change, so it only goes to the store and the page.
+            #[cfg(feature = "admin")]
+            {
+                let result = format!("became the leader in epoch {epoch}");
+                let texts = [shared.me.name.clone(), "leader-change".to_owned(), result];
+                shared
+                    .admin
+                    .enqueue(&shared.me, shared.clock.unix_ms(), texts);
+            }
         }
         self.check.report();
     }

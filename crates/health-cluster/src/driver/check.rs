@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::{Outcome, Reporter};
+use health_core::{Outcome, Reporter, Status};
 
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
@@ -17,6 +17,7 @@ pub(super) struct ClusterCheck<'a> {
     /// The last message and epoch, and when they were last confirmed.
     reported: Option<(String, Option<u64>)>,
     reported_at: Duration,
+    status: Status,
 }
 
 impl<'a> ClusterCheck<'a> {
@@ -29,6 +30,7 @@ impl<'a> ClusterCheck<'a> {
             leader_known_at: now,
             reported: None,
             reported_at: now,
+            status: Status::Healthy,
         }
     }
 
@@ -38,17 +40,30 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports each change, and sends a heartbeat once per lease.
     pub(super) fn report(&mut self) {
+        let job_error = self.take_job_error();
         let jobs = self.shared.cluster_jobs();
         let job_problems = jobs
             .iter()
             .filter_map(|(name, job)| Some(format!("the job `{name}` {}", job.problem()?)));
-        let (state, now) = (self.shared.lock(), self.shared.clock.now());
+        let (mut state, now) = (self.shared.lock(), self.shared.clock.now());
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
             (self.leader_known_at, self.failure) = (now, None);
         }
-        let outcome = self.outcome(&state, job_problems, now);
+        let mut outcome = self.outcome(&state, job_problems, now);
+        let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
+        if is_logged {
+            outcome.message().clone_into(&mut state.logged_reason);
+        }
         drop(state);
+        match job_error {
+            Some((_, error)) if is_logged && self.status == Status::Degraded => {
+                outcome = outcome.with_error(error)
+            }
+            // Another problem came first.
+            Some((job, error)) => tracing::error!(job, error, "the job failed"),
+            None => {}
+        }
         let reported = Some((outcome.message().to_owned(), epoch));
         if self.reported != reported {
             (self.reported, self.reported_at) = (reported, now);
@@ -60,6 +75,13 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
+    /// The name and the error of a job whose failure is for this check to log.
+    fn take_job_error(&self) -> Option<(String, String)> {
+        let mut jobs = self.shared.context.jobs();
+        jobs.iter_mut()
+            .find_map(|(name, job)| Some((name.clone(), job.unlogged_error.take()?)))
+    }
+
     fn outcome(
         &self,
         state: &State,
@@ -68,22 +90,27 @@ impl<'a> ClusterCheck<'a> {
     ) -> Outcome {
         let mut failures = state.store_failure.iter().chain(&self.failure);
         if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
-            return Outcome::unhealthy(format!("the store fails: {}", failure.message))
+            return Outcome::unhealthy(format!("the store is unavailable: {}", failure.message))
                 .with_error(failure.error.clone());
         }
         let faults = state.incidents.faults.iter();
         let mut problems: Vec<_> = faults
-            .map(|fault| format!("this member {}", fault.message))
+            .map(|fault| format!("this member {} ({})", fault.message, fault.check))
             .collect();
         // A lost lease is waited out for one period, and members that defer to others wait up to three more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
-            problems.insert(0, "no member leads, although the store responds".to_owned());
+            problems.insert(
+                0,
+                "there is no leader, although the store is available".to_owned(),
+            );
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
         problems.extend(job_problems);
         if let Some(refusal) = &state.delete_refusal {
-            problems.push(format!("old records accumulate: {refusal}"));
+            problems.push(format!(
+                "cannot delete the records of former members: {refusal}"
+            ));
         }
         if state.member_list.has_duplicate() {
             let name = &self.shared.me.name;

@@ -14,12 +14,17 @@ pub(crate) fn observe(shared: &Shared) {
     let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
     let mut state = shared.lock();
     state.incidents.faults = faults;
-    let changes = state.incidents.observe(
+    let mut changes = state.incidents.observe(
         &cluster.members,
         is_logger,
         shared.clock.now(),
         clock::wall(),
     );
+    // The check `cluster` logs a fault that changes its status.
+    changes.retain(|change| {
+        let (IncidentChange::Begun(Incident { check, .. }) | IncidentChange::Ended(check)) = change;
+        !state.logged_reason.contains(&format!("({check})"))
+    });
     let events = state
         .events
         .observe(&cluster.members, cluster.leader.zip(cluster.epoch));
@@ -36,10 +41,11 @@ pub(crate) fn observe(shared: &Shared) {
                 message,
                 ..
             }) => {
-                tracing::warn!(check, members = members.join(", "), "`{check}` {message}");
+                let members = members.join(", ");
+                tracing::warn!(check, reason = message, members, "opened an incident");
             }
             IncidentChange::Ended(check) => {
-                tracing::info!(check, "the incident of `{check}` has ended");
+                tracing::info!(check, "closed the incident");
             }
         }
     }
@@ -82,7 +88,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     if let Some(divergence) = &state.aggregates.divergence {
         let (members, height) = (divergence.members.clone(), divergence.height);
         let message = format!(
-            "finds a different state on {} at height {height}",
+            "found diverged state on {} at height {height}",
             join(&members)
         );
         faults.push(ClusterFault {

@@ -21,7 +21,8 @@ pub struct Incident {
     /// What is wrong, for people.
     pub message: String,
     /// The number of running members.
-    pub of: usize,
+    #[serde(rename = "of")]
+    pub running_members: usize,
     /// When this member first observed the incident; in JSON as RFC 3339.
     #[serde(serialize_with = "rfc3339")]
     pub since: SystemTime,
@@ -97,7 +98,7 @@ impl Incidents {
             check: check.to_owned(),
             members,
             message,
-            of,
+            running_members: of,
             since: self.open.get(check).map_or(wall, |open| open.since),
         };
         let checks = several.map(|(check, names)| {
@@ -193,7 +194,7 @@ mod tests {
                         "{} on {} of {}",
                         incident.check,
                         incident.members.len(),
-                        incident.of
+                        incident.running_members
                     )
                 }
                 IncidentChange::Ended(check) => format!("{check} has ended"),

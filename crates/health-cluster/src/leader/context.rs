@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use health_core::CheckStatus;
 use health_core::integration::{Redaction, WeakHealth};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -14,6 +15,9 @@ use crate::clock::Clock;
 use crate::membership::member::MemberId;
 use crate::store::Timings;
 use crate::store::client::StoreClient;
+
+/// The name of the check and of the extension.
+pub(crate) const NAME: &str = "cluster";
 
 pub(crate) struct Context {
     pub(crate) health: WeakHealth,
@@ -34,6 +38,13 @@ impl Context {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether the check `name` has this `status`. The node logs only the results that change the status.
+    pub(crate) fn check_is(&self, name: &str, status: CheckStatus) -> bool {
+        let health = self.health.upgrade();
+        let check = health.and_then(|health| health.check_state(name));
+        check.is_some_and(|check| check.status() == status)
+    }
+
     pub(crate) fn job_states(&self) -> JobStates {
         let jobs = self.jobs();
         jobs.iter()
@@ -49,7 +60,7 @@ impl Context {
             self.lease.work_stopped().await;
         }
         match self.jobs().iter().find(|(_, job)| job.was_dropped) {
-            Some((name, _)) => Err(format!("the job `{name}` was dropped before it returned")),
+            Some((name, _)) => Err(format!("the job `{name}` was cancelled before it finished")),
             None => Ok(()),
         }
     }

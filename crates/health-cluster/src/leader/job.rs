@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use health_core::BoxError;
-use health_core::integration::{TaskOutput, Worker};
+use health_core::integration::{MAX_NAME, TaskOutput, Worker, debug_as_sentence};
 use thiserror::Error;
 
 use super::leadership::Leadership;
@@ -196,6 +196,30 @@ impl Round {
 }
 
 /// The error of [`Round::proceed`]. Return it from the round, because `Ok` means that the work is done.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[error("the round was asked to stop")]
 pub struct Interrupted(());
+
+debug_as_sentence!(Interrupted);
+
+/// The error returned by [`Cluster::spawn_job`](crate::Cluster::spawn_job). Each variant holds the job's name.
+#[derive(Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// The name is empty, is too long, or contains a character that is not allowed.
+    #[error(
+        "the job name {0:?} is invalid; expected 1 to {MAX_NAME} of the characters a-z A-Z 0-9 - _ . : and not only dots"
+    )]
+    InvalidName(String),
+    /// The period is zero.
+    #[error("the period of the job `{0}` must be greater than zero")]
+    ZeroPeriod(String),
+    /// The timeout is zero.
+    #[error("the timeout of the job `{0}` must be greater than zero")]
+    ZeroTimeout(String),
+    /// This member already has a job with the same name.
+    #[error("this member already has a job named `{0}`")]
+    Duplicate(String),
+}
+
+debug_as_sentence!(JobError);

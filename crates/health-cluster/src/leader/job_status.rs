@@ -50,7 +50,7 @@ impl fmt::Display for Rounds {
         match (&self.failure, self.succeeded_ms) {
             (Some(failure), _) => write!(f, "the last round {failure}"),
             (None, Some(at)) => write!(f, "the last round succeeded at {}", rfc3339(at)),
-            (None, None) => write!(f, "no result is stored"),
+            (None, None) => write!(f, "no earlier result is stored"),
         }?;
         match self.due_ms {
             Some(at) => write!(f, "; the next round is due at {}", rfc3339(at)),
@@ -68,6 +68,8 @@ pub(crate) struct OwnJob {
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
     /// Whether the job had to be dropped during the member's last handover.
     pub(crate) was_dropped: bool,
+    /// The error of a failure that the check `cluster` has yet to log.
+    pub(crate) unlogged_error: Option<String>,
 }
 
 impl OwnJob {
@@ -81,6 +83,7 @@ impl OwnJob {
                 .map(|result| (result, 0))
                 .collect(),
             was_dropped: false,
+            unlogged_error: None,
         }
     }
 }
@@ -103,9 +106,9 @@ impl JobStatus {
     pub(crate) fn problem(&self) -> Option<String> {
         match (self.is_missing, &self.member) {
             (true, Some(member)) => Some(format!(
-                "of `{member}` does not run, because the leader does not have it"
+                "of `{member}` is not running, because the leader does not have it"
             )),
-            (true, None) => Some("does not run, because no member has it".to_owned()),
+            (true, None) => Some("is not running, because no member has it".to_owned()),
             (false, Some(_)) => self.state.fault().cloned(),
             (false, None) => None,
         }
@@ -164,8 +167,8 @@ impl ClusterJobs {
 mod tests {
     use super::*;
 
-    const ON_WORKER: &str = "of `worker` does not run, because the leader does not have it";
-    const NOWHERE: &str = "does not run, because no member has it";
+    const ON_WORKER: &str = "of `worker` is not running, because the leader does not have it";
+    const NOWHERE: &str = "is not running, because no member has it";
 
     /// A leader without the job `a`, or one that publishes `state` for it.
     fn jobs(state: &str) -> Option<JobStates> {

@@ -86,14 +86,8 @@ impl TermPublisher {
             state.term = term;
             before != epoch
         });
-        if !is_new {
-            return;
-        }
-        self.epoch.send_replace(epoch);
-        if let Some(epoch) = epoch {
-            tracing::info!(epoch, "this member leads");
-        } else {
-            tracing::info!("this member does not lead any more");
+        if is_new {
+            self.epoch.send_replace(epoch);
         }
     }
 

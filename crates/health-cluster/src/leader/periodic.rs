@@ -10,6 +10,7 @@ use super::context::Context;
 use super::job_status::Rounds;
 use super::runner::{Exit, JobPublisher, Runner};
 use super::schedule::RoundRecord;
+use crate::clock::rfc3339;
 use crate::store::{StoreError, Version, keys};
 
 /// A job with a shorter period stores only changes of its result.
@@ -32,7 +33,15 @@ pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -
     };
     lease.during(epoch, schedule.load()).await?;
     let rounds = schedule.publish(Some(schedule.due_in()));
-    tracing::info!(job = runner.job.name, "took over the job: {rounds}");
+    let job = &runner.job.name;
+    if let Some(started) = schedule.record.interrupted_start().map(rfc3339) {
+        tracing::info!(
+            job,
+            "took over the job: repeating the interrupted round that started at {started}"
+        );
+    } else {
+        tracing::info!(job, "took over the job: {rounds}");
+    }
     loop {
         lease.during(epoch, sleep(schedule.due_in())).await?;
         // The guard keeps the lease through a handover, until the result is stored.
@@ -97,9 +106,8 @@ impl Schedule<'_> {
         }
         if let Some(failure) = self.record.exhaustion() {
             let now_ms = self.context.clock.unix_ms();
-            self.record.end(Some(failure.clone()), now_ms);
+            self.record.end(Some(failure), now_ms);
             self.write().await?;
-            tracing::error!(job = self.publisher.name, "the job {failure}");
             self.publisher.count("failed");
         }
         Ok(())

@@ -5,13 +5,14 @@
 use std::future::{pending, ready};
 use std::time::Duration;
 
+use health_core::CheckStatus;
 use health_core::integration::{HangDetector, WorkerControl, catch_panic, error_chain};
 use humantime::format_duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::context::Context;
+use super::context::{Context, NAME};
 use super::job::Job;
 use super::job_status::JobState;
 
@@ -152,7 +153,7 @@ impl<'a> Runner<'a> {
                 if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
                     self.logged_at = Some(now);
                     let error = error.as_ref().map(|text| self.context.redaction.line(text));
-                    tracing::error!(job, error, "the job {what}");
+                    self.publisher.log_failure(what, error);
                 }
                 "failed"
             }
@@ -162,11 +163,17 @@ impl<'a> Runner<'a> {
                 "interrupted"
             }
             Some(Exit::Interrupted { error: None }) => {
-                tracing::warn!(job, "dropped the job, because it did not stop in time");
+                tracing::warn!(
+                    job,
+                    "cancelled the job, because it did not stop in time for a handover"
+                );
                 "interrupted"
             }
             None => {
-                tracing::warn!(job, "dropped the job, because the lease was lost");
+                tracing::warn!(
+                    job,
+                    "cancelled the job, because this member is no longer the leader"
+                );
                 "interrupted"
             }
         };
@@ -183,7 +190,7 @@ impl<'a> Runner<'a> {
         }
         tracing::error!(
             job = self.job.name,
-            "the job blocks its thread, so it cannot be dropped; stepping down"
+            "the job is blocking its thread and cannot be cancelled; stepping down"
         );
         if self.context.lease.may_work(epoch) {
             self.context.lease.request_stop();
@@ -195,7 +202,7 @@ impl<'a> Runner<'a> {
     /// does not step down again, which would keep interrupting its other jobs.
     pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
-            self.publisher.set_problem("blocks its thread");
+            self.publisher.set_problem("is blocking its thread");
             self.context
                 .lease
                 .during(epoch, self.task.join_next())
@@ -223,6 +230,19 @@ impl JobPublisher<'_> {
                 self.context.wake_heartbeats.notify_one();
                 self.context.wake_election.notify_one();
             }
+        }
+    }
+
+    /// Logs a failure once. If it is about to degrade the check `cluster`, the line of that check has the error.
+    fn log_failure(self, what: &str, error: Option<String>) {
+        let is_healthy = self.context.check_is(NAME, CheckStatus::Healthy);
+        let mut jobs = self.context.jobs();
+        let is_first = is_healthy && jobs.values().all(|job| job.unlogged_error.is_none());
+        if let Some(job) = jobs.get_mut(self.name).filter(|_| is_first) {
+            job.unlogged_error = error;
+        } else {
+            drop(jobs);
+            tracing::error!(job = self.name, error, "the job {what}");
         }
     }
 

@@ -58,6 +58,11 @@ impl RoundRecord {
         self.attempts = self.attempts.saturating_sub(1);
     }
 
+    /// When the latest round started, if it has no result.
+    pub(crate) fn interrupted_start(&self) -> Option<u64> {
+        (self.ended_ms.is_none() && *self != Self::default()).then_some(self.started_ms)
+    }
+
     /// The failure of a round that former leaders have lost too often.
     pub(crate) fn exhaustion(&self) -> Option<String> {
         (self.attempts >= MAX_ATTEMPTS)

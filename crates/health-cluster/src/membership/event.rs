@@ -8,12 +8,26 @@ use crate::membership::member::{Member, MemberId};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterEvent {
-    /// The member of this name has joined, or is back after a silence.
-    Joined(String),
-    /// The member of this name has left, has become silent, or was restarted. After a restart `Joined` follows.
-    Left(String),
-    /// The name and the epoch of the new leader; `None` if no member leads.
-    LeaderChanged(Option<(String, u64)>),
+    /// A member has joined, or has resumed its heartbeats after a silence.
+    #[non_exhaustive]
+    Joined {
+        /// The member's name.
+        member: String,
+    },
+    /// A member has left, has become silent, or has restarted. After a restart, `Joined` follows.
+    #[non_exhaustive]
+    Left {
+        /// The member's name.
+        member: String,
+    },
+    /// A new term has begun, or the cluster has lost its leader.
+    #[non_exhaustive]
+    LeaderChanged {
+        /// The leader's name, or `None` if there is no leader.
+        leader: Option<String>,
+        /// The leader's [epoch](crate::Cluster::epoch), or `None` if there is no leader.
+        epoch: Option<u64>,
+    },
 }
 
 /// What the subscribers were last told.
@@ -41,11 +55,18 @@ impl EventTracker {
         let left = self
             .present
             .difference(&present)
-            .map(|id| ClusterEvent::Left(id.name.clone()));
+            .map(|id| ClusterEvent::Left {
+                member: id.name.clone(),
+            });
         let joined = present
             .difference(&self.present)
-            .map(|id| ClusterEvent::Joined(id.name.clone()));
-        let changed = (leader != self.leader).then(|| ClusterEvent::LeaderChanged(leader.clone()));
+            .map(|id| ClusterEvent::Joined {
+                member: id.name.clone(),
+            });
+        let changed = (leader != self.leader).then(|| {
+            let (leader, epoch) = leader.clone().unzip();
+            ClusterEvent::LeaderChanged { leader, epoch }
+        });
         let events = left.chain(joined).chain(changed).collect();
         *self = Self { present, leader };
         events
@@ -62,13 +83,23 @@ mod tests {
     fn the_events_of_a_name_alternate() {
         let mut tracker = EventTracker::default();
         let leader = |epoch| ("a".to_owned(), epoch);
+        let joined = |name: &str| Joined {
+            member: name.into(),
+        };
+        let left = |name: &str| Left {
+            member: name.into(),
+        };
+        let changed = |epoch: Option<u64>| LeaderChanged {
+            leader: epoch.map(|_| "a".into()),
+            epoch,
+        };
         // A digit is the incarnation.
         for (processes, epoch, expected) in [
-            ("a1 b2", None, vec![Joined("a".into()), Joined("b".into())]),
-            ("a1 b2", Some(1), vec![LeaderChanged(Some(leader(1)))]),
+            ("a1 b2", None, vec![joined("a"), joined("b")]),
+            ("a1 b2", Some(1), vec![changed(Some(1))]),
             ("a1 b1 b2", Some(1), vec![]),
-            ("a1 b1", Some(1), vec![Left("b".into()), Joined("b".into())]),
-            ("b1", None, vec![Left("a".into()), LeaderChanged(None)]),
+            ("a1 b1", Some(1), vec![left("b"), joined("b")]),
+            ("b1", None, vec![left("a"), changed(None)]),
         ] {
             let members = processes.split(' ').map(|text| Member {
                 incarnation: text.to_owned(),

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
+use health_core::integration::debug_as_sentence;
 use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
+use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::membership::discovery::{Discovery, MAX_EXPECTED};
@@ -29,6 +31,16 @@ type Instances = BTreeMap<String, String>;
 #[derive(Debug)]
 pub struct Mdns(watch::Receiver<Instances>);
 
+/// The error returned when [`Mdns::announce`] cannot announce the node.
+#[derive(Error)]
+#[error("cannot announce the mDNS service {service:?}: {source}")]
+pub struct MdnsError {
+    service: String,
+    source: BoxError,
+}
+
+debug_as_sentence!(MdnsError);
+
 impl Mdns {
     /// Announces the node id under `_SERVICE._udp.local.` on all interfaces, until the node stops or the value is
     /// dropped. Uses a dedicated thread.
@@ -36,16 +48,20 @@ impl Mdns {
     /// # Errors
     ///
     /// `service` is not 1 to 15 letters, digits and hyphens, or the responder cannot start.
-    pub fn announce(health: &Health, service: &str) -> Result<Self, BoxError> {
+    pub fn announce(health: &Health, service: &str) -> Result<Self, MdnsError> {
+        Self::start(health, service).map_err(|source| MdnsError {
+            service: service.to_owned(),
+            source,
+        })
+    }
+
+    fn start(health: &Health, service: &str) -> Result<Self, BoxError> {
         if !(1..=15).contains(&service.len())
             || !service
                 .chars()
                 .all(|character| character.is_ascii_alphanumeric() || character == '-')
         {
-            return Err(format!(
-                "the mDNS service is {service:?}; use 1 to 15 letters, digits and hyphens"
-            )
-            .into());
+            return Err("expected a name of 1 to 15 letters, digits and hyphens".into());
         }
         let (domain, id) = (
             format!("_{service}._udp.local."),

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 impl Transport for PeerTls {
     async fn exchange(&self, peer: &Heartbeat, me: &Heartbeat) -> io::Result<Heartbeat> {
         let (Some(address), Some(fingerprint)) = (&peer.member.address, &peer.fingerprint) else {
-            return Err(io::Error::other("it has no peer listener"));
+            return Err(io::Error::other("the member does not listen for peers"));
         };
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
@@ -98,7 +98,7 @@ async fn receive(stream: &mut TlsStream<TcpStream>, sender: &MemberId) -> io::Re
         .await?;
     let heartbeat: Heartbeat = serde_json::from_str(&line)?;
     if heartbeat.member.member_id() != *sender {
-        return Err(io::Error::other("it describes another member"));
+        return Err(io::Error::other("the heartbeat belongs to another member"));
     }
     Ok(heartbeat)
 }

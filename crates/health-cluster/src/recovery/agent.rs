@@ -57,7 +57,7 @@ impl Cluster {
                 // A weight that flaps must not flood the log.
                 if was_lowered != (weight < FULL_WEIGHT) && now >= next_log {
                     (was_lowered, next_log) = (!was_lowered, now + Duration::from_secs(60));
-                    tracing::info!(weight, "the weight of this member has changed");
+                    tracing::info!(weight, "changed the weight for the load balancer");
                 }
             }
         });

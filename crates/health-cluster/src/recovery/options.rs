@@ -4,11 +4,11 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use health_core::extension::RecoveryAction;
-use health_core::integration::RequestStats;
+use health_core::integration::{RequestStats, debug_as_sentence};
 use thiserror::Error;
 
-/// A [`RecoveryAction`] and the failure that it responds to, for [`Cluster::recover`](crate::Cluster::recover).
-#[must_use = "pass it to `Cluster::recover`"]
+/// A [`RecoveryAction`] and the failure that it responds to, for [`Cluster::register_recovery`](crate::Cluster::register_recovery).
+#[must_use = "pass it to `Cluster::register_recovery`"]
 pub struct Recovery {
     pub(super) trigger: Trigger,
     pub(super) check: String,
@@ -25,30 +25,30 @@ pub(super) enum Trigger {
 }
 
 /// Why a recovery cannot be set up.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum RecoveryError {
-    /// The node does not measure its requests.
+    /// The node has no `RateCheck` that measures its requests.
     #[error("the node does not measure its requests; call `RateCheck::attach` first")]
     NoRequests,
-    /// The check is informational, so members do not share its failures.
-    #[error(
-        "the check `{0}` is informational, and would never start an action; make it non-critical"
-    )]
+    /// The named check is informational, so members do not share its failures.
+    #[error("the check `{0}` is informational, so its failure would never start a recovery action")]
     Informational(String),
-    /// The check is exempt from recovery actions, like that of a shared document.
+    /// The named check is exempt from recovery actions, as the check of a shared document is.
     #[error("a recovery action cannot repair the check `{0}`")]
     Exempt(String),
-    /// The check has an action already.
-    #[error("the check `{0}` has a recovery action already")]
+    /// The named check already has an action.
+    #[error("the check `{0}` already has a recovery action")]
     Duplicate(String),
-    /// The agent's listener cannot start.
+    /// The listener for HAProxy's agent checks cannot start on this address.
     #[error("cannot listen for agent checks on {0}: {1}")]
     Listen(String, #[source] io::Error),
     /// The check is not registered, or another extension is named `recovery`.
-    #[error(transparent)]
+    #[error("cannot register the recovery action: {0}")]
     Health(#[from] health_core::Error),
 }
+
+debug_as_sentence!(RecoveryError);
 
 impl Recovery {
     /// Runs `action` on a member whose requests fail. Pass the `Shutdown` of `health-shutdown` to restart the member.

@@ -45,13 +45,13 @@ impl Cluster {
     ///
     /// # fn example(cluster: &health_cluster::Cluster) -> Result<(), RecoveryError> {
     /// // `memory` is a check that the service has registered.
-    /// cluster.recover(Recovery::on_exhaustion("memory", |symptom| async move {
+    /// cluster.register_recovery(Recovery::on_exhaustion("memory", |symptom| async move {
     ///     println!("{symptom}; adding a replica");
     ///     Ok(())
     /// }))
     /// # }
     /// ```
-    pub fn recover(&self, recovery: Recovery) -> Result<(), RecoveryError> {
+    pub fn register_recovery(&self, recovery: Recovery) -> Result<(), RecoveryError> {
         let check = recovery.check.clone();
         if recovery.trigger == Trigger::Errors && self.shared.requests().is_none() {
             return Err(RecoveryError::NoRequests);

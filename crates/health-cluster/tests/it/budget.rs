@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use health_cluster::{Cluster, MemoryStore};
+use health_cluster::{Budget, Cluster, MemoryStore};
 use health_core::extension::CriticalFailure;
 use health_core::integration::extension_guards;
 use health_core::{
@@ -39,7 +39,7 @@ impl Replica {
         });
         let check = check.critical().interval(Duration::from_secs(30));
         health
-            .register(check.within(cluster.budget(f64::from(percent) / 100.0)))
+            .register(check.within(Budget::new(f64::from(percent) / 100.0)))
             .unwrap();
         sleep(Duration::from_secs(1)).await;
         Self {
@@ -165,7 +165,7 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
     let health = node("d");
     let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
-    health.register(check.within(cluster.budget(0.3))).unwrap();
+    health.register(check.within(Budget::new(0.3))).unwrap();
     health.run_now("db").await.unwrap();
     assert!(
         !health.verdict(Probe::Ready).passing,
@@ -185,7 +185,7 @@ async fn a_new_replica_with_a_wrong_password_is_never_ready() {
         .register(
             check_fn("db", |_| async { false })
                 .critical()
-                .within(cluster.budget(0.3)),
+                .within(Budget::new(0.3)),
         )
         .unwrap();
     for _ in 0..60 {
@@ -276,9 +276,7 @@ async fn each_failing_check_is_decided_on() {
     // More than the 16 checks that `Member::failing` lists.
     let specs = (0..20).map(|number| critical(format!("part-{number}")));
     let parts = specs.map(|spec| {
-        let part = a
-            .health
-            .register_reporter(spec.within(a.cluster.budget(0.3)));
+        let part = a.health.register_reporter(spec.within(Budget::new(0.3)));
         part.unwrap()
     });
     let parts: Vec<_> = parts.collect();
@@ -314,7 +312,7 @@ async fn a_check_that_is_replaced_in_an_outage_does_not_take_the_member_out() {
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let [a, ..] = &replicas;
     let check = check_fn("db", |_| async { false }).critical();
-    let check = check.within(a.cluster.budget(0.3));
+    let check = check.within(Budget::new(0.3));
     a.health.replace(check).unwrap();
     assert!(a.is_ready());
     a.health.run_now("db").await.unwrap();

@@ -33,7 +33,7 @@ impl User {
         let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
         db.set_healthy();
         let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
-        let limit = cluster.config::<u32>("limit", move |limit| match limit {
+        let limit = cluster.register_config::<u32>("limit", move |limit| match limit {
             100 if is_strict => Err("too high".into()),
             101 if is_strict => panic!("a bug"),
             102 if is_strict => loop {
@@ -254,7 +254,7 @@ async fn a_member_without_a_value_leads_and_votes_for_the_repair() {
         {
             let action =
                 health_cluster::Recovery::on_exhaustion("config:limit", |_| async { Ok(()) });
-            assert!(new[0].cluster.recover(action).is_err());
+            assert!(new[0].cluster.register_recovery(action).is_err());
         }
         wait_for_leadership(&new[0].cluster).await;
         new[0].set(7).await.unwrap();
@@ -405,7 +405,7 @@ async fn each_member_logs_an_automatic_rollback_as_one_warning() {
     }
     sleep(SECOND * 20).await;
     users[0].set(3).await.unwrap();
-    let lines = log.lines_with("has failed its watch");
+    let lines = log.lines_with("failed its watch");
     assert_eq!(lines.len(), 2, "{lines:?}");
     for line in lines {
         assert!(
@@ -464,7 +464,10 @@ async fn one_failed_heartbeat_does_not_let_a_process_start_with_a_watched_versio
     store.set(Fault::Unavailable);
     let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     store.set(Fault::None);
-    let limit = cluster.config::<u32>("limit", |_| Ok(())).await.unwrap();
+    let limit = cluster
+        .register_config::<u32>("limit", |_| Ok(()))
+        .await
+        .unwrap();
     assert_eq!(*limit.borrow(), None);
 }
 

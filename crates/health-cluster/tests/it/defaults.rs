@@ -23,7 +23,7 @@ async fn start(
         let cluster = cluster.join(store.clone()).await.unwrap();
         #[cfg(feature = "config")]
         cluster
-            .config("limit", |_: &u32| Ok::<_, String>(()))
+            .register_config("limit", |_: &u32| Ok::<_, String>(()))
             .await
             .unwrap();
         members.push((health, cluster));

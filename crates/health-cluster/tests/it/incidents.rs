@@ -38,19 +38,18 @@ async fn a_failover_sends_events_and_opens_no_incident() {
             [[], []]
         );
     }
-    let leader = second.state().leader.zip(Some(epoch + 1));
-    let events = iter::from_fn(|| events.try_recv().ok());
-    let events: Vec<_> = events
-        .filter(|event| *event != ClusterEvent::LeaderChanged(None))
+    let leader = second.state().leader.unwrap();
+    let events: Vec<_> = iter::from_fn(|| events.try_recv().ok())
+        .filter_map(|event| match event {
+            ClusterEvent::Joined { member, .. } => Some(format!("+{member}")),
+            ClusterEvent::Left { member, .. } => Some(format!("-{member}")),
+            ClusterEvent::LeaderChanged { leader, epoch, .. } => {
+                Some(format!("{}@{}", leader?, epoch?))
+            }
+            other => panic!("{other:?}"),
+        })
         .collect();
-    assert_eq!(
-        events,
-        [
-            ClusterEvent::Joined("c".into()),
-            ClusterEvent::LeaderChanged(leader),
-            ClusterEvent::Left("a".into())
-        ]
-    );
+    assert_eq!(events, ["+c", &format!("{leader}@{}", epoch + 1), "-a"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,7 +94,7 @@ async fn members_on_two_copies_of_the_store_report_a_split_brain() {
 
     let join = async |name, store: &MemoryStore| {
         let builder = crate::builder(&node(name))
-            .peers("127.0.0.1:0")
+            .listen_for_peers("127.0.0.1:0")
             .interval(Duration::from_millis(200));
         builder
             .lease(Duration::from_secs(1))

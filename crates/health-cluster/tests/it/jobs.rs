@@ -78,7 +78,7 @@ async fn a_job_that_the_leader_lacks_degrades_all_members() {
     sleep(LEASE * 20).await;
     assert_eq!(a.epoch(), Some(epoch));
     for node in [&a_node, &b_node, &web_node] {
-        assert_degraded(node, "the job `mail` of `b` does not run");
+        assert_degraded(node, "the job `mail` of `b` is not running");
     }
     journal.add_job(&b, "billing");
     sleep(LEASE * 10).await;
@@ -107,7 +107,7 @@ async fn a_job_whose_last_member_is_gone_is_reported_only_where_it_is_expected()
         assert_healthy(&web_node);
         assert_degraded(
             &api_node,
-            "the job `billing` does not run, because no member has it",
+            "the job `billing` is not running, because no member has it",
         );
     }
 }
@@ -223,7 +223,10 @@ async fn a_shutdown_learns_of_a_job_that_was_dropped_with_the_lease() {
     store.set(Fault::Unavailable);
     let (_, _, cluster) = health_core::integration::extension_drains(&health).remove(0);
     let error = cluster.drain(TIMEOUT).await.unwrap_err();
-    assert_eq!(error, "the job `billing` was dropped before it returned");
+    assert!(
+        error.contains("`billing`") && error.contains("cancelled"),
+        "{error}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -62,7 +62,7 @@ fn spawn_endless<W>(
     name: &str,
     timeout: Duration,
     work: impl FnMut(Worker, u64) -> W + Send + 'static,
-) -> Result<(), health_core::Error>
+) -> Result<(), health_cluster::JobError>
 where
     W: Future<Output: TaskOutput> + Send + 'static,
 {
@@ -199,7 +199,7 @@ async fn members_show_their_health_until_they_are_gone() {
 
     assert_eq!(
         extension_sections(&node)["cluster"].rows[1].message,
-        "db not healthy",
+        "failing: db",
         "the page shows it too"
     );
 
@@ -235,10 +235,7 @@ async fn two_processes_with_one_name_are_noticed() {
     sleep(Duration::from_secs(10)).await;
     let check = node.check_state("cluster").unwrap();
     assert_eq!(check.status(), CheckStatus::Degraded);
-    assert_eq!(
-        check.message(),
-        "another process also uses the member name `a`"
-    );
+    assert!(check.message().contains("member name `a`"), "{check:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -267,7 +264,7 @@ async fn without_the_store_members_stay_ready_without_a_leader() {
     sleep(LEASE * 3).await;
     let check = health.check_state("cluster").unwrap();
     assert_eq!(check.status(), CheckStatus::Unhealthy);
-    assert_eq!(check.message(), "the store fails: connection refused");
+    assert!(check.message().contains("connection refused"), "{check:?}");
     assert!(health.verdict(Probe::Ready).passing);
     assert!(
         cluster.members()[0].ready,

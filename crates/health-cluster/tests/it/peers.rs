@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_cluster::Cluster;
+use health_cluster::{Budget, Cluster};
 use health_core::extension::CriticalFailure;
 use health_core::integration::extension_guards;
 use health_core::{Health, Probe, Reporter, ReporterSpec};
@@ -23,7 +23,7 @@ impl Replica {
     async fn join(name: &str, store: &FaultyStore) -> Self {
         let health = node(name);
         let cluster = crate::builder(&health)
-            .peers("127.0.0.1:0")
+            .listen_for_peers("127.0.0.1:0")
             .interval(Duration::from_millis(200))
             .lease(Duration::from_secs(1))
             .join(store.clone())
@@ -31,7 +31,7 @@ impl Replica {
             .unwrap();
         let db = ReporterSpec::new("db").critical();
         let db = health
-            .register_reporter(db.within(cluster.budget(0.3)))
+            .register_reporter(db.within(Budget::new(0.3)))
             .unwrap();
         db.set_healthy();
         Self {
@@ -80,7 +80,12 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     c.db.set_unhealthy("connection refused");
     let all_are_ready = || replicas.iter().all(Replica::is_ready);
     wait("all members to be ready", &all_are_ready).await;
-    let is_logged = || !log.lines_with("`db` fails on 3 of 3 members").is_empty();
+    let is_logged = || {
+        let lines = log.lines_with("opened an incident");
+        lines
+            .iter()
+            .any(|line| line.contains(r#"check="db""#) && line.contains("3 of 3"))
+    };
     wait("the incident", &is_logged).await;
 }
 
@@ -90,7 +95,7 @@ async fn a_wrong_address_degrades_the_check_before_an_outage() {
     let a = Replica::join("a", &store).await;
     let builder = crate::builder(&node("b"))
         .interval(Duration::from_millis(200))
-        .peers("127.0.0.1:0")
+        .listen_for_peers("127.0.0.1:0")
         .advertise("127.0.0.1:1");
     let _b = builder.join(store).await.unwrap();
     eventually("the check to name the peer", || {

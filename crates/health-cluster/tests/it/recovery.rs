@@ -35,7 +35,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
             async { Ok(()) }
         };
         cluster
-            .recover(Recovery::on_exhaustion("memory", scale).cooldown(MINUTE * 2))
+            .register_recovery(Recovery::on_exhaustion("memory", scale).cooldown(MINUTE * 2))
             .unwrap();
         members.push((health, cluster, memory));
     }
@@ -71,7 +71,10 @@ async fn a_faulty_action_harms_nothing() {
     ] {
         let (health, cluster) = join("a", &MemoryStore::new()).await;
         let epoch = wait_for_leadership(&cluster).await;
-        assert!(cluster.recover(panics()).is_err(), "there is no such check");
+        assert!(
+            cluster.register_recovery(panics()).is_err(),
+            "there is no such check"
+        );
         health
             .register(check_fn("memory", |_| async { false }))
             .unwrap();
@@ -79,8 +82,8 @@ async fn a_faulty_action_harms_nothing() {
             .register(check_fn("load", |_| async { false }).informational())
             .unwrap();
         let never_runs = Recovery::on_exhaustion("load", |_| pending());
-        assert!(cluster.recover(never_runs).is_err());
-        cluster.recover(recovery).unwrap();
+        assert!(cluster.register_recovery(never_runs).is_err());
+        cluster.register_recovery(recovery).unwrap();
         sleep(MINUTE).await;
         let shown = &extension_sections(&health)["recovery"].rows[0].message;
         assert!(shown.ends_with(result), "{shown}");
@@ -116,7 +119,7 @@ async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
         stream.read_to_string(&mut response).await.unwrap();
         assert_eq!(response, "50%\n");
     }
-    assert_eq!(log.lines_with("has changed weight=50").len(), 1);
+    assert_eq!(log.lines_with("weight=50").len(), 1);
     // Each audit entry is logged too.
     assert_eq!(log.lines_with("health::audit"), [""; 0]);
 }

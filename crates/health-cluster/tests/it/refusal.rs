@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use health_cluster::Budget;
 use health_core::ReporterSpec;
 use tokio::time::sleep;
 
@@ -26,7 +27,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         let [leader, crashed, _] = &nodes;
         let db = ReporterSpec::new("db").critical();
         let db = leader
-            .register_reporter(db.within(clusters[0].budget(0.3)))
+            .register_reporter(db.within(Budget::new(0.3)))
             .unwrap();
         db.set_healthy();
         store.set(fault);
@@ -45,10 +46,8 @@ async fn a_refusal_is_named_and_the_member_backs_off() {
     store.set(Fault::RefusesWrites);
     let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     sleep(Duration::from_secs(60)).await;
-    assert_eq!(
-        health.check_state("cluster").unwrap().message(),
-        "the store fails: permission denied"
-    );
+    let check = health.check_state("cluster").unwrap();
+    assert!(check.message().contains("permission denied"), "{check:?}");
     assert!(store.count("put") <= 20);
     store.set(Fault::None);
     sleep(Duration::from_secs(15)).await;

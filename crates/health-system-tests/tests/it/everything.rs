@@ -77,7 +77,7 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
     check("lag", "unhealthy");
     metric("health_cluster_epoch 0");
     until("the decision", || {
-        service.log().contains("the check fails, but this member")
+        service.log().contains("but this member stays ready")
     });
     assert_eq!(get(&service, "/internal/ready").0, 200);
 

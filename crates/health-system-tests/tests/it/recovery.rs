@@ -37,7 +37,7 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
             .await
             .unwrap();
         cluster
-            .recover(Recovery::on_errors(shutdown.clone()))
+            .register_recovery(Recovery::on_errors(shutdown.clone()))
             .unwrap();
         health.start().unwrap();
         replicas.push(Replica {

@@ -103,7 +103,9 @@ fn identify<T>(
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
     certificate
         .and_then(|certificate| owner(&fingerprint(certificate)))
-        .ok_or_else(|| io::Error::other("the certificate is not the one in the store"))
+        .ok_or_else(|| {
+            io::Error::other("the peer's certificate does not match the fingerprint in the store")
+        })
 }
 
 fn fingerprint(certificate: &CertificateDer<'_>) -> String {

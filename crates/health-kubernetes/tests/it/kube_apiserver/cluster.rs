@@ -199,7 +199,10 @@ async fn a_quiet_member_sends_at_most_one_request_a_second() {
             .await;
             pod.cluster
                 .expect_members(EndpointSlices::new(client, cluster));
-            pod.cluster.config("size", |_: &u32| Ok(())).await.unwrap();
+            pod.cluster
+                .register_config("size", |_: &u32| Ok(()))
+                .await
+                .unwrap();
             pods.push((pod, requests));
         }
     }

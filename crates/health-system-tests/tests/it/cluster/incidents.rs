@@ -100,7 +100,7 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
             async { Ok(()) }
         };
         cluster
-            .recover(Recovery::on_exhaustion("memory", scale))
+            .register_recovery(Recovery::on_exhaustion("memory", scale))
             .unwrap();
         memory
     });

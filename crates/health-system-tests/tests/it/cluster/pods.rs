@@ -108,7 +108,7 @@ impl Pod {
     /// The latest epoch in which this replica has led.
     pub(super) fn epoch(&self) -> Option<u64> {
         let output = self.process.output();
-        let (_, rest) = output.rsplit_once("this member leads epoch=")?;
+        let (_, rest) = output.rsplit_once("became the leader epoch=")?;
         rest.split_once('\n')?.0.parse().ok()
     }
 }

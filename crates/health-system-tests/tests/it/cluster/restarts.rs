@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_cluster::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
+use health_cluster::{Budget, Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
 use health_core::{CheckExt, Health, Probe, check_fn_with_state};
 use health_shutdown::{CriticalPolicy, Shutdown};
 use tokio::task::JoinSet;
@@ -98,14 +98,14 @@ impl Service {
     async fn start_replica(&self, name: &str, passes: Arc<AtomicBool>) -> Replica {
         let health = Health::builder().node_id(name).build();
         let cluster = Cluster::builder(&health)
-            .peers("127.0.0.1:0")
+            .listen_for_peers("127.0.0.1:0")
             .interval(INTERVAL)
             .lease(INTERVAL * 3);
         let cluster = cluster.join(self.store.clone()).await.unwrap();
         let check = check_fn_with_state("db", passes.clone(), |it| async move { it.load(Relaxed) });
         let mut check = check.interval(INTERVAL).critical();
         if let Some(share) = self.budget {
-            check = check.within(cluster.budget(share));
+            check = check.within(Budget::new(share));
         }
         health.register(check).unwrap();
         health.start().unwrap();
