@@ -35,7 +35,10 @@ const MAX_PERIOD: Duration = Duration::from_secs(3600);
 /// The shortest audit key, in bytes.
 const MIN_AUDIT_KEY: usize = 16;
 
-/// The options of a member. Its name is the [node id](health_core::HealthBuilder::node_id).
+/// A builder for a [`Cluster`] with custom options, created by [`Cluster::builder`].
+///
+/// The member's name is the [node id](health_core::HealthBuilder::node_id). Setters never fail; [`join`](Self::join)
+/// reports the first invalid option.
 #[must_use = "call `join`"]
 pub struct ClusterBuilder {
     health: Health,
@@ -52,7 +55,7 @@ pub struct ClusterBuilder {
     expected_jobs: Vec<String>,
 }
 
-/// Why a node cannot join.
+/// The error returned when a node cannot join a cluster.
 #[derive(Error)]
 #[non_exhaustive]
 pub enum JoinError {
@@ -92,16 +95,20 @@ pub enum JoinError {
 debug_as_sentence!(JoinError);
 
 impl Cluster {
-    /// Joins the cluster in `store`, with the default options.
+    /// Joins the cluster in `store` with the default options.
+    ///
+    /// Call it once at startup, before the node serves its probes. [`ClusterBuilder::join`] describes what it waits
+    /// for. Cancel safe: a cancelled call does not join.
     ///
     /// # Errors
     ///
-    /// The node has joined a cluster already.
+    /// Fails if the node has already joined a cluster. An unavailable store is not an error; the check `cluster`
+    /// reports it.
     pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
         Self::builder(health).join(store).await
     }
 
-    /// Returns a builder for a member with other options.
+    /// Returns a builder, for a member that needs other timings, a peer listener, a quorum or an audit key.
     pub fn builder(health: &Health) -> ClusterBuilder {
         ClusterBuilder {
             health: health.clone(),
@@ -121,51 +128,60 @@ impl Cluster {
 }
 
 impl ClusterBuilder {
-    /// Keeps the latest 1,000 audit entries in the store, chained by an HMAC with `key`. All members need the same
-    /// key, of at least 16 bytes; white space around it is ignored. Without a key, entries are only `tracing` events.
+    /// Sets the key of the audit log, so that the store keeps the latest 1,000 entries, chained by an HMAC.
     ///
-    /// To rotate the key, call this with the old key and then with the new one: the last key signs, and all verify.
-    /// `health audit verify` fails while the log has entries of a key that is no longer given.
+    /// Use it if operators send commands to the cluster. All members need the same key, of at least 16 bytes;
+    /// surrounding white space is ignored. Without a key, entries are only `tracing` events.
+    ///
+    /// To rotate the key, call this with the old key and then with the new one. The last key signs new entries, and all
+    /// keys verify. `health audit verify` fails while the log has entries that were signed with any other key.
     #[cfg(feature = "admin")]
     pub fn audit_key(mut self, key: impl AsRef<[u8]>) -> Self {
         self.audit_keys.push(key.as_ref().trim_ascii().to_vec());
         self
     }
 
-    /// Listens for the other members on `address`, such as `[::]:7800`. While the store is down, the members keep
-    /// their [budgets](Cluster::budget) by querying each other there.
+    /// Listens for the other members on `address`, such as `[::]:7800`. By default a member has no listener.
     ///
-    /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in the
-    /// store. So a process that has never reached the store has no peers. A member without a listener takes part in
-    /// everything else; while the store is down, the others cannot see it.
+    /// Use it if a check with a [budget](crate#readiness-budgets) can fail together with the store. While the store is
+    /// down, the members keep their budgets by querying each other. A member without a listener takes part in
+    /// everything else, but the others cannot see it during the outage.
     ///
-    /// TLS uses the crypto provider of rustls that the process has installed, or else that of the feature `aws-lc-rs`
-    /// or `ring`. Without one, joining fails.
+    /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in
+    /// the store. A process that has never reached the store therefore has no peers.
+    ///
+    /// TLS uses the rustls crypto provider that the process has installed, or else that of the feature `aws-lc-rs` or
+    /// `ring`. Without a provider, joining fails.
     #[cfg(feature = "peers")]
     pub fn listen_for_peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());
         self
     }
 
-    /// Where the other members reach the [listener](Self::listen_for_peers), as `HOST:PORT`.
+    /// Sets the `HOST:PORT` at which the other members reach the [peer listener](Self::listen_for_peers).
     ///
-    /// The default is the listener's address. If that is `[::]` or `0.0.0.0`, the host is the environment variable
-    /// `POD_IP`, or else the address of the first network interface.
+    /// Use it behind NAT, or on a host with several interfaces. The default is the listener's address. If that is
+    /// `[::]` or `0.0.0.0`, the host is the environment variable `POD_IP`, or else the address of the first network
+    /// interface.
     #[cfg(feature = "peers")]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
     }
 
-    /// The number of members that the cluster should have; unset by default. A member that sees fewer than a majority
-    /// of them reports an [incident](crate::Incident::QUORUM). Discovery never changes the size.
+    /// Sets the number of members that the cluster should have. By default the size is unknown.
+    ///
+    /// Use it to detect a partition: a member that sees fewer than a majority reports an
+    /// [incident](crate::Incident::QUORUM). Discovery never changes the size.
     pub fn size(mut self, members: usize) -> Self {
         self.size = Some(members);
         self
     }
 
-    /// Lets this member lead only while a majority of the [size](Self::size) writes heartbeats to its store; off by
-    /// default. A leader notices the loss of its majority after 5 intervals, so writes still need the epoch.
+    /// Lets this member lead only while a majority of the [size](Self::size) writes heartbeats to its store.
+    ///
+    /// Use it if the store can split into copies that each accept writes. It is off by default. A leader notices the
+    /// loss of its majority only after 5 [intervals](Self::interval), so writes still need the [epoch](Cluster::epoch).
     pub fn require_quorum(mut self) -> Self {
         self.requires_quorum = true;
         self
@@ -180,34 +196,41 @@ impl ClusterBuilder {
         self
     }
 
-    /// How long a leader may act without a renewal. A leader that was killed is replaced after about that time. The
-    /// default is 15 s.
+    /// Sets how long a leader may act without renewing its lease, from 100 ms to an hour. The default is 15 s.
     ///
-    /// A leader keeps its job through a stall of the store of up to about half the lease. A shorter lease also causes
-    /// more calls: three idle members make about 8 a second by default, and 26 with a lease of 3 s.
+    /// Shorten it for a faster failover, because a crashed leader is replaced after about this time. Lengthen it for a
+    /// store that stalls, because a leader keeps its jobs through a stall of up to about half the lease.
+    ///
+    /// A shorter lease also causes more calls to the store: three idle members make about 8 a second by default, and 26
+    /// with a lease of 3 s.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.lease = Some(lease);
         self
     }
 
-    /// How often a member publishes its health. After five intervals without a heartbeat a member is silent. Members
-    /// may have different intervals. The store supplies the [default](Timings), usually 2 s.
+    /// Sets how often this member publishes its health, at most an hour. The store supplies the [default](Timings),
+    /// which is usually 2 s.
+    ///
+    /// Shorten it to notice failures sooner, or lengthen it to reduce the load on the store. A member counts as silent
+    /// after five intervals without a heartbeat. Members may have different intervals.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self
     }
 
-    /// Joins the cluster in `store`. Waits for the first exchange of heartbeats, so that
-    /// [`members`](Cluster::members) is complete. Cancel safe: the node has not joined then.
+    /// Joins the cluster in `store`.
     ///
-    /// With the feature `admin`, it first restores the maintenance that an operator has set for this member's name, and
-    /// the check `cluster-join` keeps the node unready meanwhile. It waits for an unreachable store for up to 5 intervals, and then applies the
-    /// maintenance when the store returns. Join before the node serves its probes.
+    /// Call it before the node serves its probes. It waits for the first exchange of heartbeats, so that
+    /// [`members`](Cluster::members) is complete. Cancel safe: a cancelled call does not join.
+    ///
+    /// With the feature `admin`, it first restores the maintenance that an operator has set for this member's name. The
+    /// check `cluster-join` keeps the node unready meanwhile. If the store is still unreachable after 5
+    /// [intervals](Self::interval), the member joins anyway, and applies the maintenance when the store returns.
     ///
     /// # Errors
     ///
-    /// An option is invalid, the listener cannot start, or the node has joined already. A store that fails is not an
-    /// error: each call times out after an interval, and the check `cluster` reports the cause.
+    /// Fails if an option is invalid, the peer listener cannot start, or the node has already joined. An unavailable
+    /// store is not an error: each call times out after an interval, and the check `cluster` reports the cause.
     pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
         #[cfg(feature = "admin")]
         if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {

@@ -14,14 +14,15 @@ use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
 use crate::shared::{ClusterState, Shared};
 
-/// The membership of a node in a cluster. Cheap to clone; all clones are the same member.
+/// A handle to this node's membership in a cluster.
 ///
-/// The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), also if this handle is dropped.
-/// When the node begins its shutdown, another member takes over.
+/// Use it to run jobs on the leader and to see the other members. It is cheap to clone, and all clones refer to the
+/// same member. The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), even if every
+/// handle is dropped. When the node begins to shut down, another member takes over.
 ///
-/// The check `cluster` is unhealthy while the store fails or no member leads. It is degraded while a peer is
-/// unreachable, a job is failing, delays a handover or is missing on the leader, or the leader keeps changing. The
-/// check is not critical.
+/// Joining registers the non-critical check `cluster`. The check is unhealthy while the store is unavailable or there
+/// is no leader. It is degraded while a peer is unreachable, while the leader keeps changing, and while a job is
+/// failing, delays a handover or is missing on the leader.
 ///
 /// # Examples
 ///
@@ -40,8 +41,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Runs `job` in the background whenever this member leads, once the node's startup tasks have succeeded. Returns
-    /// at once. A job never ends the process.
+    /// Runs `job` in the background whenever this member is the leader. Returns at once.
+    ///
+    /// Call it on every replica for work that only one of them should do. The job waits until the node's startup tasks
+    /// have succeeded, and its failure never exits the process.
     ///
     /// | event | effect |
     /// |---|---|
@@ -64,7 +67,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// The name is invalid or taken, or the period or the timeout is zero.
+    /// Fails if the job's name is invalid or taken, or if its period or its timeout is zero.
     ///
     /// # Examples
     ///
@@ -106,55 +109,68 @@ impl Cluster {
         Ok(supervisor::run(Arc::clone(&self.shared.context), job))
     }
 
-    /// Whether this member leads at this moment, by its own clock.
+    /// Returns whether this member is the leader at this moment, by its own clock.
+    ///
+    /// The lease can be lost right afterwards, so use this for display, and [`spawn_job`](Self::spawn_job) for work.
     pub fn is_leader(&self) -> bool {
         self.epoch().is_some()
     }
 
-    /// The epoch, while this member leads. Pass it along with each write, so that the database can refuse
-    /// those of former leaders.
+    /// Returns the current epoch if this member is the leader, and `None` otherwise.
+    ///
+    /// Each new leader gets a higher epoch. Pass it along with each write as a [fencing
+    /// token](crate#what-a-lease-does-not-guarantee), so that the database can refuse the writes of former leaders.
     pub fn epoch(&self) -> Option<u64> {
         self.shared.lease.epoch()
     }
 
-    /// Changes whenever this member begins or ceases to lead. It may report the end a moment late;
-    /// [`epoch`](Self::epoch) does not.
+    /// Returns a receiver that holds the [epoch](Self::epoch) while this member is the leader, and `None` otherwise.
+    ///
+    /// Use it to wait for an election. It may report the end of a term a moment late, whereas [`epoch`](Self::epoch) is
+    /// exact. The channel closes when the member has left.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
         self.shared.lease.watch()
     }
 
-    /// Lets another member lead: asks the jobs to stop, and gives up the lease when they have returned. This member
-    /// does not lead again within a lease.
+    /// Hands the leadership over to another member, for example before this one does expensive work. Returns at once.
+    ///
+    /// The member asks its jobs to stop, and releases the lease when they have returned. It is not elected again for
+    /// the duration of one lease.
     pub fn step_down(&self) {
         self.shared.lease.request_stop();
     }
 
-    /// Ends the membership: asks the jobs to stop, hands over, and removes this member from the list. Waits for the
-    /// jobs, and then at most for a lease.
+    /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members.
     ///
-    /// [`Health::stop`] does this too, and so does a graceful shutdown. Cancel safe: the member leaves all the same.
+    /// Call it only if the node is to keep running, because [`Health::stop`] and a graceful shutdown leave by
+    /// themselves. It waits for the jobs, and then for at most one lease. Cancel safe: the member still leaves.
     pub async fn leave(&self) {
         self.shared.context.leave().await;
     }
 
-    /// All members by name, this one included. A member that crashed is `unknown` and not ready; it is
-    /// listed for 10 minutes, or until it is back.
+    /// Returns all members including this one, sorted by name. It does not query the store.
+    ///
+    /// A member that has crashed is `unknown` and not ready. It stays in the list for 10 minutes, or until it restarts.
     pub fn members(&self) -> Vec<Member> {
         self.state().members
     }
 
-    /// Subscribes to joins, departures and changes of the leader, which this member observes once per interval.
-    /// A receiver that falls 256 events behind gets `Lagged`, and can catch up with [`state`](Self::state).
+    /// Subscribes to joins, departures and changes of the leader, for example to rebalance work among the members.
+    ///
+    /// This member observes the changes once per [interval](crate::ClusterBuilder::interval). A receiver that falls 256
+    /// events behind gets `Lagged`, and can catch up with [`state`](Self::state).
     pub fn subscribe(&self) -> broadcast::Receiver<ClusterEvent> {
         self.shared.events.subscribe()
     }
 
     /// Publishes the `hash` of the whole application state at `height`, such as the number of entries in a ledger.
-    /// Different hashes at one height are an [incident](crate::Incident::DIGEST), until the members agree again.
+    ///
+    /// Use it to detect that the members' copies of a state have diverged. Different hashes at one height are an
+    /// [incident](crate::Incident::DIGEST) until the members agree again.
     ///
     /// Call it at the same heights on all members, for example after each entry; it does no I/O. A member that lags is
-    /// compared too: at its own height within 1,024 digests, and otherwise at an earlier checkpoint. After a rollback,
-    /// a lower height replaces the greater ones.
+    /// compared too: at its own height if that is within 1,024 digests, and otherwise at an earlier checkpoint. After a
+    /// rollback, a lower height replaces the greater ones.
     pub fn set_digest(&self, height: u64, hash: impl AsRef<[u8]>) {
         let hash = hash.as_ref();
         self.shared.lock().digests.record(height, hash);
@@ -172,7 +188,9 @@ impl Cluster {
         });
     }
 
-    /// The cluster as this member sees it. `health-http` serves it at `/health/cluster`, and the page shows it.
+    /// Returns a snapshot of the cluster as this member sees it: the leader, the members and the incidents.
+    ///
+    /// It does not query the store. `health-http` serves the same snapshot at `/health/cluster`.
     pub fn state(&self) -> ClusterState {
         self.shared.cluster_state()
     }

@@ -23,7 +23,9 @@ use subscriber::Subscriber;
 use validator::{Spawn, Validator, spawn_thread};
 
 impl Cluster {
-    /// Uses the shared JSON document `name`. The receiver holds its active version, which is `T::default()` until an
+    /// Registers this member as a user of the shared JSON document `name`, and returns a receiver of its active version.
+    ///
+    /// Use it for settings that operators change at run time on all replicas. The value is `T::default()` until an
     /// operator sets one with `health config set`.
     ///
     /// A change becomes active only if `validate` accepts it on every live member that uses the document. It runs on a
@@ -32,27 +34,27 @@ impl Cluster {
     /// - **The decision is atomic:** one write activates or aborts a change, and versions never go back.
     /// - **The effect is not simultaneous:** for a few intervals, members use different versions. A member that is
     ///   cut off from the store keeps its last value, and may skip versions.
-    /// - **A document is no place for secrets:** the store holds it in plain text, and every viewer can read it.
+    /// - **Do not put secrets in a document:** the store holds it in plain text, and every viewer can read it.
     ///
     /// # At startup
     ///
     /// This function reads the active version before it returns. The receiver holds `None`, and **the node is not
     /// ready**, while
     ///
-    /// - the store fails,
+    /// - the store is unavailable,
     /// - this member cannot parse the active version, or `validate` refuses it, or
     /// - the version is watched and may have crashed the other members, or the store has just lost it.
     ///
-    /// The check `config:NAME` reports which. It fails neither the startup probe nor liveness, and starts no shutdown.
+    /// The check `config:NAME` gives the cause. It fails neither the startup probe nor liveness, and starts no shutdown.
     /// The member still votes and can lead, so an operator can set a version that it accepts.
     ///
     /// The receiver never returns to `None`. A member that cannot accept a later version keeps its value, and is degraded.
     ///
-    /// Cancel safe: the member does not use the document then.
+    /// Cancel safe: a cancelled call does not register the document.
     ///
     /// # Errors
     ///
-    /// This member uses the document already, or `config:NAME` is not a valid name for a check.
+    /// Fails if this member has already registered the document, or if `config:NAME` is not a valid name for a check.
     ///
     /// # Examples
     ///

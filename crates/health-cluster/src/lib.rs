@@ -8,7 +8,7 @@
 //!   over when its lease expires, after about 15 s. If it shuts down, another takes over within 500 ms of the job's
 //!   return. On Kubernetes Leases, these times are about 17 s and 2 s.
 //! - [`Cluster::members`] tells each member which others are running, whether they are ready, and which checks they fail.
-//! - [`Cluster::budget`] limits how many members a failing check can make unready. A member that loses its database
+//! - A [`Budget`] limits how many members a failing check can make unready. A member that loses its database
 //!   stops receiving traffic. If all of them lose it, they stay ready, because the traffic has nowhere better to go.
 //!
 //! ```
@@ -58,6 +58,36 @@
 //! set back or a restore or failover brought back an older record. If the fence then rejects every write, delete the
 //! `leader` record from the store to get a new epoch from the clock.
 //!
+//! # Readiness budgets
+//!
+//! With a [`Budget`], a critical check makes this node unready only if at most that share of the members fails the same
+//! check. The share is rounded up, and one member always stays ready.
+//!
+//! ```
+//! use health_cluster::Budget;
+//! use health_core::{CheckExt, check_fn};
+//!
+//! # fn example(health: &health_core::Health) -> Result<(), health_core::Error> {
+//! health.register(check_fn("db", |_| async {}).critical().within(Budget::new(0.3)))?;
+//! # Ok(()) }
+//! ```
+//!
+//! When the check fails, the member publishes the failure and waits while the others run the same check. That takes 1.5
+//! [intervals](ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
+//! unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance count
+//! as unavailable. So does a silent member that was last seen unready, for 10 minutes.
+//!
+//! - A member on which the check has never passed is unready. So a faulty deployment does not replace the members that
+//!   work.
+//! - A member that sees neither the store nor a peer (feature `peers`) keeps its last decision.
+//! - A budget has no effect on a node that has not joined a cluster.
+//!
+//! **Guarantee:** among members that have reached the store or each other for 5 intervals and a lease, the check keeps
+//! at most the budget unready. Members that are cut off, or on which the check has never passed, come in addition.
+//!
+//! Without the store, a member queries 12 peers. In a larger cluster the budget then applies to each such sample of 13,
+//! rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit, some failing members stay ready.
+//!
 //! # While the store is down
 //!
 //! The leader stops its jobs before its lease expires, and no other member takes over until the store is back. The
@@ -90,10 +120,10 @@
 //! - `admin` adds cluster commands to the admin service of `health-http`, and an audit log (`ClusterBuilder::audit_key`).
 //! - `config` adds `Cluster::register_config`, for configuration documents that all members validate and share.
 //! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
-//! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over mutual TLS while the store is down.
-//!   It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
-//! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and `Cluster::serve_agent`, which gives HAProxy a
-//!   weight for each member.
+//! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over mutual TLS while the
+//!   store is down. It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
+//! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and `Cluster::serve_agent`, which gives
+//!   HAProxy a weight for each member.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "admin")]

@@ -33,7 +33,7 @@ use crate::store::{StoreError, Timings};
 /// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
 const HANDOVER_INTERVALS: u32 = 5;
 
-/// The cluster as one member sees it.
+/// A snapshot of the cluster as one member sees it, returned by [`Cluster::state`](crate::Cluster::state).
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct ClusterState {
@@ -41,11 +41,11 @@ pub struct ClusterState {
     pub id: String,
     /// The name of the leader, if there is one.
     pub leader: Option<String>,
-    /// The epoch of the leader.
+    /// The leader's [epoch](crate::Cluster::epoch), if there is a leader.
     pub epoch: Option<u64>,
-    /// Unhealthy while the store fails. `members` may then be out of date.
+    /// The status of the store. While it is `Unhealthy`, `members` may be out of date.
     pub store: Status,
-    /// All members by name, this one included.
+    /// All members including this one, sorted by name.
     pub members: Vec<Member>,
     /// The checks that fail on several members, and the faults of the cluster itself.
     pub incidents: Vec<Incident>,

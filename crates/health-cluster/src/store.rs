@@ -12,7 +12,7 @@ use health_core::BoxError;
 use health_core::integration::debug_as_sentence;
 use thiserror::Error;
 
-/// The keys that a cluster uses, for a store that treats them differently.
+/// The keys that a cluster uses. Our own stores treat some of them specially; they are outside semver.
 #[doc(hidden)]
 pub mod keys {
     /// The lease of the leader. Its JSON has `leader.name`, `epoch` and `lease_ms`.
@@ -35,38 +35,40 @@ pub mod keys {
     pub const RESTARTS: &str = "restarts";
 }
 
-/// Records by their full keys.
+/// The result of [`Store::list`]: records by their full keys.
 pub type Records = BTreeMap<String, Record>;
 
-/// A value and its version.
+/// A value in a [`Store`], together with its version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The write that set the value.
+    /// The version of the write that set the value.
     pub version: Version,
-    /// The value.
+    /// The bytes that were written.
     pub value: Vec<u8>,
 }
 
-/// Identifies a write of a record. Only the store interprets it.
+/// An opaque identifier of one write of a record, which only the [`Store`] interprets.
 ///
-/// A write that changes the value gets a version that the key has never had, even if the record was deleted
+/// A write that changes the value must get a version that the key has never had, even if the record was deleted
 /// meanwhile. A write of the same value may keep the version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version(String);
 
 impl Version {
-    /// A version from the store's own representation, such as a number.
+    /// Creates a version from the store's own representation, such as a revision number.
     pub fn new(version: impl std::fmt::Display) -> Self {
         Self(version.to_string())
     }
 
-    /// The store's own representation.
+    /// Returns the store's own representation, to use as the condition of a write.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// Why a call to a store failed. The `cluster` check shows the error's text; only the log shows its sources.
+/// The error returned by a call to a [`Store`].
+///
+/// The check `cluster` shows the error's text, so keep credentials out of it. Its sources appear only in the log.
 #[derive(Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -84,16 +86,18 @@ pub enum StoreError {
 
 debug_as_sentence!(StoreError);
 
-/// The default timings that suit a store.
+/// The default timings of a cluster, as returned by [`Store::timings`].
+///
+/// Start from [`Timings::default`], and change the fields that do not suit the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timings {
-    /// See [`ClusterBuilder::lease`](crate::ClusterBuilder::lease); 15 s by default, as in client-go.
+    /// The default of [`ClusterBuilder::lease`](crate::ClusterBuilder::lease). It is 15 s, as in client-go.
     pub lease: Duration,
-    /// See [`ClusterBuilder::interval`](crate::ClusterBuilder::interval); 2 s by default.
+    /// The default of [`ClusterBuilder::interval`](crate::ClusterBuilder::interval). It is 2 s.
     pub interval: Duration,
-    /// The shortest time between two reads of the lease that watch for a handover; 40 ms by default. The reads
-    /// are also at least 1/64 of the lease apart.
+    /// The shortest time between two reads of the lease by members that are waiting for a handover. The default is 40
+    /// ms. The reads are also at least 1/64 of the lease apart.
     pub min_read_interval: Duration,
 }
 
@@ -107,19 +111,23 @@ impl Default for Timings {
     }
 }
 
-/// A database with linearizable reads and compare-and-set.
+/// A database through which the members of a cluster coordinate.
+///
+/// Implement it with [`async_trait`](macro@crate::async_trait) for a database that has no ready-made store. The
+/// database must provide linearizable reads and compare-and-set. Each cluster needs a separate set of keys, so a store
+/// usually takes the name of its cluster.
 ///
 /// A member makes a few calls concurrently. It drops a call at its timeout, which can be as short as a quarter of the
 /// lease. A dropped call may have been applied, and must not keep resources of the server.
 ///
-/// The store sets no time to live: members see by their own clocks whether a record still changes.
+/// Records must not expire: members judge by their own clocks whether a record still changes.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
-    /// Reads the record of `key`.
+    /// Reads the record of `key`, or returns `None` if there is none.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Unavailable`] or [`StoreError::Refused`].
+    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an operator must act.
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError>;
 
     /// Reads the records whose keys begin with `prefix`, as they were at one moment during the call. A cluster only
@@ -127,14 +135,16 @@ pub trait Store: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Unavailable`] or [`StoreError::Refused`].
+    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an operator must act.
     async fn list(&self, prefix: &str) -> Result<Records, StoreError>;
 
-    /// Sets the record of `key` if it has the `expected` version; with `None`, if there is no such record.
+    /// Writes `value` if the record of `key` has the `expected` version, and returns the new version.
+    ///
+    /// If `expected` is `None`, the record must not exist.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] for another version; otherwise as for [`get`](Self::get).
+    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for [`get`](Self::get).
     async fn put(
         &self,
         key: &str,
@@ -146,10 +156,10 @@ pub trait Store: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] for another version; otherwise as for [`get`](Self::get).
+    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for [`get`](Self::get).
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError>;
 
-    /// The default timings of a cluster in this store.
+    /// Returns the default timings of a cluster in this store. Override it for a store that should get fewer requests.
     fn timings(&self) -> Timings {
         Timings::default()
     }

@@ -58,7 +58,7 @@ impl<'a> ClusterCheck<'a> {
         drop(state);
         match job_error {
             Some((_, error)) if is_logged && self.status == Status::Degraded => {
-                outcome = outcome.with_error(error)
+                outcome = outcome.with_error(error);
             }
             // Another problem came first.
             Some((job, error)) => tracing::error!(job, error, "the job failed"),

@@ -11,30 +11,36 @@ use crate::membership::member::{Member, count};
 const MIN_MEMBERS: usize = 2;
 
 /// A check that fails on several members, or a fault of the cluster itself.
+///
+/// [`ClusterState::incidents`](crate::ClusterState::incidents) lists the open incidents. Each ends by itself when its
+/// cause is gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Incident {
-    /// The name of the check, or one of the constants of this type.
+    /// The name of the failing check, or one of the constants of this type.
     pub check: String,
-    /// The members on which it fails.
+    /// The names of the affected members.
     pub members: Vec<String>,
-    /// What is wrong, for people.
+    /// A description for operators. Its wording may change.
     pub message: String,
-    /// The number of running members.
+    /// The number of running members. In JSON this field is named `of`.
     #[serde(rename = "of")]
     pub running_members: usize,
-    /// When this member first observed the incident; in JSON as RFC 3339.
+    /// The time at which this member first observed the incident. JSON uses RFC 3339.
     #[serde(serialize_with = "rfc3339")]
     pub since: SystemTime,
 }
 
 impl Incident {
-    /// Fewer than a majority of the [size](crate::ClusterBuilder::size) are seen. Names the members that are seen.
+    /// The incident of a member that sees fewer than a majority of the [size](crate::ClusterBuilder::size). It names
+    /// the members that are seen.
     pub const QUORUM: &str = "cluster:quorum";
-    /// Peers keep following another leader. Names them and this member. Members find their peers in the store, so
-    /// members that never shared a store do not detect each other.
+    /// The incident of a member whose peers keep following another leader. It names those peers and this member.
+    ///
+    /// Members find their peers in the store, so members that have never shared a store do not detect each other.
     pub const SPLIT_BRAIN: &str = "cluster:split-brain";
-    /// [Digests](crate::Cluster::set_digest) differ. Names the members outside the majority at that height.
+    /// The incident of members whose [digests](crate::Cluster::set_digest) differ. It names the members outside the
+    /// majority at that height.
     pub const DIGEST: &str = "cluster:digest";
 }
 

@@ -15,7 +15,7 @@ use super::leadership::Leadership;
 pub(crate) type Work =
     Box<dyn FnMut(Worker, u64, Leadership) -> BoxFuture<'static, Result<(), BoxError>> + Send>;
 
-/// Work that runs on one member of a cluster. Pass it to [`Cluster::spawn_job`](crate::Cluster::spawn_job).
+/// Work that runs only on the leader of a cluster. Pass it to [`Cluster::spawn_job`](crate::Cluster::spawn_job).
 ///
 /// Use [`Job::every`] for periodic work such as a cleanup, and [`Job::endless`] for a consumer or a controller.
 ///
@@ -31,13 +31,15 @@ pub struct Job {
     pub(crate) work: Work,
 }
 
-/// A [`Job`] that still needs its [timeout](Self::timeout).
+/// A [`Job`] that still needs its [timeout](Self::timeout), for which no default would be safe.
 #[derive(Debug)]
 #[must_use = "call `timeout`, and pass the job to `Cluster::spawn_job`"]
 pub struct JobBuilder(Job);
 
 impl Job {
-    /// Calls `round` once per `period` across the cluster, through deployments and crashes.
+    /// Creates a job that calls `round` once per `period` across the cluster, through deployments and crashes.
+    ///
+    /// Use it for a cleanup, an import or a report.
     ///
     /// `round` returns `()` or `Ok(())` when its work is done; `?` works with any error. A new job runs at once.
     ///
@@ -88,7 +90,9 @@ impl Job {
         })
     }
 
-    /// Runs `work` for as long as this member leads. It gets a [`Worker`] and the [epoch](crate::Cluster::epoch).
+    /// Creates a job that runs `work` for as long as this member is the leader.
+    ///
+    /// Use it for a consumer or a controller. `work` receives a [`Worker`] and the [epoch](crate::Cluster::epoch).
     ///
     /// `work` waits in [`Worker::idle`], which returns `None` when it is time to hand over. If it returns `()` or
     /// `Ok(())`, it is done until this member is elected again.
@@ -166,7 +170,7 @@ impl fmt::Debug for Job {
     }
 }
 
-/// One run of a [periodic job](Job::every). Clone it for the threads and tasks that the round starts.
+/// A handle to one run of a [periodic job](Job::every). Clone it for the threads and tasks that the round starts.
 #[derive(Clone, Debug)]
 pub struct Round {
     worker: Arc<Worker>,
@@ -195,7 +199,9 @@ impl Round {
     }
 }
 
-/// The error of [`Round::proceed`]. Return it from the round, because `Ok` means that the work is done.
+/// The error returned by [`Round::proceed`] when the round must stop.
+///
+/// Return it from the round, because `Ok` means that the work is done.
 #[derive(Error)]
 #[error("the round was asked to stop")]
 pub struct Interrupted(());

@@ -18,18 +18,19 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// A source is not trusted, so its list is limited.
 pub(crate) const MAX_EXPECTED: usize = 1024;
 
-/// A source of the names of the expected members, for [`Cluster::expect_members`]. An array or a `Vec` of names is a
-/// static list.
+/// A source of the names of the expected members, for [`Cluster::expect_members`].
 ///
-/// Discovery grants no trust. A discovered name is only listed: it is never contacted, and it counts for no quorum
-/// and no budget.
+/// Implement it to read the names from a service registry. An array or a `Vec` of names is a static list.
+///
+/// Discovery grants no trust. A discovered name is only listed: it is never contacted, and it does not count towards a
+/// quorum or a budget.
 #[async_trait]
 pub trait Discovery: Send + Sync + 'static {
-    /// Looks up the node ids of all expected members. Dropped after 30 s.
+    /// Looks up the node ids of all expected members. The call is cancelled after 30 s.
     ///
     /// # Errors
     ///
-    /// The source is unavailable. The cluster logs the error, and keeps the former list.
+    /// Return an error if the source is unavailable. The cluster logs it, and keeps the previous list.
     async fn members(&self) -> Result<BTreeSet<String>, BoxError>;
 }
 
@@ -48,8 +49,10 @@ impl<S: AsRef<str> + Send + Sync + 'static, const N: usize> Discovery for [S; N]
 }
 
 impl Cluster {
-    /// Looks up the expected members in the background: now, and every 10 [intervals](crate::ClusterBuilder::interval).
-    /// An expected member that has not joined is listed as `unknown`. Replaces the former source.
+    /// Sets the source of the expected members, replacing any earlier one.
+    ///
+    /// Use it to see replicas that have never joined: [`members`](Self::members) lists them as `unknown`. The lookup
+    /// runs in the background, at once and then every 10 [intervals](crate::ClusterBuilder::interval).
     ///
     /// # Examples
     ///

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::membership::member::{Member, MemberId};
 
-/// A change that a member has observed; see [`Cluster::subscribe`](crate::Cluster::subscribe).
+/// A change in the cluster, as delivered by [`Cluster::subscribe`](crate::Cluster::subscribe).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterEvent {

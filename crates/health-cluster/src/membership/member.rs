@@ -128,45 +128,45 @@ impl Rank {
     }
 }
 
-/// The last known state of a member of the cluster.
+/// The last known state of a member, as listed by [`Cluster::members`](crate::Cluster::members).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 // Members of other releases may have fewer fields.
 #[serde(default)]
 #[non_exhaustive]
 pub struct Member {
-    /// The name of the member. If two processes have the same one, both are listed.
+    /// The member's name, which is its node id. If two processes have the same name, both are listed.
     pub id: String,
-    /// Identifies the process: it changes at each restart.
+    /// A random identifier of the process, which changes at each restart.
     pub incarnation: String,
-    /// The status of the node; `unknown` if the member is silent, or has never joined.
+    /// The node's status. It is `Unknown` if the member is silent or has never joined.
     #[serde(deserialize_with = "read_status")]
     pub status: CheckStatus,
-    /// Whether the member is ready. A silent member is not, and neither is one that is not yet known to run.
+    /// Whether the member is ready. It is false for a silent member, and for one that is not yet known to be running.
     pub ready: bool,
-    /// The reason for its maintenance, if it is in maintenance.
+    /// The reason for the member's maintenance, or `None` if it is in service.
     pub maintenance: Option<String>,
     /// The names of up to 16 failing checks.
     pub failing: Vec<String>,
-    /// The critical checks whose latest result is a failure, even if a threshold is not reached
-    /// yet.
+    /// The names of the critical checks whose latest result is a failure, even if they have not reached their
+    /// threshold.
     pub critical: Vec<String>,
-    /// The version of the service.
+    /// The version of the service that the member runs.
     pub version: String,
-    /// The address of its peer listener, if it has one.
+    /// The advertised address of the member's peer listener, if it has one.
     pub address: Option<String>,
     /// The greatest replication lag that the member monitors, in seconds.
     pub lag: Option<f64>,
-    /// The height of its latest [digest](crate::Cluster::set_digest).
+    /// The height of the member's latest [digest](crate::Cluster::set_digest), if it has set one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
-    /// The phase of its shutdown; `None` also for a phase that only a later release has.
+    /// The phase of the member's shutdown. It is `None` before a shutdown, and for a phase that only a later release
+    /// knows.
     #[serde(deserialize_with = "read_phase")]
     pub phase: Option<Phase>,
     /// Whether a failure began its shutdown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_failed: bool,
-    /// The time since the last update from the member, in seconds in JSON; `None` if it has never
-    /// joined.
+    /// The time since the member's last update, or `None` if it has never joined. JSON uses seconds.
     #[serde(serialize_with = "seconds", skip_deserializing)]
     pub seen: Option<Duration>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -235,8 +235,11 @@ impl Member {
         }
     }
 
-    /// The version of the shared document `name` that the member has applied; `None` if it does not use the document.
-    /// It is also 0 while the member has no value.
+    /// Returns the version of the shared document `name` that the member has applied, to follow the rollout of a
+    /// change.
+    ///
+    /// The version is 0 for the default, and while the member has no value. It is `None` if the member does not use the
+    /// document.
     pub fn config_version(&self, name: &str) -> Option<u64> {
         self.config.get(name)?.version
     }

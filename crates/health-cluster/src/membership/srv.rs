@@ -8,10 +8,10 @@ use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
 use crate::membership::discovery::Discovery;
 
-/// Discovers members in the SRV records of a domain, with the system's resolver configuration.
+/// A [`Discovery`] that finds members in the SRV records of a domain, using the system's resolver configuration.
 ///
-/// The name of a member is the first label of its host: for a `StatefulSet` of Kubernetes that of the pod, such as
-/// `shop-0`. Set `publishNotReadyAddresses` on its service, or a pod that does not start has no record.
+/// A member's name is the first label of its host. For a Kubernetes `StatefulSet` that is the pod's name, such as
+/// `shop-0`. Set `publishNotReadyAddresses` on its service, because otherwise a pod that fails to start has no record.
 ///
 /// # Examples
 ///
@@ -25,7 +25,8 @@ use crate::membership::discovery::Discovery;
 pub struct DnsSrv(String);
 
 impl DnsSrv {
-    /// Looks up the records of `domain`.
+    /// Creates a source that looks up the SRV records of `domain`. Pass it to
+    /// [`Cluster::expect_members`](crate::Cluster::expect_members).
     pub fn new(domain: impl Into<String>) -> Self {
         Self(domain.into())
     }

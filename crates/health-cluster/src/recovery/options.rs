@@ -7,7 +7,9 @@ use health_core::extension::RecoveryAction;
 use health_core::integration::{RequestStats, debug_as_sentence};
 use thiserror::Error;
 
-/// A [`RecoveryAction`] and the failure that it responds to, for [`Cluster::register_recovery`](crate::Cluster::register_recovery).
+/// A [`RecoveryAction`] together with the failure that triggers it.
+///
+/// Pass it to [`Cluster::register_recovery`](crate::Cluster::register_recovery).
 #[must_use = "pass it to `Cluster::register_recovery`"]
 pub struct Recovery {
     pub(super) trigger: Trigger,
@@ -24,7 +26,7 @@ pub(super) enum Trigger {
     Exhaustion,
 }
 
-/// Why a recovery cannot be set up.
+/// The error returned when a recovery action or the listener for HAProxy cannot be set up.
 #[derive(Error)]
 #[non_exhaustive]
 pub enum RecoveryError {
@@ -51,18 +53,22 @@ pub enum RecoveryError {
 debug_as_sentence!(RecoveryError);
 
 impl Recovery {
-    /// Runs `action` on a member whose requests fail. Pass the `Shutdown` of `health-shutdown` to restart the member.
+    /// Creates a recovery that runs `action` on a member whose requests fail while those of the others succeed.
     ///
-    /// For longer than the window of the `RateCheck`, the member's error rate must be unhealthy while more than half
-    /// of all members are well: ready, with a healthy error rate. A member with fewer requests than the check's minimum
-    /// is neither failing nor well. The [restart guard](crate#restarts) then admits one member at a time. The
-    /// action does not run on a member in maintenance.
+    /// Pass the `Shutdown` of `health-shutdown` as the action to restart the member.
+    ///
+    /// The member's error rate must be unhealthy for longer than the window of the `RateCheck`. Meanwhile more than
+    /// half of all members must be *well*, which means ready and with a healthy error rate. A member with fewer
+    /// requests than the check's minimum is neither failing nor well. The members then [take turns](crate#restarts).
+    /// The action does not run on a member in maintenance.
     pub fn on_errors(action: impl RecoveryAction) -> Self {
         Self::new(Trigger::Errors, RequestStats::CHECK.to_owned(), action)
     }
 
-    /// Runs `action` on the leader when `check`, such as `memory`, has failed on at least half of the running members
-    /// for 3 intervals and a lease. The action is dropped if the member stops leading.
+    /// Creates a recovery that runs `action` on the leader when `check` fails on at least half of the running members.
+    ///
+    /// Use it to scale out when a resource such as `memory` runs low. The failure must last for 3 intervals and a
+    /// lease, which is 21 s by default. The action is cancelled if the member stops being the leader.
     pub fn on_exhaustion(check: impl Into<String>, action: impl RecoveryAction) -> Self {
         Self::new(Trigger::Exhaustion, check.into(), action)
     }
@@ -78,20 +84,24 @@ impl Recovery {
         }
     }
 
-    /// The minimum time between two runs; 10 minutes by default. For [`on_errors`](Self::on_errors) it applies to each
-    /// member name. The store keeps the cooldown, so it outlasts a restart and a failover.
+    /// Sets the minimum time between two runs of the action. The default is 10 minutes.
+    ///
+    /// Choose a time in which the action takes effect. For [`on_errors`](Self::on_errors) it applies to each member
+    /// name separately. The store keeps the cooldown, so it outlasts a restart and a failover.
     pub fn cooldown(mut self, cooldown: Duration) -> Self {
         self.cooldown = cooldown;
         self
     }
 
-    /// After this time the action is dropped, and has failed; 30 s by default.
+    /// Sets the time after which the action is cancelled and counts as failed. The default is 30 s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Only records when the action would run. A dry run does not ask the restart guard.
+    /// Records in the audit log when the action would run, instead of running it.
+    ///
+    /// Use it to try a new action in production. A dry run does not wait for its turn to restart.
     pub fn dry_run(mut self) -> Self {
         self.is_dry_run = true;
         self

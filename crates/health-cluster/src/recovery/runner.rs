@@ -30,13 +30,15 @@ pub(crate) struct Cooldowns {
 }
 
 impl Cluster {
-    /// Enables a recovery action. Each run is in the audit log and on the page. An action that fails, hangs or panics
-    /// affects nothing else. No action starts while the store is down.
+    /// Registers a recovery action, which runs in the background whenever its failure occurs.
+    ///
+    /// Each run appears in the audit log and on the page. An action that fails, hangs or panics affects nothing else.
+    /// No action starts while the store is down.
     ///
     /// # Errors
     ///
-    /// The check is not registered, is informational or exempt, or has an action already. [`Recovery::on_errors`] also requires that the node
-    /// measures its requests.
+    /// Fails if the check is not registered, is informational or exempt, or already has an action.
+    /// [`Recovery::on_errors`] also fails if the node has no `RateCheck` that measures its requests.
     ///
     /// # Examples
     ///

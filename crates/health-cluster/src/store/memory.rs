@@ -6,7 +6,9 @@ use async_trait::async_trait;
 
 use crate::store::{Record, Records, Store, StoreError, Version};
 
-/// A store in the memory of this process, for tests of a service. Clones share their records.
+/// A [`Store`] in the memory of this process.
+///
+/// Use it to test a service without a database. Clones share their records, so each member of a test gets a clone.
 ///
 /// # Examples
 ///
@@ -30,7 +32,7 @@ struct State {
 }
 
 impl MemoryStore {
-    /// An empty store.
+    /// Creates an empty store.
     pub fn new() -> Self {
         Self::default()
     }

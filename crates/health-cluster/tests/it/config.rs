@@ -220,6 +220,8 @@ async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
     users[0].set(100).await.unwrap();
     users.push(User::start("late", &store).await);
     assert_limit(&users, 100);
+    let log = Log::default();
+    let _captured = log.capture();
     let strict = User::start("strict", &store).await;
     store.set(Fault::Unavailable);
     let cut_off = User::start("cut-off", &store).await;
@@ -231,6 +233,7 @@ async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
     ] {
         user.assert_waits(reason);
     }
+    assert_eq!(log.lines_with("too high").len(), 1, "{}", log.text());
     store.set(Fault::None);
     sleep(SECOND * 3).await;
     assert!(cut_off.is_ready());

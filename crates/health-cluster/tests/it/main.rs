@@ -11,6 +11,7 @@ mod admin;
 mod budget;
 #[cfg(feature = "config")]
 mod config;
+mod custom_store;
 mod defaults;
 mod faulty_store;
 mod incidents;
@@ -19,6 +20,7 @@ mod leader;
 #[cfg(all(feature = "mdns", target_os = "linux"))]
 mod mdns;
 mod memory;
+mod messages;
 mod metrics;
 #[cfg(feature = "peers")]
 mod peers;
