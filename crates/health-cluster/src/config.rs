@@ -23,7 +23,7 @@ use subscriber::Subscriber;
 use validator::{Spawn, Validator, spawn_thread};
 
 impl Cluster {
-    /// Registers this member as a user of the shared JSON document `name`, and returns a receiver of its active version.
+    /// Registers the shared JSON document `name`, and returns a receiver of its active version.
     ///
     /// Use it for settings that operators change at run time on all replicas. The value is `T::default()` until an
     /// operator sets one with `health config set`.

@@ -74,8 +74,8 @@
 //!
 //! When the check fails, the member publishes the failure and waits while the others run the same check. That takes 1.5
 //! [intervals](ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
-//! unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance count
-//! as unavailable. So does a silent member that was last seen unready, for 10 minutes.
+//! unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance
+//! count as unavailable. So does a silent member that was last seen unready, for 10 minutes.
 //!
 //! - A member on which the check has never passed is unready. So a faulty deployment does not replace the members that
 //!   work.

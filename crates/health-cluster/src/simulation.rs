@@ -20,7 +20,6 @@ use health_core::model::Budget;
 use health_core::{Probe, Reporter, ReporterSpec, Status};
 use tokio::time::{sleep, sleep_until};
 
-use crate::Budget;
 use crate::{Cluster, Job, Store};
 use world::{Faults, SECOND, World, process, was_active};
 

@@ -350,7 +350,7 @@ mod tests {
             (format!("100:00\n{latest}"), None),
             (format!("101:00\n{latest}"), Some("entry 101 differs")),
             (format!("{latest} 1111:00"), Some("entry 1111 was removed")),
-            (format!("{latest} x"), Some("write a head")),
+            (format!("{latest} x"), Some("expected a head")),
             ("100:00".to_owned(), Some("no head")),
             (String::new(), Some("no head")),
         ] {

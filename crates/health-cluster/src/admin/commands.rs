@@ -75,7 +75,8 @@ fn members(shared: &Shared) -> Value {
     let rows = state.members.iter().map(|member| {
         json!({
             "member": member.id, "leader": state.leader.as_ref() == Some(&member.id), "status": member.status,
-            "ready": member.ready, "version": member.version, "maintenance": member.maintenance, "failing": member.failing,
+            "ready": member.ready, "version": member.version, "maintenance": member.maintenance,
+            "failing": member.failing,
             "jobs": member.jobs.keys().collect::<Vec<_>>(), "seen": member.seen.map(|seen| seen.as_secs()),
         })
     });
@@ -173,7 +174,8 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
     match successor.await {
         Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
         _ => Err(CommandError::new(format!(
-            "`{leader}` was asked to step down in epoch {epoch}, but no other member has taken over yet; its jobs may still be running"
+            "`{leader}` was asked to step down in epoch {epoch}, but no other member has taken over yet; \
+             its jobs may still be running"
         ))),
     }
 }

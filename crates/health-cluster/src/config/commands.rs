@@ -124,7 +124,10 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
             .await
             .map_err(store_unavailable)?
         {
-            rows.push(json!({"version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note, "document": found.content}));
+            rows.push(json!({
+                "version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note,
+                "document": found.content,
+            }));
         }
     }
     Ok(rows.into())

@@ -214,7 +214,8 @@ debug_as_sentence!(Interrupted);
 pub enum JobError {
     /// The name is empty, is too long, or contains a character that is not allowed.
     #[error(
-        "the job name {0:?} is invalid; expected 1 to {MAX_NAME} of the characters a-z A-Z 0-9 - _ . : and not only dots"
+        "the job name {0:?} is invalid; expected 1 to {MAX_NAME} of the characters a-z A-Z 0-9 - _ . : \
+         and not only dots"
     )]
     InvalidName(String),
     /// The period is zero.

@@ -163,7 +163,7 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let health = node("d");
-    let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
+    let _cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
     health.register(check.within(Budget::new(0.3))).unwrap();
     health.run_now("db").await.unwrap();
@@ -180,7 +180,7 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
 async fn a_new_replica_with_a_wrong_password_is_never_ready() {
     let (store, health) = (FaultyStore::default(), node("new"));
     store.set(Fault::Unavailable);
-    let cluster = crate::builder(&health).join(store).await.unwrap();
+    let _cluster = crate::builder(&health).join(store).await.unwrap();
     health
         .register(
             check_fn("db", |_| async { false })
