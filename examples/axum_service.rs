@@ -25,13 +25,13 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 /// A web service with its health at /health, and a page for people at /health/ui.
 #[derive(Parser)]
 struct Flags {
-    /// Where it listens
+    /// The address to listen on
     #[arg(long, default_value = "127.0.0.1:8080")]
     listen: String,
     /// The file that orders are appended to [default: orders.journal in the temporary directory]
     #[arg(long, value_name = "PATH")]
     journal: Option<PathBuf>,
-    /// A further check that fails while PATH is missing; may be repeated
+    /// An additional check that fails while PATH is missing; may be repeated
     #[arg(long, value_name = "NAME=PATH[:critical]")]
     file_check: Vec<String>,
     /// How long requests are still served after SIGTERM
@@ -52,7 +52,8 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .create(true)
         .append(true)
         .open(&path)
-        .await?;
+        .await
+        .map_err(|error| format!("cannot open {}: {error}", path.display()))?;
 
     let health = Health::new();
     health.register(file_exists("journal", path).critical())?;
@@ -76,7 +77,9 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .route("/orders", post(accept_order))
         .with_state(orders)
         .with_health(HealthService::builder(&health).details());
-    let listener = TcpListener::bind(flags.listen).await?;
+    let listener = TcpListener::bind(&flags.listen)
+        .await
+        .map_err(|error| format!("cannot listen on {}: {error}", flags.listen))?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = axum::serve(listener, app);
     let report = shutdown
@@ -120,7 +123,7 @@ fn file_exists(name: &str, path: PathBuf) -> Registration {
 fn file_check(text: &str) -> Result<Registration, Box<dyn Error>> {
     let (name, path) = text
         .split_once('=')
-        .ok_or("--file-check: write NAME=PATH[:critical]")?;
+        .ok_or("--file-check: expected NAME=PATH[:critical]")?;
     Ok(match path.strip_suffix(":critical") {
         Some(path) => file_exists(name, path.into()).critical(),
         None => file_exists(name, path.into()),

@@ -18,8 +18,10 @@ use tokio::net::TcpListener;
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let time = humantime::parse_duration(env::args().nth(1).as_deref().unwrap_or("20s"))?;
-    let fails = env::args().nth(2).is_some_and(|it| it == "fail");
+    tracing_subscriber::fmt().with_writer(io::stderr).init();
+    let time = humantime::parse_duration(env::args().nth(1).as_deref().unwrap_or("20s"))
+        .map_err(|error| format!("expected a duration, such as 20s: {error}"))?;
+    let fails = env::args().nth(2).is_some_and(|word| word == "fail");
 
     let health = Health::new();
     let shutdown = Shutdown::new(&health)?;
@@ -39,9 +41,13 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 }
 
 async fn migrate(time: Duration, fails: bool) -> io::Result<()> {
+    tracing::info!(
+        "migrating for {time:?}; meanwhile /readyz and /users respond with 503, and /livez with 200"
+    );
     tokio::time::sleep(time).await;
     if fails {
-        return Err(io::Error::other("the column `email` exists already"));
+        return Err(io::Error::other("the column `email` already exists"));
     }
+    tracing::info!("migrated; /users now responds with 200");
     Ok(())
 }

@@ -30,6 +30,9 @@ struct App {
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
     let address = std::env::args().nth(1);
     let address = address.as_deref().unwrap_or("127.0.0.1:8080");
     let health = Health::new();
@@ -50,7 +53,9 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
         .route("/echo", get(echo))
         .with_health(&health)
         .with_state(App { health, sockets });
-    let listener = TcpListener::bind(address).await?;
+    let listener = TcpListener::bind(address)
+        .await
+        .map_err(|error| format!("cannot listen on {address}: {error}"))?;
     println!("listening on http://{}", listener.local_addr()?);
     let server = axum::serve(listener, app);
     let report = shutdown

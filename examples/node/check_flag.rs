@@ -31,7 +31,7 @@ impl CheckFlag {
 
 /// A target may contain colons: only the known words at its end are options.
 pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
-    let invalid = || "write NAME=PATH or NAME=URL".to_owned();
+    let invalid = || "expected NAME=PATH or NAME=URL".to_owned();
     let (name, mut target) = text.split_once('=').ok_or_else(invalid)?;
     let (mut critical, mut live, mut startup) = (false, false, false);
     while let Some((rest, word)) = target.rsplit_once(':') {

@@ -43,7 +43,7 @@ fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
 
 fn file(flag: &CheckFlag) -> Registration {
     let path = PathBuf::from(&flag.target);
-    let description = format!("{} is there", shown(&path));
+    let description = format!("{} exists", shown(&path));
     let check = blocking_fn(&flag.name, move |_| outcome(&path, path.metadata()));
     flag.apply(check.description(description))
 }

@@ -70,7 +70,7 @@ pub(crate) struct Flags {
     /// Details require the bearer token in this file; may be repeated, then each token is valid
     #[arg(long, value_name = "PATH", value_parser = token)]
     pub(crate) token_file: Vec<Token>,
-    /// Serve on a thread of its own, which answers while the application is stalled
+    /// Serve on a dedicated thread, which responds while the application is stalled
     #[arg(long)]
     pub(crate) own_thread: bool,
     /// The node's name in reports [default: the host name]
@@ -113,4 +113,4 @@ Examples:
   node --token-file /tmp/token
       curl -i -H \"Authorization: Bearer $(cat /tmp/token)\" localhost:8080/health
   node --file-check db=/tmp/db:critical --critical-mode enforce \\
-      --critical-sustained 10s --critical-grace 0   # missing for 10 s: ends";
+      --critical-sustained 10s --critical-grace 0   # missing for 10 s: exits";

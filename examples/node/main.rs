@@ -80,7 +80,9 @@ async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
     let server = bind(flags, &health)?.serve()?;
     worker::start(&health)?;
     if let Some(time) = flags.job_time {
-        shutdown.spawn_worker("ingest", worker::JOB_TIMEOUT, |it| worker::ingest(it, time))?;
+        shutdown.spawn_worker("ingest", worker::JOB_TIMEOUT, |handle| {
+            worker::ingest(handle, time)
+        })?;
     }
     print(addresses(&server));
     shutdown.add_step(
@@ -91,7 +93,7 @@ async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
     // Comes first, so that the watchdog covers the write below, which may block.
     let code = report.exit_process();
     if flags.log == Log::Json && report.exit_code() != 0 {
-        tracing::error!(%report, "the shutdown was not clean");
+        tracing::error!("{report}");
     }
     Ok(code)
 }

@@ -10,7 +10,7 @@ pub(crate) const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the worker until the node stops.
 pub(crate) fn start(health: &Health) -> Result<(), Error> {
-    let spec = ReporterSpec::new("worker").description("a task that reports on itself");
+    let spec = ReporterSpec::new("worker").description("a task that reports its own health");
     let reporter = health.register_reporter(spec.heartbeat(3 * INTERVAL))?;
     health.spawn(async move {
         loop {

@@ -41,7 +41,7 @@ pub fn duration(text: &str) -> Result<Duration, Box<dyn Error + Send + Sync>> {
     }
 }
 
-/// The same for a time that cannot be 0, such as an interval.
+/// Parses a duration that must not be 0, such as an interval.
 pub fn positive_duration(text: &str) -> Result<Duration, Box<dyn Error + Send + Sync>> {
     match duration(text)? {
         Duration::ZERO => Err("must be more than 0".into()),

@@ -75,7 +75,10 @@ struct MinimumRuns(u64);
 impl Guard for MinimumRuns {
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
         if failure.runs < self.0 {
-            return Err(Veto::new(format!("fewer than {} runs have failed", self.0)));
+            return Err(Veto::new(format!(
+                "{} runs have failed; at least {} are required",
+                failure.runs, self.0
+            )));
         }
         Ok(())
     }

@@ -17,9 +17,9 @@ use crate::server::StopSignal;
 use crate::shutdown::Shutdown;
 
 impl Shutdown {
-    /// Like [`serve`](Self::serve), for actix-web. Pass the server instead of calling its `run`, and wrap the
-    /// application in the `HealthMiddleware` of `health-http`.
+    /// Runs an actix-web server until the shutdown is over, as [`serve`](Self::serve) does for other servers.
     ///
+    /// Pass the server without calling its `run`, and wrap the application in the `HealthMiddleware` of `health-http`.
     /// The shutdown's signals and deadline replace actix's signal handling and its `shutdown_timeout`.
     ///
     /// # Examples
@@ -41,11 +41,14 @@ impl Shutdown {
             .await
     }
 
-    /// Like [`spawn_server`](Self::spawn_server), for actix-web: see [`serve_actix`](Self::serve_actix).
+    /// Starts an actix-web server in the background, as [`spawn_server`](Self::spawn_server) does for other servers.
+    ///
+    /// Use it if the service has several servers. Prepare the server as for [`serve_actix`](Self::serve_actix).
     ///
     /// # Errors
     ///
-    /// The name is taken, the phase has begun, or there is no tokio runtime.
+    /// Fails if the name is taken, if [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) has begun, or outside a
+    /// tokio runtime.
     pub fn spawn_actix(
         &self,
         name: impl Into<String>,
@@ -73,17 +76,26 @@ async fn run(mut server: Server, stop: StopSignal, health: Health) -> io::Result
     }
 }
 
-/// An [`HttpServer`] that does not run yet. A function can return it as `impl ActixServer`.
+/// An actix-web [`HttpServer`] that is not running yet.
+///
+/// Use `impl ActixServer` as the return type of a function that builds the server. This trait is sealed: only
+/// `HttpServer` implements it.
 #[diagnostic::on_unimplemented(
     message = "expected an `actix_web::HttpServer`, found `{Self}`",
     note = "pass the server without `.run()`, after which actix would handle SIGTERM itself"
 )]
-pub trait ActixServer {
-    #[doc(hidden)]
-    fn into_server(self) -> Server;
+pub trait ActixServer: sealed::Sealed {}
+
+#[diagnostic::do_not_recommend]
+impl<T: sealed::Sealed> ActixServer for T {}
+
+mod sealed {
+    pub trait Sealed {
+        fn into_server(self) -> actix_server::Server;
+    }
 }
 
-impl<F, I, S, B> ActixServer for HttpServer<F, I, S, B>
+impl<F, I, S, B> sealed::Sealed for HttpServer<F, I, S, B>
 where
     F: Fn() -> I + Send + Clone + 'static,
     I: IntoServiceFactory<S, Request>,

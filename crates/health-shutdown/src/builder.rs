@@ -35,7 +35,7 @@ const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(5);
 /// Adding a longer deadline to an `Instant` might overflow.
 const MAX_DEADLINE: Duration = Duration::from_secs(24 * 365 * 3600);
 
-/// The options of a shutdown. Created by [`Shutdown::builder`].
+/// A builder for a [`Shutdown`] with custom options. [`Shutdown::builder`] creates it.
 ///
 /// # Examples
 ///
@@ -66,16 +66,21 @@ pub struct ShutdownBuilder {
 }
 
 impl Shutdown {
-    /// Installs a shutdown with the default options.
+    /// Installs a shutdown with the default options, which suit Kubernetes.
+    ///
+    /// Call it early in `main`, so that a signal during a slow start is handled. Use [`builder`](Self::builder) to
+    /// change the options.
     ///
     /// # Errors
     ///
-    /// See [`ShutdownBuilder::install`].
+    /// Fails if the node already has a shutdown, or if the system refuses a thread or a signal handler.
     pub fn new(health: &Health) -> Result<Self, Error> {
         Self::builder(health).install()
     }
 
-    /// Configures the shutdown of the node `health`.
+    /// Returns a builder for the shutdown of the node `health`.
+    ///
+    /// Use it to change the deadline or the drain delay, or to shut down after critical failures.
     pub fn builder(health: &Health) -> ShutdownBuilder {
         ShutdownBuilder {
             health: health.clone(),
@@ -96,36 +101,40 @@ impl Shutdown {
 }
 
 impl ShutdownBuilder {
-    /// How long the whole shutdown may take, with the drain delay; 25 s by default, 1 year at most.
+    /// Sets how long the whole shutdown may take, including the drain delay. The default is 25 s.
     ///
-    /// Keep it below the time after which the orchestrator kills the process
-    /// (`terminationGracePeriodSeconds` of Kubernetes, 30 s by default).
+    /// Keep it below the time after which the orchestrator kills the process. In Kubernetes that is
+    /// `terminationGracePeriodSeconds`, 30 s by default. A deadline of more than a year is reduced to a year.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline.min(MAX_DEADLINE);
         self
     }
 
-    /// How long the service still serves everything after readiness has failed; by default 5 s, or a
-    /// fifth of a deadline below 25 s. There is none after SIGINT, or while a
-    /// [startup task](Shutdown::spawn_startup) has kept the node from ever being ready.
+    /// Sets how long the servers keep running after readiness has failed.
     ///
-    /// Load balancers must notice within this time that readiness fails. So it must be at least the
-    /// interval of their probes times their failure threshold (`periodSeconds` × `failureThreshold` of
-    /// Kubernetes).
+    /// Load balancers must notice within this time that the node is unready. So it must be at least the interval of
+    /// their probes times their failure threshold (`periodSeconds` × `failureThreshold` in Kubernetes). Without a load
+    /// balancer, set it to zero.
+    ///
+    /// The default is 5 s, or a fifth of the deadline if that is less. There is no delay after SIGINT, or if a
+    /// [startup task](Shutdown::spawn_startup) has kept the node from ever becoming ready.
     pub fn drain_delay(mut self, delay: Duration) -> Self {
         self.drain_delay = Some(delay);
         self
     }
 
-    /// Configures the handling of signals. `None` is for a program that handles signals itself, and calls
-    /// [`Shutdown::request`].
+    /// Sets how signals are handled. By default SIGTERM, SIGINT, SIGHUP and SIGQUIT begin the shutdown.
+    ///
+    /// Pass `None` if the program handles signals itself and calls [`Shutdown::request`].
     pub fn signals(mut self, signals: impl Into<Option<Signals>>) -> Self {
         self.signals = signals.into();
         self
     }
 
-    /// Begins a shutdown when any task or thread of the process panics. Panics in checks, observers, guards and
-    /// steps do not count. The exit code is 71; the panic of a worker gives 70, with or without this option.
+    /// Begins a shutdown, with exit code 71, when any task or thread of the process panics.
+    ///
+    /// Use it if the service cannot be trusted after a panic. Panics in checks, observers, guards and steps do not
+    /// count. The panic of a worker gives exit code 70, with or without this option.
     ///
     /// This installs a panic hook, which also calls the previous one. The hook is global, so in a test binary the
     /// panic of another test begins this shutdown too.
@@ -134,40 +143,49 @@ impl ShutdownBuilder {
         self
     }
 
-    /// Begins a shutdown when a critical check keeps failing for as long as `policy` says; off by default.
+    /// Begins a shutdown, with exit code 70, when a critical check fails for as long as `policy` allows.
+    ///
+    /// Use it for faults that a restart repairs. Without a policy, a failing critical check only makes the node unready.
     pub fn on_critical_failure(mut self, policy: CriticalPolicy) -> Self {
         self.policy = Some(policy);
         self
     }
 
-    /// Limits the time of a phase. This is also the deadline of its steps that have none of their own.
-    /// By default only the deadline of the whole shutdown limits a phase.
+    /// Sets how long a phase may take. By default only the deadline of the whole shutdown limits it.
+    ///
+    /// Use it to keep one phase from using the time of later ones. It also becomes the default deadline of the
+    /// phase's steps.
     pub fn phase_deadline(mut self, phase: Phase, deadline: Duration) -> Self {
         self.phase_deadlines.insert(phase, deadline);
         self
     }
 
-    /// Whether a shutdown that is not clean prints its report to stderr; on by default. A forced exit always
-    /// explains itself there.
+    /// Sets whether a shutdown whose exit code is not 0 prints its report to stderr. The default is `true`.
+    ///
+    /// Pass `false` if stderr must carry only structured logs, and log the [report](crate::ShutdownReport) yourself.
+    /// When the watchdog or a signal ends the process, the reason is printed regardless.
     pub fn print_report(mut self, print: bool) -> Self {
         self.print_report = print;
         self
     }
 
-    /// The file that receives the reason for the exit, which `kubectl describe pod` shows; `/dev/termination-log`
-    /// by default. It is used only if it exists when [`install`](Self::install) is called.
+    /// Sets the file that receives the reason for the exit. The default is `/dev/termination-log`.
     ///
-    /// At most 4096 bytes are written when the shutdown begins, and replaced when it ends.
+    /// `kubectl describe pod` shows that file. Change the path if the container has another `terminationMessagePath`.
+    /// The file is used only if it exists when [`install`](Self::install) is called. At most 4096 bytes are written
+    /// when the shutdown begins, and replaced when it ends.
     pub fn termination_log(mut self, path: impl Into<PathBuf>) -> Self {
         self.termination_log = path.into();
         self
     }
 
-    /// Notifies systemd from [`Health::start`] on: `READY=1` when the node runs, `WATCHDOG=1` while
-    /// liveness holds, and `STATUS`. When a shutdown begins, `STOPPING=1` and `EXTEND_TIMEOUT_USEC` tell
-    /// systemd to wait until the deadline.
+    /// Notifies systemd when the service is ready, alive and stopping.
     ///
-    /// The unit needs `Type=notify`. Outside of systemd this does nothing.
+    /// Use it in a unit with `Type=notify`. Outside of systemd it does nothing.
+    ///
+    /// From [`Health::start`] on, the service sends `STATUS`, `READY=1` once it has started, and `WATCHDOG=1` while
+    /// liveness passes. When a shutdown begins, `STOPPING=1` and `EXTEND_TIMEOUT_USEC` tell systemd to wait until the
+    /// deadline.
     #[cfg(feature = "systemd")]
     pub fn systemd(mut self) -> Self {
         self.systemd = true;
@@ -180,9 +198,13 @@ impl ShutdownBuilder {
     ///
     /// # Errors
     ///
-    /// The drain delay takes four fifths of the deadline or more, the deadline of a phase is zero or exceeds it, the
-    /// node has a shutdown already, a configured policy has no `after`, or the system refuses a thread, a signal
-    /// handler or the socket for systemd.
+    /// Fails if:
+    ///
+    /// - the drain delay takes four fifths of the deadline or more,
+    /// - the deadline of a phase is zero, or exceeds that of the whole shutdown,
+    /// - the configuration describes a critical policy without `after`,
+    /// - the node already has a shutdown, or
+    /// - the system refuses a thread, a signal handler or the socket for systemd.
     #[cfg_attr(
         not(feature = "deserialize"),
         expect(unused_mut, reason = "no configuration")
@@ -202,14 +224,22 @@ impl ShutdownBuilder {
                 deadline,
             });
         }
-        if let Some((phase, limit)) = self.phase_deadlines.iter().find(|(_, it)| **it > deadline) {
+        if let Some((phase, limit)) = self
+            .phase_deadlines
+            .iter()
+            .find(|(_, limit)| **limit > deadline)
+        {
             return Err(Error::TooLong {
                 what: format!("phase `{phase}`"),
                 deadline: *limit,
                 whole: deadline,
             });
         }
-        if let Some((phase, _)) = self.phase_deadlines.iter().find(|(_, it)| it.is_zero()) {
+        if let Some((phase, _)) = self
+            .phase_deadlines
+            .iter()
+            .find(|(_, limit)| limit.is_zero())
+        {
             return Err(Error::ZeroDeadline(*phase));
         }
         let path = self.termination_log;
@@ -218,7 +248,10 @@ impl ShutdownBuilder {
             termination_log: path.exists().then(|| Arc::new(Mutex::new(path))),
         };
         // A stall of a watched runtime fails probes, which a dry run must not do.
-        if self.policy.as_ref().is_some_and(|it| !it.is_dry_run)
+        if self
+            .policy
+            .as_ref()
+            .is_some_and(|policy| !policy.is_dry_run)
             && let Ok(runtime) = Handle::try_current()
         {
             // One task that blocks its thread can stop all timers of an idle runtime, and with them the policy.
@@ -273,8 +306,10 @@ impl ShutdownBuilder {
 
 #[cfg(feature = "deserialize")]
 impl ShutdownBuilder {
-    /// Overrides options with those of the service's configuration. The configuration also wins over options that
-    /// are set after this call. [`install`](Self::install) validates the result.
+    /// Overrides options with those of the service's configuration.
+    ///
+    /// Use it to let operators tune the shutdown without a rebuild. The configuration also wins over options that are
+    /// set after this call. [`install`](Self::install) validates the result.
     pub fn configure(mut self, config: &ShutdownConfig) -> Self {
         self.configs.push(config.clone());
         self
@@ -290,7 +325,7 @@ impl ShutdownBuilder {
         }
         for (phase, deadline) in config.phase_deadlines {
             self.phase_deadlines
-                .extend(deadline.0.map(|it| (phase, it)));
+                .extend(deadline.0.map(|limit| (phase, limit)));
         }
         let config = config.on_critical_failure;
         if config.enabled == Some(false) {

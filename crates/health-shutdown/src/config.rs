@@ -8,8 +8,9 @@ use health_core::integration::duration;
 use health_core::model::Phase;
 use serde::Deserialize;
 
-/// Overrides the options of a shutdown: see [`ShutdownBuilder::configure`](crate::ShutdownBuilder::configure).
+/// The options of a shutdown, as read from the service's configuration.
 ///
+/// Make it a field of your configuration, and pass it to [`configure`](crate::ShutdownBuilder::configure).
 /// A missing key keeps the value that the code has set. An unknown key is an error.
 ///
 /// | key | value |

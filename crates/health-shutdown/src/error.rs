@@ -1,12 +1,14 @@
-//! Why a call was refused.
+//! The error type of this crate.
 
 use std::io;
 use std::time::Duration;
 
 use health_core::model::Phase;
 
-/// Why a shutdown was not installed, or why a step, server or worker was not added.
-#[derive(Debug, thiserror::Error)]
+/// An error from installing a shutdown, or from adding a step, server or worker to it.
+///
+/// `Debug` prints the same sentence as `Display`, so `main` can return this error.
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The drain delay takes four fifths of the deadline or more. The last fifth is reserved for later steps.
@@ -14,21 +16,23 @@ pub enum Error {
         "the drain delay of {drain_delay:?} leaves nothing of the deadline of {deadline:?} for requests; \
          shorten the delay or extend the deadline"
     )]
+    #[non_exhaustive]
     NoTime {
         /// The drain delay.
         drain_delay: Duration,
         /// The deadline of the whole shutdown.
         deadline: Duration,
     },
-    /// A step or phase has a later deadline than the whole shutdown.
+    /// A step or phase has a longer deadline than the whole shutdown.
     #[error(
         "the deadline of {what} is {deadline:?}, but that of the whole shutdown is {whole:?}; \
          shorten the first or extend the second"
     )]
+    #[non_exhaustive]
     TooLong {
-        /// The step or phase.
+        /// The step or phase, such as ``step `queue` ``.
         what: String,
-        /// Its deadline.
+        /// The deadline of the step or phase.
         deadline: Duration,
         /// The deadline of the whole shutdown.
         whole: Duration,
@@ -38,30 +42,32 @@ pub enum Error {
         "the deadline of phase `{0}` is zero, which would abort its steps; extend or remove it"
     )]
     ZeroDeadline(Phase),
-    /// The configuration has options of a critical policy, but neither it nor the code gives the policy's time.
+    /// The configuration sets options of a critical policy, but the policy has no `after`.
     #[cfg(feature = "deserialize")]
     #[error("`on_critical_failure` has no `after`; set how long a check may fail, such as \"30s\"")]
     PolicyNeedsAfter,
     /// Two steps, servers or workers have the same name.
-    #[error("two steps are named `{0}`; give each its own name")]
+    #[error("a shutdown step, server or worker is already named `{0}`")]
     Duplicate(String),
-    /// The phase of the step has begun.
-    #[error("cannot add a step to the phase `{0}`, which has begun")]
+    /// A step was added to this phase after the phase had begun.
+    #[error("cannot add a step: the shutdown has already reached the phase `{0}`")]
     TooLate(Phase),
     /// The timeout of this worker is zero.
     #[error("the timeout of worker `{0}` is zero; allow the time that its longest job takes")]
     ZeroTimeout(String),
-    /// The node refused the shutdown manager or the name of a task, or there is no tokio runtime.
+    /// The node already has a shutdown, the name of a task is invalid or taken, or there is no tokio runtime.
     #[error(transparent)]
     Health(#[from] health_core::Error),
-    /// The signal handlers were not installed.
-    #[error("cannot receive signals: {0}")]
+    /// The signal handlers could not be installed.
+    #[error("cannot install the signal handlers: {0}")]
     Signals(#[source] io::Error),
-    /// A watchdog thread did not start.
+    /// A watchdog thread could not be started.
     #[error("cannot start a watchdog thread: {0}")]
     Watchdog(#[source] io::Error),
-    /// The socket of systemd cannot be used.
+    /// The notification socket of systemd cannot be used.
     #[cfg(feature = "systemd")]
     #[error("cannot use the socket that systemd names in NOTIFY_SOCKET: {0}")]
     Systemd(#[source] io::Error),
 }
+
+health_core::integration::debug_as_sentence!(Error);

@@ -40,7 +40,7 @@ impl Extension for ShutdownExtension {
         };
         let progress = self
             .report()
-            .map(|it| (it.phase, it.elapsed, it.steps_left()));
+            .map(|report| (report.phase, report.elapsed, report.steps_left()));
         let (phase, elapsed, steps_left) = progress.unwrap_or_default();
         let phases = Phase::ALL
             .iter()

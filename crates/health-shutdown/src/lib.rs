@@ -110,5 +110,7 @@ pub use report::{
 pub use server::StopSignal;
 pub use shutdown::Shutdown;
 pub use step::{Step, StepContext};
+#[doc(no_inline)]
+pub use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;

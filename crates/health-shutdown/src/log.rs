@@ -1,4 +1,4 @@
-//! Writes log lines on a thread of its own. A subscriber may block, for example on a full pipe that is
+//! Writes log lines on a dedicated thread. A subscriber may block, for example on a full pipe that is
 //! not read; this must not delay the shutdown.
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -31,13 +31,17 @@ impl Output {
     /// Writes the final report to the termination log, and to stderr unless the shutdown was clean.
     pub(crate) fn write_report(&self, progress: &Arc<ShutdownProgress>) {
         let report = progress.report();
-        let stderr = (self.prints && report.exit_code() != 0).then(|| stderr(&report.to_string()));
+        let stderr =
+            (self.prints && report.exit_code() != 0).then(|| stderr(&report.brief().to_string()));
         write_all([self.termination_writer(progress), stderr]);
     }
 
     /// Explains why the watchdog ends the process.
     pub(crate) fn write_forced_report(&self, progress: &Arc<ShutdownProgress>) {
-        let text = format!("the watchdog ends the process: {}", progress.report());
+        let text = format!(
+            "{}\nthe watchdog ends the process",
+            progress.report().brief()
+        );
         write_all([self.termination_writer(progress), Some(stderr(&text))]);
     }
 
@@ -50,7 +54,7 @@ impl Output {
         let (path, progress) = (self.termination_log.clone()?, Arc::clone(progress));
         Some(Box::new(move || {
             let Ok(path) = path.lock() else { return Ok(()) };
-            let report = progress.report().without_successes().to_string();
+            let report = progress.report().brief().to_string();
             let text = truncate(&report, MAX_TERMINATION_LOG);
             // Truncated last, so that an exit in between leaves no empty file.
             let mut file = OpenOptions::new().write(true).open(&*path)?;

@@ -156,8 +156,12 @@ mod tests {
                 in_phase: in_phase.map(ms),
                 has_later_steps,
             };
-            let it = left.limits(own.map(ms), drains.map(ms));
-            let limits = (it.cancel.as_millis(), it.abort.as_millis(), it.is_overall);
+            let step = left.limits(own.map(ms), drains.map(ms));
+            let limits = (
+                step.cancel.as_millis(),
+                step.abort.as_millis(),
+                step.is_overall,
+            );
             assert_eq!(limits, expected, "{own:?} {drains:?} {left:?}");
         }
     }

@@ -69,9 +69,16 @@ impl ShutdownProgress {
         change(&mut self.lock(), self.elapsed());
     }
 
-    pub(crate) fn update_step(&self, step: StepId, change: impl FnOnce(&mut StepReport, Duration)) {
-        if let Some(step) = self.lock().steps.get_mut(step) {
-            change(step, self.elapsed());
-        }
+    /// Changes the report of a step, and returns the closure's result.
+    pub(crate) fn update_step<T>(
+        &self,
+        step: StepId,
+        change: impl FnOnce(&mut StepReport, Duration) -> T,
+    ) -> Option<T> {
+        let elapsed = self.elapsed();
+        self.lock()
+            .steps
+            .get_mut(step)
+            .map(|step| change(step, elapsed))
     }
 }

@@ -11,26 +11,26 @@ use tokio::task::AbortHandle;
 
 use crate::watchdog::Watchdog;
 
-/// The exit code after a failed start, worker or critical check began the shutdown.
+/// The exit code of a shutdown that began because a startup task, a worker or a critical check failed.
 pub const EXIT_CRITICAL: u8 = 70;
-/// The exit code after a step or server failed, panicked or was aborted, or after a panic began the shutdown.
+/// The exit code of a shutdown in which a step or server failed, or that began because of a panic.
 pub const EXIT_STEP: u8 = 71;
-/// The exit code after the deadline of the whole shutdown has passed.
+/// The exit code of a shutdown that missed its deadline. The command `timeout` uses the same code.
 pub const EXIT_DEADLINE: u8 = 124;
 
-/// Why a shutdown began. The first reason counts; later ones are only logged.
+/// The reason why a shutdown began. If there are several, the first one counts.
 ///
-/// It is serialized as `{"kind":"signal","detail":"SIGTERM"}`.
+/// Match on it to tell a deployment from a failure. It is serialized as `{"kind":"signal","detail":"SIGTERM"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "detail", rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Reason {
     /// A signal arrived, such as `SIGTERM`.
     Signal(&'static str),
-    /// The service requested the shutdown, for this reason.
+    /// The service called [`Shutdown::request`](crate::Shutdown::request) with this text.
     Requested(String),
-    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) says, or a recovery action
-    /// restarts the process.
+    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) allows, or a recovery
+    /// action is restarting the process.
     Critical(String),
     /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
     Worker(String),
@@ -65,16 +65,18 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Signal(name) => f.write_str(name),
-            Self::Worker(text) | Self::Server(text) | Self::Startup(text) => f.write_str(text),
-            Self::Requested(text) => write!(f, "requested: {text}"),
-            Self::Critical(text) => write!(f, "critical: {text}"),
-            Self::Panic(text) => write!(f, "panic: {text}"),
+            Self::Signal(name) => write!(f, "received {name}"),
+            Self::Requested(text) => write!(f, "requested by the service ({text})"),
+            Self::Panic(text) => write!(f, "a task or thread panicked: {text}"),
+            Self::Critical(text)
+            | Self::Worker(text)
+            | Self::Server(text)
+            | Self::Startup(text) => f.write_str(text),
         }
     }
 }
 
-/// How a step ended.
+/// The way in which a step ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -89,7 +91,7 @@ pub enum StepResult {
     Panicked,
     /// The step did not end in time and was aborted.
     Aborted,
-    /// The step never ran, because the time of its phase or of the whole shutdown was up.
+    /// The step never ran, because its phase or the whole shutdown had run out of time.
     Skipped,
 }
 
@@ -106,34 +108,47 @@ impl StepResult {
         }
     }
 
+    /// Completes a sentence that begins with "the step".
+    pub(crate) const fn predicate(self) -> &'static str {
+        match self {
+            Self::Late => "finished after its deadline",
+            Self::Aborted => "was aborted at its deadline",
+            Self::Skipped => "was skipped for lack of time",
+            Self::Done | Self::Failed | Self::Panicked => self.as_str(),
+        }
+    }
+
     /// Whether the step did its work: [`Done`](Self::Done) or [`Late`](Self::Late).
     pub(crate) const fn is_success(self) -> bool {
         matches!(self, Self::Done | Self::Late)
     }
 }
 
-/// The result of a shutdown, or its progress so far. End `main` with [`exit_process`](Self::exit_process); in a test,
-/// assert on [`exit_code`](Self::exit_code).
+/// The result of a shutdown, or its progress so far.
+///
+/// End `main` with [`exit_process`](Self::exit_process). In a test, assert on [`exit_code`](Self::exit_code) instead.
+/// `Display` writes a summary and a line for each step, and `Serialize` gives the same facts to programs.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 #[must_use = "end `main` with `exit_process()`, or the process exits with 0 even after a failure"]
 pub struct ShutdownReport {
-    /// Why the shutdown began.
+    /// The reason why the shutdown began.
     pub reason: Reason,
-    /// When the shutdown began.
+    /// The time at which the shutdown began.
     #[serde(serialize_with = "timestamp")]
     pub began: SystemTime,
     /// The time since the shutdown began.
     #[serde(rename = "elapsed_ms", serialize_with = "millis")]
     pub elapsed: Duration,
-    /// The last phase that began.
+    /// The last phase that began, or `None` before the first one.
     pub phase: Option<Phase>,
     /// Whether the deadline cut off a step, or the watchdog had to end the process.
     pub overran: bool,
-    /// What was still running then: steps, servers, workers, or the program itself.
+    /// The steps, servers, workers or other code that were still running when the deadline passed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub still_running: Vec<String>,
-    /// The failing liveness checks and the stall of the runtime at the beginning. They may explain a SIGTERM.
+    /// The liveness checks that were failing when the shutdown began, and any stall of the runtime. They may
+    /// explain a SIGTERM.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub liveness_failures: Vec<String>,
     /// The steps, in the order in which they run.
@@ -157,14 +172,14 @@ pub struct StepReport {
     pub name: String,
     /// The phase in which the step runs.
     pub phase: Phase,
-    /// How the step ended; `None` before its end.
+    /// The result of the step, or `None` if it has not ended.
     pub result: Option<StepResult>,
-    /// How long the step took, or has taken so far; `None` before it runs.
+    /// The time that the step has taken, or `None` if it has not started.
     #[serde(rename = "elapsed_ms", serialize_with = "optional_millis")]
     pub elapsed: Option<Duration>,
     /// The last note from [`StepContext::progress`](crate::StepContext::progress).
     pub note: Option<String>,
-    /// The error or the message of the panic.
+    /// The step's error, its panic message, or an explanation of why it was aborted.
     pub error: Option<String>,
     /// When the step began, since the beginning of the shutdown.
     #[serde(skip)]
@@ -189,6 +204,18 @@ impl StepReport {
             priority: 0,
             task: None,
         }
+    }
+
+    /// Whether the step only reports the failure of its worker or server, which `reason` has named already.
+    pub(crate) fn repeats(&self, reason: &Reason) -> bool {
+        let (Reason::Worker(text) | Reason::Server(text)) = reason else {
+            return false;
+        };
+        self.task.is_some()
+            && self
+                .error
+                .as_ref()
+                .is_some_and(|error| text.ends_with(error))
     }
 
     fn is_running(&self) -> bool {
@@ -225,11 +252,21 @@ impl ShutdownReport {
         report
     }
 
-    /// The report without the steps that succeeded, for a place with little room.
-    pub(crate) fn without_successes(mut self) -> Self {
-        self.steps
-            .retain(|step| !step.result.is_some_and(StepResult::is_success));
+    /// The report without the steps that explain nothing: those that succeeded, or repeat the reason.
+    pub(crate) fn brief(mut self) -> Self {
+        let reason = &self.reason;
+        self.steps.retain(|step| {
+            !step.result.is_some_and(StepResult::is_success) && !step.repeats(reason)
+        });
         self
+    }
+
+    /// The first step that did not succeed. The step of a worker or server that began the shutdown is no news.
+    fn first_failed_step(&self) -> Option<(&str, StepResult)> {
+        let steps = self.steps.iter().filter(|step| !step.repeats(&self.reason));
+        steps
+            .filter_map(|step| Some((step.name.as_str(), step.result?)))
+            .find(|(_, result)| !result.is_success())
     }
 
     /// Records what the deadline has cut off.
@@ -327,7 +364,9 @@ impl ShutdownReport {
         self.exit_code().into()
     }
 
-    /// Returns the exit code of the shutdown, and has no effect on the process. The first row that applies counts:
+    /// Returns the exit code of the shutdown, without any effect on the process.
+    ///
+    /// Use it in tests, and in programs that start their service again. The first row that applies counts:
     ///
     /// | code | meaning |
     /// |---|---|
@@ -342,7 +381,9 @@ impl ShutdownReport {
             EXIT_CRITICAL
         } else if self.overran {
             EXIT_DEADLINE
-        } else if !self.steps.iter().all(succeeded) || matches!(self.reason, Reason::Panic(_)) {
+        } else if !self.steps.iter().all(succeeded)
+            || matches!(self.reason, Reason::Panic(_) | Reason::Server(_))
+        {
             EXIT_STEP
         } else if matches!(self.reason, Reason::Critical(_)) {
             EXIT_CRITICAL
@@ -353,24 +394,24 @@ impl ShutdownReport {
 }
 
 impl fmt::Display for ShutdownReport {
-    /// A line for the shutdown, then a line for each step.
+    /// Writes a line for the shutdown, then a line for each step.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "shutdown after {}: ", self.reason)?;
         if self.finished {
-            let summary = match (self.exit_code(), &self.reason) {
-                (EXIT_DEADLINE, _) => "deadline passed",
-                (EXIT_STEP, _) | (_, Reason::Worker(_) | Reason::Startup(_)) => "with failures",
-                _ => "clean",
-            };
+            // Not "exiting": a test, or a program that starts its service again, keeps running.
             write!(
                 f,
-                "{summary} in {}, last phase {}, exit code {}",
-                DisplayDuration(self.elapsed),
-                self.phase.map_or("none", Phase::as_str),
-                self.exit_code()
+                "shut down with exit code {}: {}",
+                self.exit_code(),
+                self.reason
             )?;
+            if self.exit_code() == EXIT_DEADLINE {
+                f.write_str("; the deadline passed")?;
+            } else if let Some((step, result)) = self.first_failed_step() {
+                write!(f, "; the step `{step}` {}", result.predicate())?;
+            }
+            write!(f, "; the shutdown took {}", DisplayDuration(self.elapsed))?;
         } else {
-            f.write_str("in progress")?;
+            write!(f, "shutting down: {}", self.reason)?;
         }
         if !self.still_running.is_empty() {
             write!(f, "\n  still running: {}", self.still_running.join("; "))?;
@@ -387,7 +428,7 @@ impl fmt::Display for ShutdownReport {
                 step.name,
                 step.result.map_or("unfinished", StepResult::as_str),
                 step.elapsed
-                    .map(|it| DisplayDuration(it).to_string())
+                    .map(|elapsed| DisplayDuration(elapsed).to_string())
                     .unwrap_or_default(),
                 name_width = name_width.unwrap_or_default(),
             )?;
@@ -493,10 +534,12 @@ mod tests {
         let results = [Some(StepResult::Failed)];
         let mut report = report(Reason::Signal("SIGTERM"), false, &results);
         report.steps[0].error = Some("disk full".to_owned());
-        assert_eq!(
-            report.to_string(),
-            "shutdown after SIGTERM: with failures in 6.2 s, last phase final, exit code 71\n  \
-             flush            queue  failed        340 ms  disk full"
-        );
+        let text = report.to_string();
+        let (summary, step) = text.split_once('\n').unwrap();
+        for fact in ["code 71", "SIGTERM", "`queue` failed", "6.2 s"] {
+            assert!(summary.contains(fact), "{text}");
+        }
+        let columns: Vec<_> = step.split_whitespace().collect();
+        assert_eq!(columns.join(" "), "flush queue failed 340 ms disk full");
     }
 }

@@ -180,8 +180,6 @@ async fn run_step(
     let is_late = ended.is_err();
     if is_late {
         token.cancel();
-        let step = name();
-        log.write(move || tracing::warn!(step, "the step has reached its deadline"));
         ended = timeout_at(abort_at.into(), &mut task).await;
     }
     let (result, error) = match ended {
@@ -198,16 +196,20 @@ async fn run_step(
         progress.update(|report, _| report.overrun_by(held_up_by.is_none().then(name)));
         error = held_up_by.or(error);
     }
-    progress.update_step(id, |report, elapsed| {
+    let is_known = progress.update_step(id, |report, elapsed| {
         report.elapsed = report
             .started
             .map(|started| elapsed.saturating_sub(started));
         report.result = Some(result);
         report.error.clone_from(&error);
+        report.repeats(&progress.reason)
     });
-    if !result.is_success() {
-        let (step, result) = (name(), result.as_str());
-        log.write(move || tracing::error!(step, result, error, "the step did not succeed"));
+    if result != StepResult::Done && is_known != Some(true) {
+        let (step, ended) = (name(), result.predicate());
+        log.write(move || match result {
+            StepResult::Late => tracing::warn!(step, "a shutdown step {ended}"),
+            _ => tracing::error!(step, error, "a shutdown step {ended}"),
+        });
     }
 }
 

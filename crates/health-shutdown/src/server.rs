@@ -20,8 +20,10 @@ const SIGNAL_IGNORED: &str = "a server ignores `stop`, so a shutdown will lose r
 const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taking requests; \
                                pass `stop` to its graceful shutdown";
 
-/// A future that completes when a server must stop taking requests: after the drain delay, when
-/// [`Phase::StopIntake`] begins. Cancel safe.
+/// A future that completes when a server must stop accepting requests.
+///
+/// Pass it to the server's graceful shutdown, such as axum's `with_graceful_shutdown`. It completes after the drain
+/// delay, when [`Phase::StopIntake`] begins. It is cancel safe.
 #[derive(Debug)]
 #[must_use = "pass it to the server's graceful shutdown"]
 pub struct StopSignal {
@@ -58,9 +60,14 @@ pub(crate) fn spawn<S, E>(
     }
     let (handle, subject) = (Arc::downgrade(shutdown), format!("server `{name}`"));
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
-        let serve = || async { server.await.into_result().map_err(|it| error_chain(&*it)) };
+        let serve = || async {
+            server
+                .await
+                .into_result()
+                .map_err(|error| error_chain(&*error))
+        };
         let result = catch_panic(serve).await;
-        let is_serving = |it: &Arc<Inner>| !it.intake_closed.is_cancelled();
+        let is_serving = |shutdown: &Arc<Inner>| !shutdown.intake_closed.is_cancelled();
         let Some(shutdown) = handle.upgrade().filter(is_serving) else {
             return result;
         };

@@ -16,7 +16,7 @@ use crate::state::Inner;
 use crate::step::Step;
 use crate::triggers::supervisor;
 
-/// The shutdown of a service. Cheap to clone; all clones are the same shutdown.
+/// A handle to the shutdown of a service. It is cheap to clone, and all clones refer to the same shutdown.
 ///
 /// Call [`serve`](Self::serve) or [`run`](Self::run), and end `main` with [`ShutdownReport::exit_process`]. When the
 /// last handle is dropped, the servers and workers are aborted. A stop signal reaches every shutdown of the process;
@@ -51,10 +51,14 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Runs a server until the shutdown is over: [`spawn_server`](Self::spawn_server) with the name `server`, then
-    /// [`run`](Self::run). See the [example](crate).
+    /// Runs a server until the shutdown is over, and returns the report.
     ///
-    /// Cancelling it cancels `run`; the server keeps running.
+    /// Use it as the last call of a service with one server; see the [example](crate). It is short for
+    /// [`spawn_server`](Self::spawn_server) with the name `server`, followed by [`run`](Self::run).
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancelling this future cancels `run`. The server keeps running.
     pub async fn serve<S, E>(&self, server: impl FnOnce(StopSignal) -> S) -> ShutdownReport
     where
         S: IntoFuture<Output: TaskOutput<E>, IntoFuture: Send + 'static>,
@@ -64,27 +68,34 @@ impl Shutdown {
         self.run().await
     }
 
-    /// Starts the node if it has not started, waits until a shutdown begins, runs the steps, and stops the node.
-    /// End `main` with [`exit_process`](ShutdownReport::exit_process). The exit code is 70 if the node cannot start.
+    /// Waits until a shutdown begins, runs its steps, and returns the report.
+    ///
+    /// Use it instead of [`serve`](Self::serve) if the service has no server, or has spawned its servers already. It
+    /// starts the node if necessary, and stops it after the last step. If the node cannot start, the exit code is 70.
+    /// End `main` with [`exit_process`](ShutdownReport::exit_process).
     ///
     /// It returns by the deadline, even if steps hang. Several callers share one run.
     ///
-    /// Cancel safe until a shutdown begins. After that, cancelling aborts the running steps, and another call
-    /// continues with the remaining ones. The [watchdog](Self#the-watchdog) stays armed meanwhile.
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe until a shutdown begins. After that, cancelling aborts the running steps, and
+    /// another call continues with the remaining ones. The [watchdog](Self#the-watchdog) stays armed meanwhile.
     pub async fn run(&self) -> ShutdownReport {
         run::run(&self.inner).await
     }
 
-    /// Starts a server, and waits for its end in [`Phase::DrainInFlight`]. Pass the [`StopSignal`] to the graceful
-    /// shutdown of axum, hyper-util or tonic.
+    /// Starts a server in the background. The shutdown waits for it in [`Phase::DrainInFlight`].
     ///
-    /// Requests may use the rest of the deadline. If later steps exist, a fifth of the deadline is
-    /// reserved for them. A request that is cut off gives exit code 124. A server that ends before the signal begins
-    /// a shutdown with exit code 71.
+    /// Use it if the service has several servers. Pass the [`StopSignal`] to the graceful shutdown of axum,
+    /// hyper-util or tonic.
+    ///
+    /// Requests may use the rest of the deadline, except for a fifth that is reserved if later steps exist. If a
+    /// request is cut off, the exit code is 124. A server that ends before the signal begins a shutdown with exit
+    /// code 71.
     ///
     /// # Errors
     ///
-    /// The name is taken, the phase has begun, or there is no tokio runtime.
+    /// Fails if the name is taken, if that phase has begun, or outside a tokio runtime.
     pub fn spawn_server<S, E>(
         &self,
         name: impl Into<String>,
@@ -115,7 +126,7 @@ impl Shutdown {
     ///
     /// # Errors
     ///
-    /// The name is invalid or taken, or there is no tokio runtime.
+    /// Fails if the name is invalid or taken, or outside a tokio runtime.
     ///
     /// # Examples
     ///
@@ -136,8 +147,10 @@ impl Shutdown {
         startup::spawn(&self.inner, &runtime()?, name.into(), work)
     }
 
-    /// Starts a task that must run for as long as the service does. It shows as a critical liveness reporter.
-    /// It returns `()` or `Ok(())`; `?` works with any error.
+    /// Starts a task that must run for as long as the service does, such as the consumer of a queue.
+    ///
+    /// The worker appears in the node's report as a critical liveness check. Its future returns `()` or `Ok(())`,
+    /// and `?` works with any error.
     ///
     /// If it panics, returns before the shutdown, or hangs, the service shuts down with exit code 70. It hangs if it
     /// spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`]. Time in which the process is
@@ -156,8 +169,8 @@ impl Shutdown {
     ///
     /// # Errors
     ///
-    /// The name is invalid or taken, `timeout` is zero, the phase has begun, there is no tokio runtime, or the
-    /// thread did not start.
+    /// Fails if the name is invalid or taken, if `timeout` is zero, if that phase has begun, if the system refuses a
+    /// thread, or outside a tokio runtime.
     ///
     /// # Examples
     ///
@@ -185,14 +198,18 @@ impl Shutdown {
         supervisor::spawn(&self.inner, &runtime()?, name.into(), timeout, work)
     }
 
-    /// Adds a step to `phase`.
+    /// Adds a step that runs in `phase`.
+    ///
+    /// Use it for cleanup after the last request, such as flushing a queue or closing a pool. See [`Step`] for an
+    /// example.
     ///
     /// # Errors
     ///
-    /// The name is taken, the phase has begun, or the step's deadline exceeds that of the whole shutdown.
+    /// Fails if the name is taken, if the phase has begun, or if the step's deadline exceeds that of the whole
+    /// shutdown.
     pub fn add_step(&self, phase: Phase, step: Step) -> Result<(), Error> {
         let whole = self.inner.deadline;
-        if let Some(deadline) = step.deadline.filter(|it| *it > whole) {
+        if let Some(deadline) = step.deadline.filter(|deadline| *deadline > whole) {
             let what = format!("step `{}`", step.name);
             return Err(Error::TooLong {
                 what,
@@ -205,27 +222,35 @@ impl Shutdown {
         Ok(())
     }
 
-    /// Begins the shutdown, unless it has begun. `reason` is for the log and the report.
+    /// Begins the shutdown, unless it has begun already.
     ///
-    /// Readiness has failed when this returns. May be called from any thread.
+    /// Use it when the service has finished its work, or in a test instead of a signal. `reason` appears in the log
+    /// and the report. It does not count as a failure, so the exit code is 0 if all steps succeed.
+    ///
+    /// Readiness has failed by the time this returns. It can be called from any thread.
     pub fn request(&self, reason: impl Into<String>) {
         self.inner.begin(Reason::Requested(reason.into()));
     }
 
-    /// Whether a shutdown has begun.
+    /// Returns `true` if a shutdown has begun.
+    ///
+    /// Use it to avoid starting long work that would be cut off.
     pub fn is_announced(&self) -> bool {
         self.inner.begun.initialized()
     }
 
-    /// Completes with the reason when a shutdown begins. Cancel safe.
+    /// Returns a future that completes with the reason when a shutdown begins. It is cancel safe.
     ///
-    /// Load balancers still send requests at that time, so a server waits for its [`StopSignal`] instead.
+    /// Use it to abandon a slow initialisation. A server should wait for its [`StopSignal`] instead, because load
+    /// balancers still send requests at that time.
     pub fn announced(&self) -> impl Future<Output = Reason> + Send + use<> {
         let inner = Arc::clone(&self.inner);
         async move { inner.begun.wait().await.reason.clone() }
     }
 
-    /// The report so far; `None` before a shutdown begins.
+    /// Returns the report so far, or `None` if no shutdown has begun.
+    ///
+    /// Use it to follow a shutdown from another task. [`run`](Self::run) returns the final report.
     pub fn report(&self) -> Option<ShutdownReport> {
         self.inner.report()
     }

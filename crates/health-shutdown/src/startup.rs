@@ -32,7 +32,9 @@ pub(crate) fn spawn(
         if let Some(previous) = previous {
             previous.cancelled_owned().await;
         }
-        work.await.into_result().map_err(|it| error_chain(&*it))
+        work.await
+            .into_result()
+            .map_err(|error| error_chain(&*error))
     });
     let (mut announced, handle) = (shutdown.announced.subscribe(), Arc::downgrade(shutdown));
     runtime.spawn(async move {
@@ -63,10 +65,7 @@ pub(crate) fn spawn(
             None => {
                 if let Some(shutdown) = handle.upgrade() {
                     shutdown.log.write(move || {
-                        tracing::warn!(
-                            task = name,
-                            "the startup task is abandoned; workers that wait for it never run"
-                        );
+                        tracing::warn!(task = name, "abandoned an unfinished startup task");
                     });
                 }
             }

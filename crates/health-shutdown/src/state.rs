@@ -92,7 +92,8 @@ impl Inner {
     /// Whether the steps are running or can still run: `Shutdown::run` has not returned, and its runtime exists.
     pub(crate) fn is_active(&self) -> bool {
         // A handle in a reference cycle outlives its runtime. A runtime that was dropped cancels a new task at once.
-        let is_dropped = |it: &Handle| matches!(it.spawn(async {}).now_or_never(), Some(Err(_)));
+        let is_dropped =
+            |runtime: &Handle| matches!(runtime.spawn(async {}).now_or_never(), Some(Err(_)));
         !self.ended.initialized() && !self.runtime().as_ref().is_some_and(is_dropped)
     }
 
@@ -129,7 +130,7 @@ impl Inner {
         let reason = reason.redact(&self.health);
         if self.triggered.swap(true, Ordering::AcqRel) {
             self.log
-                .write(move || tracing::debug!(%reason, "a shutdown has begun already"));
+                .write(move || tracing::debug!(%reason, "already shutting down"));
             return;
         }
         // A worker whose restart a guard still vetoes has failed first.
@@ -155,8 +156,24 @@ impl Inner {
         self.log.write(move || {
             transitions.write();
             // The only line of a clean shutdown. It comes first, because the process may be killed.
-            let note = (!run_called).then_some("steps wait for `Shutdown::run` or `serve`");
-            tracing::info!(%reason, ?deadline, ?drain_delay, note, "shutdown begins, readiness fails");
+            let waiting_for = (!run_called).then_some("`Shutdown::run` or `serve`");
+            let drain_delay =
+                (!drain_delay.is_zero()).then_some(tracing::field::debug(drain_delay));
+            if reason.is_failure() {
+                tracing::error!(
+                    drain_delay,
+                    ?deadline,
+                    waiting_for,
+                    "shutting down: {reason}"
+                );
+            } else {
+                tracing::info!(
+                    drain_delay,
+                    ?deadline,
+                    waiting_for,
+                    "shutting down: {reason}"
+                );
+            }
         });
         let _ = self.begun.set(Arc::clone(&progress));
         drop(plan);
@@ -172,7 +189,7 @@ impl Inner {
         self.watchdog.arm(Watched {
             deadline: clock::real_instant() + self.deadline,
             worker_has_hung: Arc::clone(&self.workers.has_hung),
-            is_active: Box::new(move || handle.upgrade().is_some_and(|it| it.is_active())),
+            is_active: Box::new(move || handle.upgrade().is_some_and(|inner| inner.is_active())),
             explain: Box::new(move || {
                 progress.update(|report, _| report.abandon());
                 output.write_forced_report(&progress);
@@ -184,7 +201,10 @@ impl Inner {
     /// How long the service keeps serving after readiness has failed.
     fn drain_delay_after(&self, reason: &Reason) -> Duration {
         let is_starting = matches!(reason, Reason::Startup(_))
-            || self.startup().as_ref().is_some_and(|it| !it.is_cancelled());
+            || self
+                .startup()
+                .as_ref()
+                .is_some_and(|succeeded| !succeeded.is_cancelled());
         // No load balancer sends requests to a node that was never ready.
         let was_never_ready = is_starting && self.health.lifecycle() == Lifecycle::Starting;
         // SIGINT comes from a terminal, or from a platform that sends SIGKILL a few seconds later.

@@ -20,10 +20,11 @@ const MAX_NOTE: usize = 256;
 
 type StepFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 
-/// Stops one part of the service: a queue, a pool, a task.
+/// A step of the shutdown, which stops one part of the service, such as a queue, a pool or a task.
 ///
-/// By default a step has priority 0 and 5 s to end. In [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) it has
-/// as long as a [server](crate::Shutdown::spawn_server).
+/// Add it to a phase with [`Shutdown::add_step`](crate::Shutdown::add_step). By default a step has priority 0 and
+/// may take 5 s. In [`Phase::DrainInFlight`](crate::Phase::DrainInFlight) it may take as long as a
+/// [server](crate::Shutdown::spawn_server).
 ///
 /// # Examples
 ///
@@ -48,9 +49,10 @@ pub struct Step {
 }
 
 impl Step {
-    /// Runs an async closure, which returns `()` or `Ok(())`; `?` works with any error.
+    /// Creates a step that runs an async closure.
     ///
-    /// The future is dropped if it does not end in time. A panic in it is caught and reported.
+    /// The closure returns `()` or `Ok(())`, and `?` works with any error. Its future is dropped if it does not finish
+    /// in time, and a panic is caught and reported. For code that blocks, use [`thread`](Self::thread).
     ///
     /// # Examples
     ///
@@ -80,8 +82,10 @@ impl Step {
         }
     }
 
-    /// Cancels `token` and waits for `task`, which watches it. The task is aborted if it does not end in
-    /// time. If the task has panicked, even before the shutdown, the step counts as panicked.
+    /// Creates a step that cancels `token`, and then waits for `task`.
+    ///
+    /// Use it for a task that you have spawned yourself and that stops at the token. The task is aborted if it does
+    /// not finish in time. If it has panicked, even before the shutdown, the step counts as panicked.
     pub fn task<T, E>(
         name: impl Into<String>,
         token: CancellationToken,
@@ -101,8 +105,10 @@ impl Step {
         })
     }
 
-    /// Cancels `token` and waits for the tasks of a tracker, which watch it. They are not aborted if they
-    /// do not end in time, and their panics do not show in the report.
+    /// Creates a step that cancels `token`, and then waits for all tasks of a tracker.
+    ///
+    /// Use it for tasks that come and go, such as those that handlers spawn. They are not aborted if they do not
+    /// finish in time, and their panics do not appear in the report.
     pub fn tasks(name: impl Into<String>, token: CancellationToken, tasks: TaskTracker) -> Self {
         Self::new(name, |_| async move {
             tasks.close();
@@ -111,8 +117,10 @@ impl Step {
         })
     }
 
-    /// Runs a closure that may block, for example to join threads, on a thread of its own. The
-    /// thread is detached if it does not end in time.
+    /// Creates a step that runs a closure on a dedicated thread.
+    ///
+    /// Use it for code that blocks, such as syncing a file or joining threads. The thread is detached if it does not
+    /// finish in time.
     pub fn thread<F, T>(name: impl Into<String>, run: F) -> Self
     where
         F: FnOnce(StepContext) -> T + Send + 'static,
@@ -130,15 +138,18 @@ impl Step {
         })
     }
 
-    /// Steps of a phase run in ascending order of priority, those of equal priority in parallel.
+    /// Sets the order of the step within its phase. The default is 0.
+    ///
+    /// Use it if one step depends on another. Lower numbers run first, and steps of equal priority run concurrently.
     pub fn priority(mut self, priority: i32) -> Self {
         self.priority = priority;
         self
     }
 
-    /// How long the step may take. Then its [`StepContext::token`] is cancelled; 500 ms later it is aborted.
+    /// Sets how long the step may take. The default is 5 s, or the deadline of its phase if that has one.
     ///
-    /// Up to [`Phase::StopServices`](crate::Phase::StopServices), the time that is reserved for later steps takes
+    /// At the deadline the step's [token](StepContext::token) is cancelled, and 500 ms later the step is aborted. Up
+    /// to [`Phase::StopServices`](crate::Phase::StopServices), the time that is reserved for later steps takes
     /// precedence.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = Some(deadline);
@@ -156,7 +167,9 @@ impl fmt::Debug for Step {
     }
 }
 
-/// The context of a step that runs: its deadline, and where it reports progress.
+/// The context of a running step.
+///
+/// A long step uses it to stop at its deadline, and to report its progress.
 ///
 /// # Examples
 ///
@@ -181,18 +194,24 @@ pub struct StepContext {
 }
 
 impl StepContext {
-    /// Cancelled at the deadline. The step then has up to 500 ms to end before it is aborted.
+    /// Returns a token that is cancelled at the step's deadline.
+    ///
+    /// Use it to stop at a safe point. The step then has up to 500 ms to finish before it is aborted.
     pub fn token(&self) -> &CancellationToken {
         &self.token
     }
 
-    /// When the token will be cancelled.
+    /// Returns the time at which the token will be cancelled.
+    ///
+    /// Use it to give a client a matching timeout.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Records the progress of the step, for the report. Only the first 256 bytes of
-    /// the last note are kept.
+    /// Records a note on the step's progress.
+    ///
+    /// If the step fails or is aborted, the report shows how far it came. Only the first 256 bytes of the last note
+    /// are kept.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
         let note = truncate(&self.progress.redact(&note.into()), MAX_NOTE).to_owned();
         self.progress

@@ -46,7 +46,7 @@ struct ServiceState {
 impl SystemdNotifier {
     /// `None` outside of systemd.
     pub(crate) fn from_env() -> io::Result<Option<Self>> {
-        let Some(address) = env::var_os("NOTIFY_SOCKET").filter(|it| !it.is_empty()) else {
+        let Some(address) = env::var_os("NOTIFY_SOCKET").filter(|path| !path.is_empty()) else {
             return Ok(None);
         };
         let socket = UnixDatagram::unbound()?;
@@ -100,7 +100,7 @@ impl ServiceState {
                 status: health.redact(&format!("{}: {}", verdict.status, verdict.message)),
             };
         };
-        let phase = report.phase.map_or("none", Phase::as_str);
+        let phase = report.phase.unwrap_or(Phase::Announce);
         let (left, all) = (report.steps_left(), report.steps.len());
         Self {
             ready: false,

@@ -18,7 +18,7 @@ use crate::state::Inner;
 /// The checks are observed ten times within the time of the policy, within these limits.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
-/// A guard that does not answer in this time vetoes.
+/// A guard that does not respond in this time vetoes.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Observes the checks until a shutdown begins or its last handle is dropped.
@@ -58,7 +58,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             shutdown.critical.dry_runs.fetch_add(1, Ordering::Relaxed);
             shutdown
                 .log
-                .write(move || tracing::warn!("dry run: a shutdown would begin: {text}"));
+                .write(move || tracing::warn!("not shutting down in a dry run: {text}"));
             continue;
         }
         if let Err(veto) = consult_guards(&policy.guards(&shutdown.health), &failure).await {
@@ -105,13 +105,13 @@ fn record_veto(shutdown: &Inner, veto: &Veto, retry: Duration, failure: String) 
     shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
     let veto = shutdown.health.redact(&veto.to_string());
     shutdown.log.write(move || {
-        tracing::warn!(%veto, ?retry, "a guard vetoed the shutdown: {failure}");
+        tracing::warn!(%veto, retry_in = ?retry, "a guard vetoed the shutdown: {failure}");
     });
 }
 
 fn log_veto_timeout(shutdown: &Inner, timeout: Duration) {
     shutdown.log.write(move || {
-        tracing::warn!(?timeout, "the veto has timed out, because liveness fails");
+        tracing::warn!("overriding the guards' veto after {timeout:?}: liveness is failing");
     });
 }
 
@@ -140,7 +140,7 @@ fn current_failure(
 
 fn describe(failure: &CriticalFailure) -> String {
     format!(
-        "critical check `{}` has failed for {:.1} s: {}",
+        "the critical check `{}` failed for {:.1} s ({})",
         failure.check,
         failure.lasted.as_secs_f64(),
         failure.message
@@ -154,7 +154,11 @@ async fn consult_guards(guards: &[Arc<dyn Guard>], failure: &CriticalFailure) ->
         match answer.await {
             Ok(Ok(answer)) => answer?,
             Ok(Err(panic)) => return Err(Veto::new(format!("the guard panicked: {panic}"))),
-            Err(_) => return Err(Veto::new("the guard did not answer in time")),
+            Err(_) => {
+                return Err(Veto::new(format!(
+                    "the guard did not respond within {GUARD_TIMEOUT:?}"
+                )));
+            }
         }
     }
     Ok(())

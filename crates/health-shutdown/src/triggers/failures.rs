@@ -95,13 +95,15 @@ impl FailureTracker {
             let mut failure = before
                 .remove(check.name)
                 // The check may have recovered or been replaced since the last observation.
-                .filter(|it| it.last_success == check.last_success && it.runs <= check.runs)
+                .filter(|known| known.last_success == check.last_success && known.runs <= check.runs)
                 .unwrap_or(FailingCheck {
                     since: now,
                     runs: check.runs,
                     last_success: check.last_success,
                     confirmed: false,
-                    fails_liveness: check.fails_liveness, vetoes: 0, first_veto: None,
+                    fails_liveness: check.fails_liveness,
+                    vetoes: 0,
+                    first_veto: None,
                     next_attempt: Some(now),
                 });
             failure.runs = check.runs;

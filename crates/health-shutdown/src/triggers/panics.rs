@@ -49,7 +49,7 @@ fn describe(panic: &PanicHookInfo<'_>) -> String {
     let literal = payload.downcast_ref::<&str>().copied();
     let message = literal
         .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("a panic without a message");
+        .unwrap_or("no message");
     match panic.location() {
         Some(location) => format!("{message} ({location})"),
         None => message.to_owned(),

@@ -12,7 +12,10 @@ use health_core::{CheckState, Health, Impact, Report};
 const MAX_DEFAULT_JITTER: Duration = Duration::from_secs(5);
 const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// When a critical check or reporter that stays unhealthy begins a shutdown, with exit code 70.
+/// A policy that shuts the service down, with exit code 70, when a critical check stays unhealthy.
+///
+/// Pass it to [`on_critical_failure`](crate::ShutdownBuilder::on_critical_failure), so that the service's supervisor
+/// restarts a process that cannot recover by itself.
 ///
 /// The policy covers every critical check and reporter, including missed heartbeats. A failure that a cluster's
 /// budget keeps ready does not count. Maintenance suspends the policy, and the time of a failure starts again when the
@@ -50,8 +53,10 @@ pub struct CriticalPolicy {
 }
 
 impl CriticalPolicy {
-    /// Shuts down when a critical check has been unhealthy for `time`, one more run confirms the failure, and no
-    /// [guard](Self::guard) vetoes.
+    /// Creates a policy that shuts down when a critical check has been unhealthy for `time`.
+    ///
+    /// One more run must confirm the failure, and no [guard](Self::guard) may veto. Choose a time in which the check
+    /// would recover from a passing fault, such as 30 s.
     pub fn after(time: Duration) -> Self {
         Self {
             after: time,
@@ -66,55 +71,71 @@ impl CriticalPolicy {
         }
     }
 
-    /// Only logs and counts the failures of checks, and fails no probe. A failed worker still ends the process.
+    /// Logs and counts the failures of checks, instead of shutting down.
+    ///
+    /// Use it to see what a new policy would do in production. A dry run fails no probe, but a failed worker still
+    /// shuts the service down.
     pub fn dry_run(mut self) -> Self {
         self.is_dry_run = true;
         self
     }
 
-    /// Covers only these checks. [`Shutdown::run`](crate::Shutdown::run) warns about a name that no critical check
-    /// has.
+    /// Limits the policy to the checks with these names. By default it covers every critical check.
+    ///
+    /// Name the faults that a restart repairs. [`Shutdown::run`](crate::Shutdown::run) warns about a name that no
+    /// critical check has.
     pub fn only(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         let only = self.only.get_or_insert_default();
         only.extend(names.into_iter().map(Into::into));
         self
     }
 
-    /// Leaves out these checks. Names are checked as for [`only`](Self::only). A failed worker ends the process
-    /// regardless of both.
+    /// Excludes the checks with these names from the policy.
+    ///
+    /// Use it for a dependency that all replicas share. Unknown names cause a warning, as in [`only`](Self::only).
+    /// Neither method applies to workers: a failed worker always shuts the service down.
     pub fn except(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         self.except.extend(names.into_iter().map(Into::into));
         self
     }
 
-    /// How long after the start of the node no check begins a shutdown; zero by default.
+    /// Sets how long after the node's start no check can begin a shutdown. The default is zero.
+    ///
+    /// Use it if checks are expected to fail while the service warms up.
     pub fn grace(mut self, time: Duration) -> Self {
         self.grace = time;
         self
     }
 
-    /// Waits longer by a random part of `time`, so that replicas do not stop at the same moment. The default is a
-    /// tenth of the time given to [`after`](Self::after), at most 5 s.
+    /// Sets the longest random delay that is added to the time of [`after`](Self::after).
+    ///
+    /// The delay keeps replicas from stopping at the same moment. The default is a tenth of that time, at most 5 s.
     pub fn jitter(mut self, time: Duration) -> Self {
         self.jitter = Some(time);
         self
     }
 
-    /// Adds a guard, which may veto the shutdown. A guard that panics or does not respond within 5 s vetoes.
-    /// The guards are asked again after 5 s; for a check that interval doubles up to 5 min.
+    /// Adds a guard, which can veto the shutdown.
+    ///
+    /// Use it to postpone a restart that would do harm, for example during a backup. A guard that panics or does not
+    /// respond within 5 s counts as a veto. After a veto, the guards are asked again in 5 s. For a check, that interval
+    /// doubles up to 5 min.
     pub fn guard(mut self, guard: impl Guard) -> Self {
         self.guards.push(Arc::new(guard));
         self
     }
 
-    /// Whether the guards of the node's extensions, such as a cluster's restart guard, are asked too; on by default.
+    /// Sets whether the guards of the node's extensions are asked too. The default is `true`.
+    ///
+    /// Pass `false` to restart without waiting for a cluster's restart guard.
     pub fn extension_guards(mut self, ask: bool) -> Self {
         self.extension_guards = ask;
         self
     }
 
-    /// How long guards can delay the shutdown for a failed worker or liveness check, which only a restart repairs;
-    /// 30 s by default. For other checks a veto has no time limit.
+    /// Sets how long guards can delay the shutdown for a failed worker or liveness check. The default is 30 s.
+    ///
+    /// Only a restart repairs those failures, so their vetoes expire. For other checks a veto has no time limit.
     pub fn veto_timeout(mut self, timeout: Duration) -> Self {
         self.veto_timeout = timeout;
         self
@@ -142,7 +163,7 @@ impl CriticalPolicy {
             && self
                 .only
                 .as_ref()
-                .is_none_or(|it| it.contains(check.name()))
+                .is_none_or(|only| only.contains(check.name()))
             && !self.except.contains(check.name())
     }
 

@@ -8,14 +8,17 @@ use super::critical::is_in_maintenance;
 use crate::report::Reason;
 use crate::shutdown::Shutdown;
 
-/// Shuts down gracefully with exit code 70, so that the supervisor restarts the process. Fails in maintenance.
+/// Shuts down gracefully with exit code 70, so that the supervisor restarts the process. The action
+/// fails while the node is in maintenance.
 #[async_trait]
 impl RecoveryAction for Shutdown {
     async fn recover(&self, symptom: Symptom) -> Result<(), BoxError> {
         if is_in_maintenance(&self.inner.health) {
             return Err("the node is in maintenance".into());
         }
-        self.inner.begin(Reason::Critical(symptom.to_string()));
+        self.inner.begin(Reason::Critical(format!(
+            "a recovery action requested a restart ({symptom})"
+        )));
         Ok(())
     }
 }

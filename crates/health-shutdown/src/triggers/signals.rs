@@ -34,40 +34,47 @@ static LISTENERS: Mutex<Vec<Listener>> = Mutex::new(Vec::new());
 /// Called on SIGHUP.
 pub(crate) type Reload = Arc<dyn Fn() + Send + Sync>;
 
-/// Configures the handling of signals. By default SIGTERM, SIGINT, SIGHUP and SIGQUIT begin a
-/// shutdown.
+/// Options for the handling of signals, for [`ShutdownBuilder::signals`](crate::ShutdownBuilder::signals).
 ///
-/// One stop request often arrives as several signals: a process manager forwards SIGTERM after the
-/// SIGINT of the terminal, and a login session ends with SIGTERM and SIGHUP. So a further SIGTERM
-/// or SIGHUP changes nothing. A SIGINT or SIGQUIT comes from a person: more than 500 ms after the
-/// first signal it ends the process at once, with exit code 130 or 131.
+/// By default SIGTERM, SIGINT, SIGHUP and SIGQUIT all begin a shutdown. You need this type only to make SIGHUP reload
+/// the configuration instead.
+///
+/// One stop request often arrives as several signals: a process manager forwards SIGTERM after the terminal's SIGINT,
+/// and a login session ends with SIGTERM and SIGHUP. So a repeated SIGTERM or SIGHUP is ignored. A SIGINT or SIGQUIT
+/// that arrives more than 500 ms after the first signal comes from a person. It ends the process at once, with exit
+/// code 130 or 131.
 ///
 /// There is no drain delay after SIGINT: a service at a terminal has no load balancer, and platforms that send it
 /// follow with SIGKILL a few seconds later. If the shutdown then takes more than 1 s, a line on stderr says what it
-/// waits for.
+/// is waiting for.
 ///
-/// The signals are also received if the parent process blocked them, or ignored SIGTERM, SIGINT or SIGQUIT. A
-/// SIGHUP that the parent ignored, as `nohup` does, stays ignored on Linux, unless it reloads.
+/// The signals are received even if the parent process blocked them, or ignored SIGTERM, SIGINT or SIGQUIT. On Linux,
+/// a SIGHUP that the parent ignored, as `nohup` does, stays ignored unless it is used for reloading.
 ///
-/// On Windows, Ctrl-C stands for SIGINT, Ctrl-Break for SIGQUIT, and closing the console, logging off and
-/// shutting down for SIGTERM. After those Windows ends the process within a few seconds. The code for Windows
-/// has not been tested.
+/// On Windows, Ctrl-C stands for SIGINT and Ctrl-Break for SIGQUIT. Closing the console, logging off and shutting down
+/// stand for SIGTERM, and Windows ends the process a few seconds later. The code for Windows has not been tested.
+///
+/// # Examples
+///
+/// ```
+/// # use health_shutdown::{Shutdown, Signals};
+/// # let health = health_core::Health::new();
+/// let signals = Signals::default().reload_on_hangup(|| println!("reloading the configuration"));
+/// let shutdown = Shutdown::builder(&health).signals(signals).install()?;
+/// # Ok::<(), health_shutdown::Error>(())
+/// ```
 #[derive(Clone, Default)]
+#[must_use = "pass it to `ShutdownBuilder::signals`"]
 pub struct Signals {
     reload: Option<Reload>,
-    quit_at_once: bool,
 }
 
 impl Signals {
-    /// SIGHUP calls `reload`, on a thread of its own, instead of beginning a shutdown.
+    /// Calls `reload` on SIGHUP, instead of beginning a shutdown.
+    ///
+    /// Use it to reread the configuration or reopen log files. Each call runs on a dedicated thread, so it may block.
     pub fn reload_on_hangup(mut self, reload: impl Fn() + Send + Sync + 'static) -> Self {
         self.reload = Some(Arc::new(reload));
-        self
-    }
-
-    /// SIGQUIT ends the process at once, with exit code 131.
-    pub fn quit_at_once(mut self) -> Self {
-        self.quit_at_once = true;
         self
     }
 }
@@ -76,7 +83,6 @@ impl fmt::Debug for Signals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Signals")
             .field("reload", &self.reload.is_some())
-            .field("quit_at_once", &self.quit_at_once)
             .finish()
     }
 }
@@ -142,10 +148,8 @@ impl SignalState {
     }
 
     pub(crate) fn receive(&mut self, signal: Signal, now: Instant) -> SignalAction {
-        match (signal, &self.signals.reload) {
-            (Signal::Quit, _) if self.signals.quit_at_once => return SignalAction::Force,
-            (Signal::Hangup, Some(reload)) => return SignalAction::Reload(Arc::clone(reload)),
-            _ => {}
+        if let (Signal::Hangup, Some(reload)) = (signal, &self.signals.reload) {
+            return SignalAction::Reload(Arc::clone(reload));
         }
         let Some(first) = self.first else {
             self.first = Some(now);
@@ -176,7 +180,7 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
     // Locked first, so that a pending signal finds this listener.
     let mut listeners = listeners();
     install_handlers(&signals)?;
-    let is_released = |it: &mut Listener| it.shutdown.strong_count() == 0;
+    let is_released = |listener: &mut Listener| listener.shutdown.strong_count() == 0;
     let released: Vec<_> = listeners.extract_if(.., is_released).collect();
     listeners.push(Listener {
         state: SignalState::new(signals),
@@ -196,7 +200,10 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
 fn dispatch(signal: Signal) {
     let now = clock::real_instant();
     let mut is_handled = false;
-    for listener in listeners().iter_mut().filter(|it| it.is_listening()) {
+    for listener in listeners()
+        .iter_mut()
+        .filter(|listener| listener.is_listening())
+    {
         is_handled = true;
         listener.receive(signal, now);
     }
@@ -209,7 +216,11 @@ impl Listener {
     /// Whether the shutdown can act on a stop signal, or the process is stopping already.
     fn is_listening(&self) -> bool {
         let is_stopping = self.state.first.is_some() || watchdog::is_exiting();
-        is_stopping || self.shutdown.upgrade().is_some_and(|it| it.is_active())
+        is_stopping
+            || self
+                .shutdown
+                .upgrade()
+                .is_some_and(|inner| inner.is_active())
     }
 
     fn receive(&mut self, signal: Signal, now: Instant) {
@@ -223,7 +234,7 @@ impl Listener {
                 }
             }
             SignalAction::Ignore => {}
-            SignalAction::Force => force_exit(signal, "the remaining shutdown steps do not run"),
+            SignalAction::Force => force_exit(signal, "the rest of the shutdown is skipped"),
             // The closure may block or panic, so it has a dedicated thread.
             SignalAction::Reload(reload) => {
                 let _ = Builder::new()
@@ -238,9 +249,11 @@ impl Listener {
         let shutdown = Weak::clone(&self.shutdown);
         let explain = move || {
             thread::sleep(NOTICE_AFTER);
-            let report = shutdown.upgrade().and_then(|it| it.report());
+            let report = shutdown.upgrade().and_then(|shutdown| shutdown.report());
             // Without a handle the steps have run, and `main` drops its runtime.
-            let what = report.map_or("the program to exit".to_owned(), |it| it.waits_for());
+            let what = report.map_or("the program to exit".to_owned(), |report| {
+                report.waits_for()
+            });
             output::print(&format!(
                 "shutting down: waiting for {what}; a second Ctrl-C exits at once"
             ));
@@ -253,9 +266,7 @@ impl Listener {
 
 fn force_exit(signal: Signal, why: &str) -> ! {
     let (name, code) = (signal.name(), signal.exit_code());
-    output::print(&format!(
-        "{name} ends the process at once, with exit code {code}: {why}"
-    ));
+    output::print(&format!("exiting with code {code}: received {name}; {why}"));
     watchdog::exit(code)
 }
 
@@ -317,9 +328,6 @@ mod tests {
             (default(), "tTi", "B.X"),
             // The 500 ms count from the first signal, not from the last.
             (default(), "iiiiiii", "B.....X"),
-            (default().quit_at_once(), "q", "X"),
-            (default().quit_at_once(), "tq", "BX"),
-            (default().quit_at_once(), "tiI", "B.X"),
             // A reload is not a stop request.
             (default().reload_on_hangup(|| ()), "hHIhHT", "RRBRR."),
             (default().reload_on_hangup(|| ()), "hIhI", "RBRX"),

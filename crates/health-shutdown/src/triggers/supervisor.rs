@@ -32,7 +32,8 @@ const PHASE: Phase = Phase::StopServices;
 const BLOCKED_AFTER: Duration = Duration::from_secs(2);
 const BLOCKED_TICK: Duration = Duration::from_millis(100);
 
-const IGNORED_STOP: &str = "its job did not end, or it did not return when `idle` returned `None` or `is_stopping` was true";
+const IGNORED_STOP: &str =
+    "the worker was still in a job, or ignored `is_stopping` and the `None` from `idle`";
 
 struct Supervisor {
     name: String,
@@ -117,7 +118,11 @@ where
 impl Supervisor {
     /// The worker's task.
     async fn run(self: Arc<Self>, work: impl Future<Output: TaskOutput>) {
-        let work = || async { work.await.into_result().map_err(|it| error_chain(&*it)) };
+        let work = || async {
+            work.await
+                .into_result()
+                .map_err(|error| error_chain(&*error))
+        };
         let mut work = pin!(catch_panic(work));
         let ended = poll_fn(|cx| {
             self.is_polled.store(true, Ordering::Relaxed);
@@ -127,7 +132,7 @@ impl Supervisor {
             self.is_polled.store(false, Ordering::Relaxed);
             poll
         });
-        let is_triggered = |it: Arc<Inner>| it.triggered.load(Ordering::Acquire);
+        let is_triggered = |shutdown: Arc<Inner>| shutdown.triggered.load(Ordering::Acquire);
         match ended.await {
             Ok(Ok(())) if self.shutdown.upgrade().is_none_or(is_triggered) => {
                 let _ = self.result.set(Ok(()));
@@ -205,7 +210,7 @@ impl Supervisor {
     fn fail_as_hung(&self) {
         self.all.has_hung.store(true, Ordering::Relaxed);
         self.fail(&format!(
-            "is hung: no progress for {:?} (no call of `worker.beat()` or `worker.idle(..)`)",
+            "is hung: it has not called `beat` or `idle` for {:?}",
             self.timeout
         ));
     }

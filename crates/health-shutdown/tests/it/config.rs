@@ -50,14 +50,8 @@ async fn an_invalid_configuration_is_an_error() {
     };
     for (config, expected) in [
         (json!({"delay": "5s"}), "unknown field `delay`"),
-        (
-            json!({"deadline": "7s"}),
-            "8s leaves nothing of the deadline of 7s",
-        ),
-        (
-            json!({"drain_delay": "21s"}),
-            "21s leaves nothing of the deadline of 20s",
-        ),
+        (json!({"deadline": "7s"}), "deadline of 7s"),
+        (json!({"drain_delay": "21s"}), "delay of 21s"),
         (
             json!({"phase_deadlines": {"flush": "1m"}}),
             "phase `flush` is 60s",

@@ -59,10 +59,7 @@ async fn a_critical_failure_that_lasts_begins_a_shutdown() {
     let Some(Reason::Critical(reason)) = begins_within(&shutdown, secs(3)).await else {
         panic!("no shutdown began")
     };
-    assert!(
-        reason.starts_with("critical check `db` has failed for "),
-        "{reason}"
-    );
+    assert!(reason.contains("`db`"), "{reason}");
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 70, "{report}");
 }
@@ -291,7 +288,7 @@ async fn maintenance_begins_no_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn maintenance_suspends_the_policy() {
     for is_live in [false, true] {
-        let register = |it: Registration| if is_live { it.live() } else { it }.critical();
+        let register = |check: Registration| if is_live { check.live() } else { check }.critical();
         let (health, shutdown) = failing(register, policy());
         health.start().unwrap();
         health.begin_maintenance("an upgrade");
@@ -319,7 +316,7 @@ async fn an_extension_can_veto_but_only_delays_a_restart_for_liveness() {
         (false, false, [true, true]),
         (true, true, [false, true]),
     ] {
-        let register = |it: Registration| if is_live { it.live() } else { it }.critical();
+        let register = |check: Registration| if is_live { check.live() } else { check }.critical();
         let (health, shutdown) = failing(register, policy().extension_guards(asks));
         health.start().unwrap();
         health.attach("guard", VetoingExtension).unwrap();

@@ -104,7 +104,9 @@ async fn later_steps_keep_a_fifth_whatever_holds_up_the_drain() {
         shutdown.request("a test");
         let report = shutdown.serve(|stop| stop).await;
         assert_eq!(report.still_running, ["hangs"], "{report}");
-        let done = results(&report).into_iter().filter(|it| *it == Done);
+        let done = results(&report)
+            .into_iter()
+            .filter(|result| *result == Done);
         assert_eq!(done.count(), 2, "{report}");
     }
 }
@@ -309,7 +311,7 @@ proptest! {
             report
         });
         prop_assert!(report.elapsed < Duration::from_millis(25_010), "{}", report);
-        let skipped = results(&report).iter().filter(|it| **it == Skipped).count();
+        let skipped = results(&report).iter().filter(|result| **result == Skipped).count();
         let timings = timings.lock().unwrap();
         prop_assert_eq!(timings.len() + skipped, steps.len(), "{}", report);
         let order = |step: &AnyStep| (step.phase, step.priority);

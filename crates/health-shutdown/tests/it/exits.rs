@@ -327,12 +327,12 @@ fn a_worker_that_blocks_the_only_thread_exits_with_70() {
 
 #[test]
 fn a_worker_that_blocks_one_of_two_threads_exits_with_70_after_all_phases() {
-    assert_exit(
-        Builder::new_multi_thread(),
-        70,
-        "last phase final",
-        blocking_worker,
-    );
+    let main = async |shutdown| {
+        let report = blocking_worker(shutdown).await;
+        assert_eq!(report.phase, Some(Phase::Final));
+        report
+    };
+    assert_exit(Builder::new_multi_thread(), 70, "`ingest` is hung", main);
 }
 
 #[test]
@@ -421,5 +421,5 @@ fn systemd_is_notified_without_steps_and_before_run() {
         shutdown.request("a test");
         shutdown.run().await
     };
-    assert_exit(Builder::new_current_thread(), 0, "clean", main);
+    assert_exit(Builder::new_current_thread(), 0, "code 0", main);
 }

@@ -15,8 +15,11 @@ async fn the_node_shows_the_shutdown_without_further_wiring() {
     let shutdown = shutdown.install().unwrap();
     let metric = |name: &str| {
         let mut metrics = extension_metrics(&health).into_iter();
-        let samples = metrics.find(|it| it.name == name).unwrap().samples;
-        samples.iter().map(|it| it.value).collect::<Vec<_>>()
+        let samples = metrics.find(|metric| metric.name == name).unwrap().samples;
+        samples
+            .iter()
+            .map(|sample| sample.value)
+            .collect::<Vec<_>>()
     };
     shutdown
         .add_step(Phase::Flush, Journal::new().takes("queue", 2))

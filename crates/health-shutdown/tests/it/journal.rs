@@ -72,6 +72,6 @@ pub(crate) fn running() -> (Health, ShutdownBuilder) {
 pub(crate) fn counter(health: &Health, name: &str) -> u64 {
     let name = format!("health_shutdown_{name}_total");
     let metrics = extension_metrics(health);
-    let metric = metrics.iter().find(|it| it.name == name).unwrap();
+    let metric = metrics.iter().find(|metric| metric.name == name).unwrap();
     metric.samples[0].value.to_string().parse().unwrap()
 }

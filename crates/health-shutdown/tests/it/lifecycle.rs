@@ -197,11 +197,14 @@ async fn settings_that_cannot_work_are_refused() {
         ),
         (
             other().drain_delay(secs(20)).install().err(),
-            "leaves nothing of the deadline",
+            "delay of 20s",
         ),
         (other().install().err(), "registered already"),
     ] {
-        let error = error.unwrap().to_string();
+        let error = error.unwrap();
+        // `main` prints its error with `Debug`.
+        assert_eq!(format!("{error:?}"), error.to_string());
+        let error = error.to_string();
         assert!(error.contains(expected), "{error}");
     }
 }

@@ -58,13 +58,9 @@ impl Guard for VetoingGuard {
 #[tokio::test(start_paused = true)]
 async fn a_critical_failure_is_logged_with_what_follows_from_it() {
     for (policy, start, end) in [
-        (policy(), "shutdown begins", ""),
-        (policy().dry_run(), "dry run: a shutdown would begin", ""),
-        (
-            policy().guard(VetoingGuard),
-            "a guard vetoed the shutdown",
-            "veto=redis://***@cache retry=5s",
-        ),
+        (policy(), "shutting down", "ERROR"),
+        (policy().dry_run(), "dry run", "WARN"),
+        (policy().guard(VetoingGuard), "vetoed", "redis://***@cache"),
     ] {
         let (_subscriber, lines) = subscribe();
         let health = Health::new();
@@ -83,9 +79,9 @@ async fn a_critical_failure_is_logged_with_what_follows_from_it() {
                 break line;
             }
         };
-        let failure = "critical check `db` has failed for ";
-        assert!(line.contains(failure) && line.contains(end), "{line}");
-        assert!(line.contains("s: refused"), "{line}");
+        for fact in ["`db`", "refused", end] {
+            assert!(line.contains(fact), "{line}");
+        }
         health.stop().await;
     }
 }
@@ -183,7 +179,7 @@ async fn a_setting_without_effect_gives_one_warning() {
             .unwrap_err();
         shutdown.request("a test");
         assert_eq!(shutdown.run().await.exit_code(), 0);
-        let log = read_until(&lines, "shutdown begins");
+        let log = read_until(&lines, "shutting down");
         assert_eq!(log.matches(warning).count(), 1, "{log}");
     }
 }
@@ -211,10 +207,26 @@ async fn a_clean_shutdown_is_one_line() {
     lines.try_iter().for_each(drop);
     shutdown.request("a test");
     assert_eq!(shutdown.serve(|stop| stop).await.exit_code(), 0);
-    let log = read_until(&lines, "shutdown begins") + &lines.try_iter().collect::<String>();
+    let log = read_until(&lines, "shutting down") + &lines.try_iter().collect::<String>();
     assert_eq!(log.lines().count(), 1, "{log}");
-    assert!(
-        log.contains("readiness fails") && log.contains("a test"),
-        "{log}"
-    );
+    assert!(log.contains("INFO") && log.contains("a test"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_worker_and_an_aborted_step_are_one_error_each() {
+    let (_guard, lines) = subscribe();
+    let shutdown = running().1.install().unwrap();
+    let work = |_| async { Err("no broker".into()) };
+    shutdown.spawn_worker("ingest", secs(1), work).unwrap();
+    let step = Journal::new().hangs("queue");
+    shutdown.add_step(Phase::Flush, step).unwrap();
+    assert_eq!(shutdown.run().await.exit_code(), 70);
+    let log = read_until(&lines, "aborted");
+    for fact in ["no broker", "queue"] {
+        let lines: Vec<_> = log.lines().filter(|line| line.contains(fact)).collect();
+        assert!(
+            matches!(lines[..], [line] if line.contains("ERROR")),
+            "{log}"
+        );
+    }
 }

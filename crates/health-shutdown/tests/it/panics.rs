@@ -79,7 +79,7 @@ async fn process_with_a_panic_hook() {
     assert_eq!(shutdown.run().await.exit_code(), 71);
     for message in ["a check", "a blocking check", "a guard", "a task", "a step"] {
         assert!(
-            messages.lock().unwrap().iter().any(|it| it == message),
+            messages.lock().unwrap().iter().any(|seen| seen == message),
             "{message}"
         );
     }

@@ -68,11 +68,7 @@ async fn a_server_that_ends_early_is_the_reason_for_the_shutdown() {
         shutdown.spawn_server("grpc", server).unwrap();
         let report = shutdown.run().await;
         let reason = format!("server `grpc` {how}");
-        assert!(
-            report
-                .to_string()
-                .starts_with(&format!("shutdown after {reason}"))
-        );
+        assert!(report.to_string().contains(&reason), "{report}");
         assert_eq!(report.exit_code(), 71, "{report}");
         assert_eq!(report.reason, Reason::Server(reason));
     }

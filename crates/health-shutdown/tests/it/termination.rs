@@ -21,7 +21,7 @@ async fn it_names_the_failing_liveness_check_at_the_beginning_and_at_the_end() {
         .unwrap();
     reporter.set_unhealthy("deadlock");
     shutdown.request("a test");
-    until("the first text", || text().contains("a test: in progress"));
+    until("the first text", || text().contains("a test"));
     assert!(text().contains("check `loop`: deadlock"), "{}", text());
     let _ = shutdown.run().await;
     until("the final text", || text().contains("exit code 71"));

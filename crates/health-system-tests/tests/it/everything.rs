@@ -91,7 +91,7 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
     wait_for_readiness(&service, 503);
     metric(r#"health_shutdown_phase{phase="drain_delay"} 1"#);
     until("the log line of the shutdown", || {
-        service.log().contains("shutdown begins")
+        service.log().contains("shutting down: ")
     });
     let log = service.log();
     assert!(!log.contains(PASSWORD) && !log.contains(TOKEN), "{log}");

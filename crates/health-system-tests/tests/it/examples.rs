@@ -40,15 +40,17 @@ impl Example {
     pub(crate) fn assert_exit(mut self, code: i32, reason: &str) {
         let (status, output) = (ended(&mut self.child), self.output());
         assert_eq!(status.code(), Some(code), "{output}");
-        let report = output.lines().find(|it| it.starts_with("shutdown after"));
-        assert!(report.is_some_and(|it| it.contains(reason)), "{output}");
+        let report = output
+            .lines()
+            .find(|line| line.contains(&format!("exit code {code}")));
+        assert!(report.is_some_and(|line| line.contains(reason)), "{output}");
     }
 
     /// Waits for the exit, and checks that its code is 0 and that there is no report.
     pub(crate) fn assert_clean_exit(mut self) {
         let (status, output) = (ended(&mut self.child), self.output());
         assert_eq!(status.code(), Some(0), "{output}");
-        assert!(!output.contains("shutdown after"), "{output}");
+        assert!(!output.contains("exit code"), "{output}");
     }
 }
 

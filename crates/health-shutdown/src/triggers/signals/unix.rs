@@ -1,4 +1,4 @@
-//! Receives signals on a thread of its own, so that a stalled runtime does not delay them.
+//! Receives signals on a dedicated thread, so that a stalled runtime does not delay them.
 
 use std::io;
 use std::sync::OnceLock;
@@ -35,7 +35,7 @@ pub(super) fn install_handlers(signals: &Signals) -> io::Result<()> {
             signal::SIGHUP,
         ];
         if let Err(error) = SigSet::from_iter(all).thread_unblock() {
-            tracing::warn!(%error, "signals that the parent process blocked stay blocked");
+            tracing::warn!(%error, "cannot unblock the stop signals");
         }
         for number in incoming.forever() {
             dispatch(match number {

@@ -1,4 +1,4 @@
-//! Receives the control events of a Windows console on a thread and runtime of its own, so that a
+//! Receives the control events of a Windows console on a dedicated thread and runtime, so that a
 //! stalled runtime does not delay them.
 
 use std::io;

@@ -48,9 +48,6 @@ pub(crate) struct Flags {
     /// SIGHUP writes a line to the log instead of beginning a shutdown
     #[arg(long)]
     pub(crate) reload_on_hangup: bool,
-    /// SIGQUIT ends it at once
-    #[arg(long)]
-    pub(crate) quit_at_once: bool,
     /// A directory for `report.json` and `termination-log`
     #[arg(long, value_name = "DIR")]
     pub(crate) reports: Option<PathBuf>,

@@ -162,9 +162,6 @@ pub(crate) fn signals(flags: &Flags) -> Signals {
     if flags.reload_on_hangup {
         signals = signals.reload_on_hangup(|| tracing::info!("reloaded on SIGHUP"));
     }
-    if flags.quit_at_once {
-        signals = signals.quit_at_once();
-    }
     signals
 }
 

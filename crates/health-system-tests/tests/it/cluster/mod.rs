@@ -240,7 +240,7 @@ async fn the_replicas_restart_one_after_the_other() {
     };
     let vetoed = "1 of 3 members are restarting; at most 1 may restart at a time";
     until("one restart and two vetoes", || {
-        count("shutdown begins") == 1 && count(vetoed) == 2
+        count("shutting down: ") == 1 && count(vetoed) == 2
     });
 }
 

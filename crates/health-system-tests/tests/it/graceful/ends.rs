@@ -17,7 +17,7 @@ fn sigterm_ends_it_with_0_and_one_log_line() {
     for part in ["deregister", "http", "workers", "queue", "pool"] {
         assert_eq!(end.step(part), "\"done\"", "{end:?}");
     }
-    let lines = end.log.lines().skip_while(|it| !it.contains("SIGTERM"));
+    let lines = end.log.lines().skip_while(|line| !line.contains("SIGTERM"));
     assert_eq!(lines.count(), 1, "{end:?}");
 }
 
@@ -42,7 +42,7 @@ fn a_later_sigint_or_sigquit_ends_it_at_once() {
         service.force(second);
         let end = service.end();
         assert_eq!(end.code, Some(code), "{second}");
-        assert!(end.log.contains("ends the process at once"), "{end:?}");
+        assert!(end.log.contains(&format!("code {code}")), "{end:?}");
     }
 }
 
@@ -205,7 +205,7 @@ fn the_overall_deadline_ends_with_124() {
     service.signal("TERM");
     let end = service.end();
     assert_eq!(end.code, Some(124), "{end:?}");
-    assert!(end.log.contains("step=\"queue\""), "{end:?}");
+    assert!(end.log.contains("still running: queue"), "{end:?}");
 }
 
 #[test]

@@ -84,22 +84,6 @@ fn an_ignored_sighup_stays_ignored_unless_it_reloads() {
 }
 
 #[test]
-fn sigquit_ends_it_at_once_if_a_flag_says_so() {
-    let arguments = ["--quit-at-once", "--drain-delay", "1h", "--deadline", "2h"];
-    for before in [&[][..], &["TERM"]] {
-        let service = running(&arguments);
-        for signal in before {
-            service.signal(signal);
-            until("readiness to fail", || service.probe("/ready") == 503);
-        }
-        service.signal("QUIT");
-        let end = service.end();
-        assert_eq!((end.code, end.report.as_str()), (Some(131), ""), "{end:?}");
-        assert!(end.log.contains("SIGQUIT ends the process"), "{end:?}");
-    }
-}
-
-#[test]
 fn signals_in_quick_succession_count_as_one() {
     for signals in [
         ["TERM", "HUP", "TERM", "HUP"],
@@ -113,7 +97,11 @@ fn signals_in_quick_succession_count_as_one() {
         assert_eq!(end.step("queue"), "\"done\"", "{end:?}");
         let has_delay = end.elapsed() >= 1_000 || end.reason() == "SIGINT";
         assert!(has_delay, "no drain delay: {end:?}");
-        assert_eq!(end.log.matches("shutdown begins").count(), 1, "{end:?}");
+        assert_eq!(
+            end.log.matches("shutting down: received").count(),
+            1,
+            "{end:?}"
+        );
     }
 }
 
@@ -153,7 +141,7 @@ fn ctrl_c_during_a_slow_start_forces_the_end() {
         "2h",
     ]);
     service.signal("TERM");
-    service.until_logged("shutdown begins");
+    service.until_logged("shutting down: received");
     service.force("INT");
     let end = service.end();
     assert_eq!(end.code, Some(130), "{end:?}");
