@@ -15,9 +15,10 @@ use std::time::Duration;
 use tracing::{Dispatch, dispatcher};
 
 use crate::health::Health;
+use crate::model::outcome::Outcome;
 use crate::model::readiness::KeptReady;
 use crate::model::status::{Lifecycle, NodeStatus, Probe};
-use crate::reporter::ReporterSpec;
+use crate::reporter::{Reporter, ReporterSpec};
 
 pub use crate::__debug_as_sentence as debug_as_sentence;
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
@@ -62,6 +63,11 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
         )
     });
     PendingLogs(lines)
+}
+
+/// Like [`Reporter::set_unhealthy`], but returns the log lines, for a caller that may have logged the failure already.
+pub fn fail_deferring_logs(reporter: &Reporter, message: String) -> PendingLogs {
+    reporter.report_deferring_logs(Outcome::unhealthy(message))
 }
 
 /// Whether `probe` would pass if the `excluded` checks were healthy.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::driver::Shared;
 use crate::engine::Key;
+use crate::log::PendingLogs;
 use crate::model::outcome::Outcome;
 use crate::model::spec::{Budget, Spec};
 use crate::model::status::{Cause, CheckStatus, Impact, Kind, Probe, Probes, Status};
@@ -178,6 +179,13 @@ impl Reporter {
         self.frozen = true;
         self.shared
             .update(|engine, now| engine.freeze(self.key, now));
+    }
+
+    /// Like [`report`](Self::report), but returns the log lines instead of writing them.
+    pub(crate) fn report_deferring_logs(&self, outcome: Outcome) -> PendingLogs {
+        let result = Sanitized::new(outcome, &self.shared.redaction);
+        self.shared
+            .update_deferring_logs(|engine, now| engine.report(self.key, result, None, now))
     }
 
     fn record(&self, outcome: Outcome, ending: Option<CheckStatus>) {

@@ -102,6 +102,7 @@ pub use builder::ShutdownBuilder;
 #[cfg(feature = "deserialize")]
 pub use config::ShutdownConfig;
 pub use error::Error;
+#[doc(inline)]
 pub use health_core::integration::{TaskOutput, Worker};
 pub use health_core::model::Phase;
 pub use report::{

@@ -206,10 +206,11 @@ async fn run_step(
     });
     if result != StepResult::Done && is_known != Some(true) {
         let (step, ended) = (name(), result.predicate());
-        log.write(move || match result {
-            StepResult::Late => tracing::warn!(step, "a shutdown step {ended}"),
-            _ => tracing::error!(step, error, "a shutdown step {ended}"),
-        });
+        if result.is_success() {
+            log.write(move || tracing::warn!(step, "a shutdown step {ended}"));
+        } else {
+            log.write(move || tracing::error!(step, error, "a shutdown step {ended}"));
+        }
     }
 }
 

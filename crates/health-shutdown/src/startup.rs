@@ -39,11 +39,12 @@ pub(crate) fn spawn(
     let (mut announced, handle) = (shutdown.announced.subscribe(), Arc::downgrade(shutdown));
     runtime.spawn(async move {
         let fail = |how: String| {
-            // The shutdown comes first, because a report writes to the log, which may block.
-            if let Some(shutdown) = handle.upgrade() {
-                shutdown.begin(Reason::Startup(format!("startup task `{name}` {how}")));
-            }
-            reporter.set_unhealthy(how);
+            let Some(shutdown) = handle.upgrade() else {
+                return reporter.set_unhealthy(how);
+            };
+            let reason = Reason::Startup(format!("startup task `{name}` {how}"));
+            shutdown.begin(reason.clone());
+            shutdown.report_failure(&reporter, how, reason);
         };
         let result = tokio::select! {
             biased;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use health_core::integration::{begin_shutdown_deferring_logs, redaction};
+use health_core::integration::{begin_shutdown_deferring_logs, fail_deferring_logs, redaction};
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
-use health_core::{Health, Probe};
+use health_core::{Health, Probe, Reporter};
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
@@ -182,6 +182,22 @@ impl Inner {
         #[cfg(all(feature = "systemd", unix))]
         self.notify_systemd(false);
         self.output.write_termination_log(&progress);
+    }
+
+    /// Shows the failure of a worker or startup task in its check. If that failure is the `reason` of the shutdown,
+    /// the log has it already.
+    pub(crate) fn report_failure(&self, reporter: &Reporter, message: String, reason: Reason) {
+        let (lines, reason) = (
+            fail_deferring_logs(reporter, message),
+            reason.redact(&self.health),
+        );
+        if self
+            .begun
+            .get()
+            .is_none_or(|progress| progress.reason != reason)
+        {
+            self.log.write(|| lines.write());
+        }
     }
 
     fn arm_watchdog(self: &Arc<Self>, progress: Arc<ShutdownProgress>) {

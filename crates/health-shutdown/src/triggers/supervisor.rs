@@ -158,7 +158,7 @@ impl Supervisor {
             return reporter.freeze();
         };
         shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
-        // The restart comes first, because a report writes to the log, which may block.
+        // The restart comes first, so that the failure is logged once, unless a guard delays the restart.
         let restart = async {
             tokio::select! {
                 biased;
@@ -169,7 +169,7 @@ impl Supervisor {
             }
         };
         let report = async {
-            reporter.set_unhealthy(failure.clone());
+            shutdown.report_failure(&reporter, failure.clone(), Reason::Worker(failure.clone()));
             reporter.freeze();
         };
         futures_util::future::join(restart, report).await;

@@ -89,7 +89,11 @@ async fn the_shutdown_ends_at_its_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn later_steps_keep_a_fifth_whatever_holds_up_the_drain() {
-    for phase in Phase::ALL.iter().copied().filter(|it| *it < Phase::Flush) {
+    for phase in Phase::ALL
+        .iter()
+        .copied()
+        .filter(|phase| *phase < Phase::Flush)
+    {
         let shutdown = running()
             .1
             .phase_deadline(phase, secs(25))
