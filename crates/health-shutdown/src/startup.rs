@@ -65,9 +65,9 @@ pub(crate) fn spawn(
             // An abandoned task has no result, so it has not passed.
             None => {
                 if let Some(shutdown) = handle.upgrade() {
-                    shutdown.log.write(move || {
-                        tracing::warn!(task = name, "abandoned an unfinished startup task");
-                    });
+                    shutdown
+                        .log
+                        .write(move || tracing::warn!("abandoned the startup task `{name}`"));
                 }
             }
         }

@@ -105,7 +105,7 @@ fn record_veto(shutdown: &Inner, veto: &Veto, retry: Duration, failure: String) 
     shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
     let veto = shutdown.health.redact(&veto.to_string());
     shutdown.log.write(move || {
-        tracing::warn!(%veto, retry_in = ?retry, "a guard vetoed the shutdown: {failure}");
+        tracing::warn!(veto, retry_in = ?retry, "a guard vetoed the shutdown: {failure}");
     });
 }
 

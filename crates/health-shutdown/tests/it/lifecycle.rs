@@ -172,11 +172,11 @@ async fn settings_that_cannot_work_are_refused() {
     for (error, expected) in [
         (
             shutdown.add_step(Phase::Final, step("a")).err(),
-            "two steps are named `a`",
+            "named `a`",
         ),
         (
             shutdown.add_step(Phase::Final, step("b")).err(),
-            "`final`, which has begun",
+            "phase `final`",
         ),
         (
             shutdown

@@ -230,3 +230,17 @@ async fn a_failed_worker_and_an_aborted_step_are_one_error_each() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_is_not_logged_as_the_recovery_of_liveness() {
+    let (_guard, lines) = subscribe();
+    let (health, shutdown) = running();
+    let shutdown = shutdown.install().unwrap();
+    let reporter = health
+        .register_reporter(ReporterSpec::new("loop").live())
+        .unwrap();
+    reporter.set_unhealthy("deadlock");
+    shutdown.request("a test");
+    let log = read_until(&lines, "shutting down");
+    assert!(!log.contains("recovered"), "{log}");
+}
