@@ -145,7 +145,7 @@ impl ShutdownBuilder {
 
     /// Begins a shutdown, with exit code 70, when a critical check fails for as long as `policy` allows.
     ///
-    /// Use it for faults that a restart repairs. Without a policy, a failing critical check only makes the node unready.
+    /// Use it for faults that a restart repairs. Without a policy, such a check only makes the node unready.
     pub fn on_critical_failure(mut self, policy: CriticalPolicy) -> Self {
         self.policy = Some(policy);
         self
