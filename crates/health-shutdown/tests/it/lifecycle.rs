@@ -199,7 +199,7 @@ async fn settings_that_cannot_work_are_refused() {
             other().drain_delay(secs(20)).install().err(),
             "delay of 20s",
         ),
-        (other().install().err(), "registered already"),
+        (other().install().err(), "`shutdown`"),
     ] {
         let error = error.unwrap();
         // `main` prints its error with `Debug`.
