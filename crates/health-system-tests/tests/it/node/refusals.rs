@@ -24,8 +24,8 @@ fn invalid_flags_end_with_2() {
         (&["--file-check", "a"], "NAME=PATH"),
         (&["--check", "a=ftp://b"], "--check a: unsupported scheme"),
         (&["--file-check", "a/b=/x"], "a/b"),
-        (&["--file-check", "memory=/x"], "registered already"),
-        (&["--file-check", "worker=/x"], "registered already"),
+        (&["--file-check", "memory=/x"], "`memory`"),
+        (&["--file-check", "worker=/x"], "`worker`"),
     ] {
         let listen = ["--listen", "127.0.0.1:0"];
         let arguments = match arguments.first() {
