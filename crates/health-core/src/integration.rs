@@ -53,15 +53,14 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
     let PendingLogs(mut lines) = health.shared().update_deferring_logs(|engine, now| {
         engine.begin_shutdown(now.mono.after(deadline), now);
     });
-    lines.retain(|line| match line.subject {
-        // A stopping node counts as alive, but its failing checks have not recovered.
-        Subject::Probe {
-            probe: Probe::Live,
-            to,
-            ..
-        } => to != NodeStatus::Healthy,
-        Subject::Probe { to, .. } => to != NodeStatus::Stopping,
-        Subject::Check { .. } => true,
+    lines.retain(|line| {
+        !matches!(
+            line.subject,
+            Subject::Probe {
+                to: NodeStatus::Stopping,
+                ..
+            }
+        )
     });
     PendingLogs(lines)
 }

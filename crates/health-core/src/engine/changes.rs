@@ -59,6 +59,11 @@ impl Engine {
                     continue;
                 }
                 (Probe::Health, status) => status,
+                // A stopping node counts as alive, but its failing checks have not recovered.
+                (Probe::Live, NodeStatus::Stopping) if verdict.passing => {
+                    filter.skip();
+                    continue;
+                }
                 // Readiness and liveness only decide whether to send traffic, and whether to restart.
                 _ if verdict.passing => NodeStatus::Healthy,
                 (Probe::Live, _) => NodeStatus::Unhealthy,
