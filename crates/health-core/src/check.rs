@@ -42,12 +42,25 @@ use crate::model::outcome::Outcome;
 pub trait Check: Send + Sync + 'static {
     /// Runs the check once.
     async fn check(&self, cx: &CheckContext) -> Outcome;
+
+    /// Validates the options of the check, once, when it is registered. Implement it so that your setters need not fail.
+    ///
+    /// # Errors
+    ///
+    /// Returns a sentence about the first invalid option. [`Health::register`](crate::Health::register) fails with it.
+    fn validate(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 #[async_trait]
 impl<C: Check + ?Sized> Check for Arc<C> {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         self.as_ref().check(cx).await
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        self.as_ref().validate()
     }
 }
 

@@ -201,8 +201,7 @@ impl MysqlCheck {
 
 impl From<MysqlCheck> for Registration {
     fn from(check: MysqlCheck) -> Self {
-        let validation = check.expectations.validate();
-        server::registration(NAME, "a MySQL or MariaDB server", check).validated(validation)
+        server::registration(NAME, "a MySQL or MariaDB server", check)
     }
 }
 
@@ -214,6 +213,10 @@ impl Check for MysqlCheck {
             Ok(state) => judge(NAME, self.expectations, &state),
             Err(error) => error.outcome(NAME),
         }
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        self.expectations.validate()
     }
 }
 

@@ -145,8 +145,7 @@ impl PostgresCheck {
 
 impl From<PostgresCheck> for Registration {
     fn from(check: PostgresCheck) -> Self {
-        let validation = check.expectations.validate();
-        server::registration(NAME, "a PostgreSQL server", check).validated(validation)
+        server::registration(NAME, "a PostgreSQL server", check)
     }
 }
 
@@ -168,6 +167,10 @@ impl Check for PostgresCheck {
             Ok(state) => judge(NAME, self.expectations, &state),
             Err(error) => error.outcome(NAME),
         }
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        self.expectations.validate()
     }
 }
 

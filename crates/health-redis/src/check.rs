@@ -134,10 +134,7 @@ impl RedisCheck {
 
 impl From<RedisCheck> for Registration {
     fn from(check: RedisCheck) -> Self {
-        let validation = check
-            .memory
-            .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS));
-        server::registration(NAME, "a Redis server", check).validated(validation)
+        server::registration(NAME, "a Redis server", check)
     }
 }
 
@@ -155,6 +152,11 @@ impl Check for RedisCheck {
             Ok(()) => self.outcome(&state),
             Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
         }
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        self.memory
+            .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS))
     }
 }
 

@@ -156,16 +156,6 @@ impl PubSubCheck {
         self
     }
 
-    fn validate(&self) -> Validation {
-        let bytes = self.topic.len();
-        require(
-            (1..=MAX_TOPIC).contains(&bytes),
-            format!("the topic has {bytes} bytes; expected 1 to {MAX_TOPIC}"),
-        )?;
-        require(!self.wait.is_zero(), "max_wait must be over 0")?;
-        round_trip::validate_limits(self.limits)
-    }
-
     fn outcome(&self, result: &Result<Arrival, RoundTripError>, is_unsubscribed: bool) -> Outcome {
         let outcome = match result {
             Ok(arrival) if arrival.is_duplicate => {
@@ -197,12 +187,10 @@ impl fmt::Debug for PubSubCheck {
 
 impl From<PubSubCheck> for Registration {
     fn from(check: PubSubCheck) -> Self {
-        let validation = check.validate();
         Registration::new(NAME, check)
             .description("publishes a message and waits for it")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(15))
-            .validated(validation)
     }
 }
 
@@ -247,6 +235,16 @@ impl Check for PubSubCheck {
             latency,
             failures,
         )
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        let bytes = self.topic.len();
+        require(
+            (1..=MAX_TOPIC).contains(&bytes),
+            format!("the topic has {bytes} bytes; expected 1 to {MAX_TOPIC}"),
+        )?;
+        require(!self.wait.is_zero(), "max_wait must be over 0")?;
+        round_trip::validate_limits(self.limits)
     }
 }
 

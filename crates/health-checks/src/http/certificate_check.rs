@@ -103,18 +103,6 @@ impl CertificateCheck {
         self
     }
 
-    fn validate(&self) -> Validation {
-        Endpoint::parse(&self.endpoint)?;
-        tls::provider().map_err(|error| error.problem)?;
-        if let Some(name) = &self.server_name {
-            require(
-                is_name(name),
-                format!("{} is not a host name", Quoted(name)),
-            )?;
-        }
-        self.limits.validate("lower_limits", 0.0..=MAX_DAYS)
-    }
-
     fn label(&self) -> String {
         match &self.server_name {
             Some(name) => format!("certificate of {name} at {}", self.endpoint),
@@ -223,16 +211,26 @@ impl Check for CertificateCheck {
             .detail("latency_ms", latency)
             .detail("remote_address", remote.to_string())
     }
+
+    fn validate(&self) -> Result<(), String> {
+        Endpoint::parse(&self.endpoint)?;
+        tls::provider().map_err(|error| error.problem)?;
+        if let Some(name) = &self.server_name {
+            require(
+                is_name(name),
+                format!("{} is not a host name", Quoted(name)),
+            )?;
+        }
+        self.limits.validate("lower_limits", 0.0..=MAX_DAYS)
+    }
 }
 
 impl From<CertificateCheck> for Registration {
     fn from(check: CertificateCheck) -> Self {
-        let validation = check.validate();
         Registration::new(NAME, check)
             .description("a TLS certificate that must not expire")
             .interval(Duration::from_secs(3600))
             .timeout(Duration::from_secs(10))
-            .validated(validation)
     }
 }
 

@@ -344,14 +344,15 @@ impl Check for HttpCheck {
             Err(error) => failed(&format!("{} failed", exchange.subject()), &error),
         }
     }
+
+    fn validate(&self) -> Result<(), String> {
+        self.0.as_ref().map(drop).map_err(String::clone)
+    }
 }
 
 impl From<HttpCheck> for Registration {
     fn from(check: HttpCheck) -> Self {
-        let validation = check.0.as_ref().map(drop).map_err(String::clone);
-        Registration::new(NAME, check)
-            .description("a URL that must respond as expected")
-            .validated(validation)
+        Registration::new(NAME, check).description("a URL that must respond as expected")
     }
 }
 

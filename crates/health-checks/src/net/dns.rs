@@ -74,14 +74,6 @@ impl DnsCheck {
         self
     }
 
-    fn validate(&self) -> Validation {
-        require(
-            is_name(&self.name) && self.name.parse::<IpAddr>().is_err(),
-            format!("{} is not a host name in ASCII", Quoted(&self.name)),
-        )?;
-        self.limits.validate("lower_limits", 0.0..=u16::MAX.into())
-    }
-
     fn outcome(&self, answers: &[IpAddr]) -> Outcome {
         let (name, count) = (&self.name, answers.len());
         let missing = self
@@ -119,16 +111,22 @@ impl Check for DnsCheck {
             Err(error) => failed(&format!("cannot resolve {}", self.name), &error),
         }
     }
+
+    fn validate(&self) -> Result<(), String> {
+        require(
+            is_name(&self.name) && self.name.parse::<IpAddr>().is_err(),
+            format!("{} is not a host name in ASCII", Quoted(&self.name)),
+        )?;
+        self.limits.validate("lower_limits", 0.0..=u16::MAX.into())
+    }
 }
 
 impl From<DnsCheck> for Registration {
     fn from(check: DnsCheck) -> Self {
-        let validation = check.validate();
         Registration::new(NAME, check)
             .description("a name that this machine must resolve")
             .interval(Duration::from_secs(60))
             .timeout(Duration::from_secs(5))
-            .validated(validation)
     }
 }
 

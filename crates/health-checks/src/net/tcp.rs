@@ -73,6 +73,10 @@ impl Check for TcpCheck {
             Err(error) => failed(&format!("cannot connect to {endpoint}"), &error),
         }
     }
+
+    fn validate(&self) -> Result<(), String> {
+        self.endpoint.clone().map(drop)
+    }
 }
 
 /// Delays the last packet of the handshake, and closes with a reset. So the server's kernel drops
@@ -96,10 +100,8 @@ fn close_with_reset(_: &TcpSocket) {}
 
 impl From<TcpCheck> for Registration {
     fn from(check: TcpCheck) -> Self {
-        let validation = check.endpoint.clone().map(drop);
         Registration::new(NAME, check)
             .description("a TCP port that must accept connections")
             .timeout(Duration::from_secs(5))
-            .validated(validation)
     }
 }

@@ -89,14 +89,6 @@ impl NtpDriftCheck {
         self
     }
 
-    fn validate(&self) -> Validation {
-        if self.servers.as_ref()?.is_empty() {
-            return Err("no NTP servers; expected at least one".into());
-        }
-        self.limits
-            .validate("limits in milliseconds", 0.001..=MAX_LIMIT)
-    }
-
     fn outcome(&self, results: Vec<(&str, Result<ClockSample, SntpError>)>) -> Outcome {
         let servers = results.len();
         let (mut answers, mut failed, mut errors) = (Vec::new(), Vec::new(), Vec::new());
@@ -179,14 +171,12 @@ impl NtpDriftCheck {
 
 impl From<NtpDriftCheck> for Registration {
     fn from(check: NtpDriftCheck) -> Self {
-        let validation = check.validate();
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
             .min_interval(MIN_INTERVAL)
             .interval(Duration::from_secs(5 * 60))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
-            .validated(validation)
     }
 }
 
@@ -211,6 +201,14 @@ impl Check for NtpDriftCheck {
                 .zip(results.into_iter().map(|(_, result)| result))
                 .collect(),
         )
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        if self.servers.as_ref()?.is_empty() {
+            return Err("no NTP servers; expected at least one".into());
+        }
+        self.limits
+            .validate("limits in milliseconds", 0.001..=MAX_LIMIT)
     }
 }
 

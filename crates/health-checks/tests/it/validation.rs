@@ -10,7 +10,7 @@ use crate::support::problem;
 #[test]
 fn register_names_the_check_and_its_first_problem() {
     let disk = || DiskCheck::new("/");
-    let checks: [(Registration, &str); 7] = [
+    let checks: [(Registration, &str); 8] = [
         (
             disk().limits(0.9, 0.5).inode_limits(2.0, 3.0).into(),
             "0.9, 0.5",
@@ -22,6 +22,7 @@ fn register_names_the_check_and_its_first_problem() {
         (CpuLoadCheck::new().limits(4.0, 2.0).into(), "4, 2"),
         (DescriptorCheck::new().limits(0.5, 80.0).into(), "0.5, 80"),
         (TcpCheck::new("db").into(), "`db`"),
+        (Registration::new("db", TcpCheck::new("db")), "`db`"),
         (HttpCheck::new("ftp://db").method("CONNECT").into(), "URL"),
         (
             HttpCheck::new("http://db")

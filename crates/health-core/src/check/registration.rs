@@ -25,7 +25,10 @@ impl Registration {
     /// A name consists of 1 to 64 of the characters `a-z A-Z 0-9 - _ . :`.
     pub fn new(name: impl Into<String>, check: impl Check) -> Self {
         Self {
-            spec: Spec::new(name),
+            spec: Spec {
+                problem: check.validate().err(),
+                ..Spec::new(name)
+            },
             check: Arc::new(check),
             configs: Vec::new(),
         }
@@ -45,7 +48,7 @@ impl Registration {
     /// Marks the options as invalid, so that [`Health::register`](crate::Health::register) fails with `problem`. If
     /// this is called several times, the first problem is reported.
     ///
-    /// Use it when you convert a reusable check into a registration. The setters of that check then need not fail.
+    /// Use it for a reusable check that is built on a closure. A type that implements [`Check`] has [`Check::validate`].
     ///
     /// # Examples
     ///
