@@ -303,7 +303,7 @@ impl ClusterBuilder {
             timings,
             store: Arc::new(StoreClient::new(Box::new(store), Arc::clone(&clock))),
             clock,
-            lease: terms.leadership(),
+            leadership: terms.leadership(),
             wake_election: Notify::new(),
             wake_heartbeats: Arc::default(),
             jobs: Mutex::default(),
@@ -322,7 +322,7 @@ impl ClusterBuilder {
             endpoint,
             store: Arc::clone(&context.store),
             clock: Arc::clone(&context.clock),
-            lease: terms.leadership(),
+            leadership: terms.leadership(),
             wake_heartbeats: Arc::clone(&context.wake_heartbeats),
             context: Arc::new(context),
             #[cfg(feature = "config")]

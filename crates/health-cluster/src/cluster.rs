@@ -121,7 +121,7 @@ impl Cluster {
     /// Each new leader gets a higher epoch. Pass it along with each write as a [fencing
     /// token](crate#what-a-lease-does-not-guarantee), so that the database can refuse the writes of former leaders.
     pub fn epoch(&self) -> Option<u64> {
-        self.shared.lease.epoch()
+        self.shared.leadership.epoch()
     }
 
     /// Returns a receiver that holds the [epoch](Self::epoch) while this member is the leader, and `None` otherwise.
@@ -129,7 +129,7 @@ impl Cluster {
     /// Use it to wait for an election. It may report the end of a term a moment late, whereas [`epoch`](Self::epoch) is
     /// exact. The channel closes when the member has left.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
-        self.shared.lease.watch()
+        self.shared.leadership.watch()
     }
 
     /// Hands the leadership over to another member, for example before this one does expensive work. Returns at once.
@@ -137,7 +137,7 @@ impl Cluster {
     /// The member asks its jobs to stop, and releases the lease when they have returned. It is not elected again for
     /// the duration of one lease.
     pub fn step_down(&self) {
-        self.shared.lease.request_stop();
+        self.shared.leadership.step_down();
     }
 
     /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members.
@@ -178,7 +178,7 @@ impl Cluster {
 
     /// Runs `task` in the background until the membership ends.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let lease = self.shared.lease.clone();
+        let lease = self.shared.leadership.clone();
         self.health.spawn(async move {
             tokio::select! {
                 biased;

@@ -96,8 +96,8 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             .health
             .upgrade()
             .is_none_or(|health| health.lifecycle() >= Lifecycle::Stopping);
-        if is_stopping && !shared.lease.is_retiring() {
-            shared.lease.request(Stop::Retire);
+        if is_stopping && !shared.leadership.is_retiring() {
+            shared.leadership.request(Stop::Retire);
         }
         let Some(event) = events.next().await else {
             return;

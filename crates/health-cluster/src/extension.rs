@@ -29,7 +29,7 @@ impl Extension for ClusterExtension {
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        let metrics = metrics(&self.0.cluster_state(), self.0.lease.epoch().is_some());
+        let metrics = metrics(&self.0.cluster_state(), self.0.leadership.epoch().is_some());
         let metrics = metrics.into_iter().chain(job_metrics(&self.0));
         #[cfg(feature = "config")]
         let metrics = metrics.chain([crate::config::commands::metric(&self.0)]);

@@ -68,7 +68,7 @@ pub(crate) struct Shared {
     #[cfg(feature = "admin")]
     pub(crate) admin: crate::admin::state::Admin,
     /// The terms of this member.
-    pub(crate) lease: Leadership,
+    pub(crate) leadership: Leadership,
     /// The part of this member that the election and the jobs see.
     pub(crate) context: Arc<Context>,
     pub(crate) wake_heartbeats: Arc<Notify>,

@@ -155,7 +155,7 @@ impl Inner {
         let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
         self.log.write(move || {
             transitions.write();
-            // The only line of a clean shutdown. It comes first, because the process may be killed.
+            // Logged now, because the process may be killed before the shutdown ends.
             let waiting_for = (!run_called).then_some("`Shutdown::run` or `serve`");
             let drain_delay =
                 (!drain_delay.is_zero()).then_some(tracing::field::debug(drain_delay));

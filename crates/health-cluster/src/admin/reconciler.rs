@@ -67,7 +67,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
             (applied.is_stored, applied.maintenance.is_on())
         };
-        let is_leader = shared.lease.epoch().is_some();
+        let is_leader = shared.leadership.epoch().is_some();
         let is_announced = announced(&shared) > shared.lock().notices.revision;
         let is_due = now >= next_poll && (is_leader || is_on);
         if is_stored && !is_announced && !is_due {
@@ -133,9 +133,9 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     if stored.supersedes(&applied.maintenance) {
         set_maintenance(shared, &mut applied, stored);
     }
-    if desired.step_down > applied.step_down && desired.step_down == shared.lease.epoch() {
+    if desired.step_down > applied.step_down && desired.step_down == shared.leadership.epoch() {
         applied.step_down = desired.step_down;
-        shared.lease.request_stop();
+        shared.leadership.step_down();
     }
     let notices = &mut shared.lock().notices;
     if desired.revision.max(announced) > notices.revision {

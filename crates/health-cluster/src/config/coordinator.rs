@@ -94,7 +94,7 @@ impl Coordinator {
         if !has_store {
             return Ok(());
         }
-        let leads = || shared.lease.epoch().is_some() && source == Some(Source::Store);
+        let leads = || shared.leadership.epoch().is_some() && source == Some(Source::Store);
         let is_open =
             cached.proposal.is_some() || cached.bake.is_some() || self.unconfirmed.is_some();
         // A former leader may have died before it announced its last write.

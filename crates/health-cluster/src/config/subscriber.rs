@@ -80,7 +80,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     /// Runs until the member has left.
     pub(super) async fn run(mut self) {
         let mut documents = self.shared.documents.subscribe();
-        let membership = self.shared.lease.watch();
+        let membership = self.shared.leadership.watch();
         while membership.has_changed().is_ok() {
             self.update().await;
             let _ = timeout(self.shared.timings.interval, documents.changed()).await;

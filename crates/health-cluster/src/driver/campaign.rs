@@ -81,12 +81,16 @@ impl<M: Callbacks> Campaign<'_, M> {
 
     /// Asks the jobs to stop, and renews the lease until they have returned. A lost lease drops them instead.
     async fn stop_jobs(&mut self) {
-        let lease = &self.context.lease;
-        if self.leads() {
-            lease.request_stop();
-        }
-        while self.leads() && self.wait_unless(lease.work_stopped()).await {
-            self.renew().await;
+        let Some(epoch) = self.epoch() else {
+            return;
+        };
+        let leadership = &self.context.leadership;
+        leadership.step_down();
+        while self.epoch() == Some(epoch) && self.wait_unless(leadership.work_stopped()).await {
+            // Renewing a term that has expired during the wait would begin a new one.
+            if self.epoch() == Some(epoch) {
+                self.renew().await;
+            }
         }
     }
 
@@ -119,8 +123,13 @@ impl<M: Callbacks> Campaign<'_, M> {
         }
     }
 
+    fn epoch(&self) -> Option<u64> {
+        let term = self.election.term(self.context.clock.now());
+        term.map(|term| term.epoch)
+    }
+
     fn leads(&self) -> bool {
-        self.election.term(self.context.clock.now()).is_some()
+        self.epoch().is_some()
     }
 
     /// Waits until the next step is due. Returns `false` if `interruption` completes first.
@@ -159,7 +168,7 @@ impl<M: Callbacks> Campaign<'_, M> {
                 ElectionAction::Write(expected, record) => {
                     if record.leader.is_none() {
                         // The jobs of a term that has ended abruptly may not be dropped yet.
-                        let _ = timeout(lease, self.context.lease.work_stopped()).await;
+                        let _ = timeout(lease, self.context.leadership.work_stopped()).await;
                     }
                     let write = store.put(keys::LEADER, expected.as_ref(), &record, limit);
                     write.await.map(ElectionEvent::Written)

@@ -55,7 +55,7 @@ impl Callbacks for Candidate<'_> {
         let state = shared.lock();
         let summary = state
             .summary
-            .filter(|(epoch, _)| Some(*epoch) == shared.lease.epoch());
+            .filter(|(epoch, _)| Some(*epoch) == shared.leadership.epoch());
         let quorum_of = shared.size.filter(|_| shared.requires_quorum);
         Candidacy {
             deferral: match self.fitness {
@@ -122,7 +122,7 @@ impl Callbacks for Candidate<'_> {
                 .map(|(before, _)| (before.epoch, before.summary));
             if lease_record.summary.is_some()
                 && before != Some((lease_record.epoch, lease_record.summary))
-                && shared.lease.epoch().is_none()
+                && shared.leadership.epoch().is_none()
             {
                 shared.wake_heartbeats.notify_one();
             }

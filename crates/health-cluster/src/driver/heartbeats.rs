@@ -69,7 +69,7 @@ impl Heartbeats {
             source
         };
         let (mut summary, mut delete_refusal) = (None, None);
-        if let Some(epoch) = shared.lease.epoch()
+        if let Some(epoch) = shared.leadership.epoch()
             && source == Some(Source::Store)
         {
             summary = self.summarize(shared, epoch, me.clone()).await;
@@ -119,7 +119,7 @@ impl Heartbeats {
         if shared.clock.now() < self.incomplete_until {
             return Ok(None);
         }
-        if !reads_all && shared.lease.epoch().is_none() && self.fetch_summary(shared).await {
+        if !reads_all && shared.leadership.epoch().is_none() && self.fetch_summary(shared).await {
             shared
                 .lock()
                 .member_list
@@ -205,7 +205,10 @@ impl Heartbeats {
             );
             let version = shared.store.version(keys::SUMMARY, limit).await.ok()?;
             // A former leader must not overwrite the summary of its successor.
-            shared.lease.epoch().filter(|current| *current == epoch)?;
+            shared
+                .leadership
+                .epoch()
+                .filter(|current| *current == epoch)?;
             shared
                 .store
                 .put(keys::SUMMARY, version.as_ref(), &summary, limit)

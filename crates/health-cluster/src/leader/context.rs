@@ -26,7 +26,7 @@ pub(crate) struct Context {
     pub(crate) timings: Timings,
     pub(crate) clock: Arc<Clock>,
     pub(crate) store: Arc<StoreClient>,
-    pub(crate) lease: Leadership,
+    pub(crate) leadership: Leadership,
     pub(crate) wake_election: Notify,
     pub(crate) wake_heartbeats: Arc<Notify>,
     pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
@@ -54,10 +54,13 @@ impl Context {
 
     /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
     pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
-        self.lease.request(Stop::Retire);
-        if timeout(limit, self.lease.work_stopped()).await.is_err() {
-            self.lease.request_drop();
-            self.lease.work_stopped().await;
+        self.leadership.request(Stop::Retire);
+        if timeout(limit, self.leadership.work_stopped())
+            .await
+            .is_err()
+        {
+            self.leadership.request_drop();
+            self.leadership.work_stopped().await;
         }
         match self.jobs().iter().find(|(_, job)| job.was_dropped) {
             Some((name, _)) => Err(format!("the job `{name}` was cancelled before it finished")),
@@ -67,8 +70,8 @@ impl Context {
 
     /// Ends the membership. Waits for the jobs, and then at most for a lease.
     pub(crate) async fn leave(&self) {
-        self.lease.request(Stop::Leave);
-        self.lease.work_stopped().await;
-        let _ = timeout(self.timings.lease, self.lease.closed()).await;
+        self.leadership.request(Stop::Leave);
+        self.leadership.work_stopped().await;
+        let _ = timeout(self.timings.lease, self.leadership.closed()).await;
     }
 }

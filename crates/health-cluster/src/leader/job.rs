@@ -175,7 +175,7 @@ impl fmt::Debug for Job {
 pub struct Round {
     worker: Arc<Worker>,
     epoch: u64,
-    lease: Leadership,
+    leadership: Leadership,
 }
 
 impl Round {
@@ -192,7 +192,7 @@ impl Round {
     ///
     /// Fails once a handover has begun, the lease is lost, or the round has ended or exceeded its timeout.
     pub fn proceed(&self) -> Result<(), Interrupted> {
-        if self.worker.is_stopping() || !self.lease.may_work(self.epoch) {
+        if self.worker.is_stopping() || !self.leadership.may_work(self.epoch) {
             return Err(Interrupted(()));
         }
         Ok(())

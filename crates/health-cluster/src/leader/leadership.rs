@@ -15,7 +15,7 @@ use crate::leader::election::Term;
 /// A request to stop the jobs and hand over. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
-    /// End the term with this epoch, if there is one, and do not lead for a lease.
+    /// End the term with this epoch or an earlier one, and do not lead for a lease.
     StepDown(Option<u64>),
     /// Never lead again.
     Retire,
@@ -172,7 +172,7 @@ impl Leadership {
     }
 
     /// Requests the end of the current term.
-    pub(crate) fn request_stop(&self) {
+    pub(crate) fn step_down(&self) {
         let epoch = self.state.borrow().epoch();
         self.request(Stop::StepDown(epoch));
     }
@@ -291,7 +291,7 @@ mod tests {
         terms.publish(Some(Term { epoch: 1, until }));
         let leadership = terms.leadership();
         assert!(leadership.begin_work(1).await.is_some());
-        leadership.request_stop();
+        leadership.step_down();
         assert!(leadership.begin_work(1).await.is_none());
         terms.publish(Some(Term { epoch: 2, until }));
         assert!(leadership.begin_work(2).await.is_some());

@@ -20,7 +20,7 @@ const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs each round when it is due. Returns `Some` when a handover has begun.
 pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -> Option<()> {
-    let (lease, clock) = (&runner.context.lease, &runner.context.clock);
+    let (lease, clock) = (&runner.context.leadership, &runner.context.clock);
     let mut schedule = Schedule {
         context: runner.context,
         publisher: runner.publisher,
@@ -152,8 +152,8 @@ impl Schedule<'_> {
             return;
         }
         let give_up = async {
-            context.lease.stop_requested(epoch).await;
-            let _ = timeout(context.timings.lease, context.lease.drop_requested()).await;
+            context.leadership.stop_requested(epoch).await;
+            let _ = timeout(context.timings.lease, context.leadership.drop_requested()).await;
             sleep(LAST_WRITE).await;
         };
         tokio::select! {

@@ -66,7 +66,7 @@ impl<'a> Runner<'a> {
     /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
     pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
         let (context, publisher, limit) = (self.context, self.publisher, self.job.timeout);
-        let (leadership, is_periodic) = (&context.lease, self.job.period.is_some());
+        let (leadership, is_periodic) = (&context.leadership, self.job.period.is_some());
         let control = WorkerControl::default();
         let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
         let work = || {
@@ -192,8 +192,8 @@ impl<'a> Runner<'a> {
             job = self.job.name,
             "the job is blocking its thread and cannot be cancelled; stepping down"
         );
-        if self.context.lease.may_work(epoch) {
-            self.context.lease.request_stop();
+        if self.context.leadership.may_work(epoch) {
+            self.context.leadership.step_down();
         }
         None
     }
@@ -204,7 +204,7 @@ impl<'a> Runner<'a> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("is blocking its thread");
             self.context
-                .lease
+                .leadership
                 .during(epoch, self.task.join_next())
                 .await?;
             self.publisher.clear_problem();

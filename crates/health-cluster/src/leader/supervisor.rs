@@ -24,7 +24,7 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
     while context.health.upgrade().is_some_and(is_starting) {
         sleep(STARTUP_POLL).await;
     }
-    let (leadership, name) = (&context.lease, job.name.clone());
+    let (leadership, name) = (&context.leadership, job.name.clone());
     let mut runner = Runner::new(&context, &name, job);
     while let Some(epoch) = leadership.next_term().await {
         // After `None` the same term may follow, if it was extended at the last moment.
@@ -51,12 +51,12 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
     let lease = context.timings.lease;
     let recovery = runner.job.timeout.saturating_add(RECOVERY);
     let mut backoff = lease / 2;
-    while let Some(working) = context.lease.begin_work(epoch).await {
+    while let Some(working) = context.leadership.begin_work(epoch).await {
         let recover = async {
             sleep(recovery).await;
             backoff = lease / 2;
             // During a handover, the problem may be that the job is delaying it.
-            if context.lease.may_work(epoch) {
+            if context.leadership.may_work(epoch) {
                 publisher.clear_problem();
             }
             pending().await
@@ -75,7 +75,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
         if !matches!(exit, Exit::Failed { .. }) {
             break;
         }
-        context.lease.during(epoch, sleep(backoff)).await?;
+        context.leadership.during(epoch, sleep(backoff)).await?;
         backoff = (backoff * 2).min(lease * 4);
     }
     Some(())

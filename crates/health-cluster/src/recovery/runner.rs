@@ -149,7 +149,7 @@ impl Runner {
         let share = members.len() as f64 / running.len().max(1) as f64;
         self.show(|state| state.failing = share);
         let applies = match self.recovery.trigger {
-            Trigger::Exhaustion => share >= 0.5 && shared.lease.epoch().is_some(),
+            Trigger::Exhaustion => share >= 0.5 && shared.leadership.epoch().is_some(),
             Trigger::Errors => {
                 members.retain(|name| *name == shared.me.name);
                 // The restart guard keeps a reservation only while the check fails.
@@ -220,9 +220,9 @@ impl Runner {
         self.record(&symptom, "started");
         self.show(|state| state.runs += 1);
         let deposed = shared
-            .lease
+            .leadership
             .clone()
-            .ended(shared.lease.epoch().unwrap_or_default());
+            .ended(shared.leadership.epoch().unwrap_or_default());
         let result = catch_panic(|| async {
             let action = timeout(recovery.timeout, recovery.action.recover(symptom.clone()));
             tokio::select! {
