@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use tracing::{Dispatch, dispatcher};
 
+use crate::check::registration::Registration;
 use crate::health::Health;
 use crate::model::outcome::Outcome;
 use crate::model::readiness::KeptReady;
@@ -103,6 +104,14 @@ pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
 pub fn forbid_restart(mut reporter: ReporterSpec) -> ReporterSpec {
     reporter.spec.allows_restart = false;
     reporter
+}
+
+/// Leaves the results of a check out of the log, because its owner logs the same events. The timeline still has them,
+/// and a timeout, a panic or an expired result is still logged. So are the results of a critical check, because a loss
+/// of readiness must always have its reason in the log.
+pub fn logs_own_results(mut check: Registration) -> Registration {
+    check.spec.logs_own_results = true;
+    check
 }
 
 /// The latest changes of the checks and probes, as the log has told them.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::model::change::{Change, Subject};
 use crate::model::moment::{Moment, Now};
-use crate::model::status::{Cause, Lifecycle, NodeStatus, Probe, Status};
+use crate::model::status::{Cause, Impact, Lifecycle, NodeStatus, Probe, Status};
 
 use super::Engine;
 use super::effect::Effect;
@@ -42,10 +42,16 @@ impl Default for Changes {
 
 impl Engine {
     pub(super) fn tell_check(&mut self, index: usize, now: Now) {
-        let check = self.checks.get_mut(index);
-        if let Some(change) = check.and_then(|check| check_change(check, self.node.lifecycle, now))
-        {
-            self.tell(change);
+        let Some(check) = self.checks.get_mut(index) else {
+            return;
+        };
+        let (spec, cause) = (check.state.spec(), check.state.cause);
+        let is_logged_by_owner =
+            spec.logs_own_results && cause == Cause::Reported && spec.impact != Impact::Critical;
+        match check_change(check, self.node.lifecycle, now) {
+            Some(change) if is_logged_by_owner => _ = self.add_to_timeline(change),
+            Some(change) => self.tell(change),
+            None => {}
         }
     }
 
@@ -81,13 +87,18 @@ impl Engine {
         }
     }
 
-    fn tell(&mut self, mut change: Change) {
+    fn tell(&mut self, change: Change) {
+        let change = self.add_to_timeline(change);
+        self.effects.push(Effect::Log(change));
+    }
+
+    fn add_to_timeline(&mut self, mut change: Change) -> Arc<Change> {
         let timeline = &mut self.changes.timeline;
         change.seq = timeline.front().map_or(1, |newest| newest.seq + 1);
         let change = Arc::new(change);
         timeline.truncate(MAX_TIMELINE - 1);
         timeline.push_front(Arc::clone(&change));
-        self.effects.push(Effect::Log(change));
+        change
     }
 
     /// When the next summary is due.

@@ -28,6 +28,8 @@ pub struct Spec {
     pub(crate) tags: Vec<String>,
     pub(crate) enabled: bool,
     pub(crate) allows_restart: bool,
+    /// The owner of the check logs what it reports, so only the timeline has those changes.
+    pub(crate) logs_own_results: bool,
     /// The first invalid option of a ready-made check.
     pub(crate) problem: Option<String>,
 }
@@ -100,6 +102,7 @@ impl Spec {
             tags: Vec::new(),
             enabled: true,
             allows_restart: true,
+            logs_own_results: false,
             problem: None,
         }
     }
