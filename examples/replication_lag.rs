@@ -1,8 +1,8 @@
 //! Turns the log positions of a leader and a follower into a lag in seconds, and predicts it by linear regression.
 //!
-//! The simulated follower falls behind for a minute, and then catches up. The program prints the measured
-//! and the predicted lag side by side. The log shows the alerts, and the page a chart.
-//! The example `everything` polls the positions from PostgreSQL instead.
+//! The simulated follower falls behind for 70 s, and then catches up. The program prints the measured and the
+//! predicted lag side by side, and exits after 100 s by saying how close its prediction came. The log shows the alerts,
+//! and the page a chart. The example `everything` polls the positions from PostgreSQL instead.
 #![expect(clippy::print_stdout, reason = "prints its address and the lag")]
 
 use std::error::Error;
@@ -13,6 +13,12 @@ use health_core::{BoxError, Health};
 use health_http::HealthServer;
 use health_lag::{Follower, LagMonitor, Sample};
 use health_shutdown::{Shutdown, Worker};
+use tokio::time::sleep;
+
+/// The prediction of this second is compared with the lag that is measured 60 s later.
+const PREDICTED_AT: u64 = 10;
+const MEASURED_AT: u64 = PREDICTED_AT + 60;
+const END: u64 = 100;
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
@@ -22,36 +28,57 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 
     let health = Health::new();
     let lag = LagMonitor::new(&health)?;
-    let standby = lag.follower("standby")?;
+    let standby = lag.register_follower("standby")?;
     standby.push(Sample::new(0, 0))?;
 
     let shutdown = Shutdown::new(&health)?;
+    let handle = shutdown.clone();
     shutdown.spawn_worker("replication", Duration::from_mins(1), |worker| {
-        replicate(worker, standby)
+        replicate(worker, standby, handle)
     })?;
     let server = HealthServer::builder(&health).bind(address)?.serve()?;
     println!("listening on http://{}/health/ui", server.local_addr());
     Ok(shutdown.run().await.exit_process())
 }
 
-/// The leader writes 100 entries per second. The follower applies 40 at first, and 300 later.
-async fn replicate(mut worker: Worker, standby: Follower) -> Result<(), BoxError> {
-    let (mut written, mut applied) = (0, 0);
-    let pause = Duration::from_secs(1);
-    while worker.idle(tokio::time::sleep(pause)).await.is_some() {
-        let rate = if written < 6_000 { 40 } else { 300 };
-        written += 100;
+/// The leader writes 100 entries per second. The follower applies about 40 at first, and 300 later.
+async fn replicate(
+    mut worker: Worker,
+    standby: Follower,
+    shutdown: Shutdown,
+) -> Result<(), BoxError> {
+    let (mut applied, mut prediction, mut outcome) = (0, 0.0, 0.0);
+    for (second, slow_rate) in (1..=END).zip([35, 45, 40, 48, 32].into_iter().cycle()) {
+        if worker.idle(sleep(Duration::from_secs(1))).await.is_none() {
+            return Ok(());
+        }
+        let written = 100 * second;
+        let rate = if second <= MEASURED_AT {
+            slow_rate
+        } else {
+            300
+        };
         applied = written.min(applied + rate);
         standby.push(Sample::new(written, applied))?;
+
         let status = standby.status().ok_or("the follower is not registered")?;
-        if let (Some(measured), Some(predicted)) = (status.lag_duration(), status.predicted) {
-            println!(
-                "measured {:4.1} s | predicted {:4.1} s in {:?}",
-                measured.as_secs_f64(),
-                predicted.lag.as_secs_f64(),
-                predicted.horizon,
-            );
+        let (lag, forecast) = status
+            .lag_duration()
+            .zip(status.predicted)
+            .ok_or("the lag is unknown")?;
+        let (measured, predicted) = (lag.as_secs_f64(), forecast.lag.as_secs_f64());
+        println!("measured {measured:4.1} s | predicted {predicted:4.1} s in 60 s");
+        match second {
+            PREDICTED_AT => prediction = predicted,
+            MEASURED_AT => outcome = measured,
+            _ => {}
         }
     }
+    println!(
+        "after {PREDICTED_AT} s the prediction for second {MEASURED_AT} was {prediction:.1} s; \
+         the lag then measured {outcome:.1} s, so the prediction was off by {:.1} s",
+        (prediction - outcome).abs()
+    );
+    shutdown.request("the simulation has ended");
     Ok(())
 }

@@ -104,7 +104,7 @@ mod tests {
             ("ab\r\nc\n", &["ab\r", "c"]),
         ] {
             let expected: Vec<_> = (1..)
-                .zip(expected.iter().map(|it| Some((*it).to_owned())))
+                .zip(expected.iter().map(|line| Some((*line).to_owned())))
                 .collect();
             for buffer in [1, 2, 3, 100] {
                 assert_eq!(
@@ -126,7 +126,7 @@ mod tests {
         let lines = all(input, 1 << 16);
         let lengths: Vec<_> = lines
             .iter()
-            .map(|(_, it)| it.as_ref().map(String::len))
+            .map(|(_, line)| line.as_ref().map(String::len))
             .collect();
         assert_eq!(lengths, [Some(LONGEST), None, Some(1)]);
     }

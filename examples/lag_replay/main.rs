@@ -59,27 +59,27 @@ impl Horizon {
 }
 
 const FORMATS: &str = "\
-In: CSV with a header. The columns `t_secs` (seconds, growing), `leader_pos` and
-`applied_pos` (positions; a fraction is cut off) are found by their names, and
-further ones are ignored.
+The input is CSV with a header. It needs the columns `t_secs` (increasing
+seconds), `leader_pos` and `applied_pos` (positions; fractions are truncated).
+Other columns are ignored.
 
-Out: CSV, a row for each:
+The output is CSV, with one row for each row of the input:
 
-  t_secs              as it was read
-  lag_secs            age of the oldest entry not applied; the least that it can
-                      be, where the trace does not reach back far enough
-  level               normal, warning, critical
+  t_secs              the time of the input row
+  lag_secs            the age of the oldest entry that is not applied; a lower
+                      bound where the trace does not reach back far enough
+  level               normal, warning or critical
   conditions          stalled, no_data, follower_ahead, reset, joined by `|`
-  forecast_N          lag after the horizon N, as it was written; lo_N and hi_N:
-                      where it lies of 90 %
-  breach_in_secs      when the lag reaches the threshold; 0 if it has; empty if
-                      it will not, or that is not known
-  catch_up_in_secs    when it will have caught up, likewise
-  alerts              alerts since the previous row: kind:event, joined by
+  forecast_N          the predicted lag at the horizon N
+  lo_N, hi_N          the 90 % interval of that prediction
+  breach_in_secs      the time until the lag reaches the threshold; 0 if it has,
+                      and empty if it will not or the lag is unknown
+  catch_up_in_secs    the time until the follower has caught up, likewise
+  alerts              the alerts since the previous row as kind:event, joined by
                       `|`, such as lag:firing or lag:resolved
 
-What time alone changes between two rows shows at the later one: its alerts, and
-no_data. It is stalled only where the row itself shows that it did not get on.
+Alerts and no_data that arise between two rows appear in the later row. A row is
+only marked as stalled if its own positions show no progress.
 
 Example:
   lag_replay --horizon 10,30,60 \\
@@ -91,7 +91,7 @@ const NAMED: u64 = 10;
 fn main() -> ExitCode {
     let flags = Flags::parse();
     if io::stdin().is_terminal() {
-        complain(&"reads a trace from its input, which is the terminal (see --help)");
+        complain(&"waiting for a trace on standard input, which is a terminal (see --help)");
     }
     match run(&flags, io::stdin().lock(), io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

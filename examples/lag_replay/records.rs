@@ -155,7 +155,7 @@ mod tests {
             let fields = record.fields.as_ref().unwrap();
             let fields: Vec<_> = fields
                 .iter()
-                .map(|it| String::from_utf8(it.to_vec()).unwrap())
+                .map(|field| String::from_utf8(field.to_vec()).unwrap())
                 .collect();
             if fields[0] == "bad" {
                 records.give_up(record);
@@ -169,7 +169,12 @@ mod tests {
     fn expect(input: &str, expected: &[(u64, &[&str])]) {
         let expected: Vec<_> = expected
             .iter()
-            .map(|(line, fields)| (*line, fields.iter().map(|it| (*it).to_owned()).collect()))
+            .map(|(line, fields)| {
+                (
+                    *line,
+                    fields.iter().map(|field| (*field).to_owned()).collect(),
+                )
+            })
             .collect();
         assert_eq!(all(input), expected, "{input:?}");
     }

@@ -62,13 +62,11 @@ impl Replay {
             .start_paused(true)
             .build()?;
         let _clock = runtime.enter();
-        let options = LagOptions {
-            warning: Some(WARNING.min(threshold / 2)),
-            critical: Some(threshold),
-            ..LagOptions::default()
-        };
+        let options = LagOptions::new()
+            .warning(WARNING.min(threshold / 2))
+            .critical(threshold);
         let monitor = LagMonitor::with_options(&Health::new(), options)?;
-        let follower = monitor.follower("trace")?;
+        let follower = monitor.register_follower("trace")?;
         Ok(Self {
             runtime,
             monitor,
@@ -106,7 +104,7 @@ impl Replay {
         let _clock = self.runtime.enter();
         // Reading the status raises the alerts that are due before this row.
         let status = self.follower.status();
-        let had_no_data = status.is_some_and(|it| it.conditions.has(Condition::NoData));
+        let had_no_data = status.is_some_and(|status| status.conditions.has(Condition::NoData));
         self.follower.push(Sample::new(row.leader, row.applied))?;
         self.last = at;
         self.origin.get_or_insert(row.time);
@@ -118,19 +116,17 @@ impl Replay {
         let Some(status) = self.follower.status() else {
             return fields;
         };
-        let shown = if had_no_data {
-            status.conditions.with(Condition::NoData)
-        } else {
-            status.conditions
-        };
+        let shown = Condition::ALL.iter().copied().filter(|&condition| {
+            status.conditions.has(condition) || (had_no_data && condition == Condition::NoData)
+        });
         fields.push(seconds(status.lag_duration()));
         fields.push(status.level.name().to_owned());
-        fields.push(joined(shown.iter().map(Condition::name)));
+        fields.push(joined(shown.map(Condition::name)));
         for horizon in &self.horizons {
             let forecast = self.follower.forecast(horizon.time);
-            fields.push(seconds(forecast.map(|it| it.lag)));
-            fields.push(seconds(forecast.map(|it| it.lower)));
-            fields.push(seconds(forecast.map(|it| it.upper)));
+            fields.push(seconds(forecast.map(|forecast| forecast.lag)));
+            fields.push(seconds(forecast.map(|forecast| forecast.lower)));
+            fields.push(seconds(forecast.map(|forecast| forecast.upper)));
         }
         fields.push(seconds(likely(status.breach)));
         fields.push(seconds(likely(status.catch_up)));
@@ -150,7 +146,7 @@ fn likely(crossing: Crossing) -> Option<Duration> {
     match crossing {
         Crossing::Already => Some(Duration::ZERO),
         Crossing::In { likely, .. } => Some(likely),
-        Crossing::Never | Crossing::Unknown => None,
+        _ => None,
     }
 }
 
@@ -180,7 +176,7 @@ mod tests {
     fn field(replay: &Replay, fields: &[String], name: &str) -> String {
         let header = replay.header();
         assert_eq!(header.len(), fields.len());
-        let place = header.iter().position(|it| it == name).unwrap();
+        let place = header.iter().position(|column| column == name).unwrap();
         fields[place].clone()
     }
 

@@ -72,7 +72,7 @@ impl Columns {
         }
         let mut places = [0; 3];
         for (place, column) in places.iter_mut().zip(COLUMNS) {
-            let mut found = names.iter().enumerate().filter(|(_, it)| *it == column);
+            let mut found = names.iter().enumerate().filter(|(_, name)| *name == column);
             *place = found.next().ok_or(TraceError::Missing(column))?.0;
             if found.next().is_some() {
                 return Err(TraceError::Twice(column));
@@ -92,7 +92,7 @@ impl Columns {
         };
         let time_text = field(time, time_column)?;
         let number: Option<f64> = time_text.parse().ok();
-        let Some(time) = number.filter(|it| it.is_finite()) else {
+        let Some(time) = number.filter(|time| time.is_finite()) else {
             return Err(TraceError::Time(shown(&time_text)));
         };
         if time.abs() > MOST_TIME {
@@ -132,7 +132,7 @@ fn position(text: &str) -> Option<u64> {
     // Only a number with an exponent is parsed as a float, which may lose digits.
     if let Some((whole, fraction)) = text.split_once('.')
         && !whole.is_empty()
-        && fraction.bytes().all(|it| it.is_ascii_digit())
+        && fraction.bytes().all(|byte| byte.is_ascii_digit())
     {
         return whole.parse().ok();
     }

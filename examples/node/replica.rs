@@ -11,7 +11,7 @@ const PACE: Duration = Duration::from_secs(2);
 
 /// Runs both until the node stops. The follower `takes` this long for each entry.
 pub(crate) fn start(health: &Health, lag: &LagMonitor, takes: Duration) -> Result<(), LagError> {
-    let follower = lag.follower_of("replica", "leader")?;
+    let follower = lag.register_follower_of("replica", "leader")?;
     push(&follower, 0, 0);
     health.spawn(async move {
         let (log, applied) = (watch::Sender::new(0), watch::Sender::new(0));

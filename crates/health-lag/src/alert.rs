@@ -12,18 +12,18 @@ use serde::Serialize;
 use crate::alert::level::Level;
 use crate::convert::{optional_seconds, unix_seconds};
 
-/// What an alert is about. A follower has at most one alert of each kind.
+/// The problem that an [`Alert`] reports. A follower has at most one alert of each kind at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum AlertKind {
-    /// The lag is above a limit. A warning that becomes critical fires again.
+    /// The lag or the backlog has reached a limit. A warning that becomes critical fires again.
     Lag,
-    /// The follower is behind and makes no progress.
+    /// The follower is behind and makes no progress, or reports that it has stopped.
     Stalled,
-    /// No samples arrive.
+    /// No sample has arrived for the [`silence`](crate::LagOptions::silence) limit.
     NoData,
-    /// The follower has applied more than its leader has.
+    /// The follower has applied more than its leader has written.
     FollowerAhead,
     /// The lag has reached the warning limit, and at the current rate it will soon be critical.
     PredictedBreach,
@@ -32,7 +32,7 @@ pub enum AlertKind {
 }
 
 impl AlertKind {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: &[Self] = &[
         Self::Lag,
         Self::Stalled,
         Self::NoData,
@@ -41,7 +41,8 @@ impl AlertKind {
         Self::TooFewFollowers,
     ];
 
-    /// `lag`, `stalled`, `no_data`, `follower_ahead`, `predicted_breach` or `too_few_followers`.
+    /// Returns the name that metrics and JSON use: `lag`, `stalled`, `no_data`, `follower_ahead`, `predicted_breach` or
+    /// `too_few_followers`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Lag => "lag",
@@ -54,22 +55,24 @@ impl AlertKind {
     }
 }
 
-/// A change of an alert.
+/// The change that an [`Alert`] reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum AlertEvent {
-    /// The condition holds, or became worse. A critical lag, a stall and missing data fire at once; the others
-    /// once samples have confirmed them for 2 s. Within the [cooldown](crate::LagOptions::cooldown) only a worse
-    /// alert fires again.
+    /// The problem has started, or has become worse.
+    ///
+    /// A critical lag, a stall and missing data fire at once. The other alerts fire once samples have confirmed them
+    /// for 2 s. During the [cooldown](crate::LagOptions::cooldown), only a worse alert fires again.
     Firing,
-    /// The condition has been over for 5 s (a prediction: for 1 s), or the follower has left the monitor.
+    /// The problem has been over for 5 s (1 s for a prediction), or the follower has left the monitor.
     Resolved,
 }
 
 impl AlertEvent {
-    pub(crate) const ALL: [Self; 2] = [Self::Firing, Self::Resolved];
+    pub(crate) const ALL: &[Self] = &[Self::Firing, Self::Resolved];
 
-    /// `firing` or `resolved`.
+    /// Returns the name that metrics and JSON use: `firing` or `resolved`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Firing => "firing",
@@ -78,26 +81,28 @@ impl AlertEvent {
     }
 }
 
-/// An alert that fired or resolved.
+/// An alert that fired or resolved, from [`LagMonitor::subscribe`](crate::LagMonitor::subscribe) or
+/// [`LagMonitor::alerts`](crate::LagMonitor::alerts).
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Alert {
     /// The name of the follower, or that of the leader for [`AlertKind::TooFewFollowers`].
     pub follower: Arc<str>,
-    /// What the alert is about.
+    /// The problem that the alert reports.
     pub kind: AlertKind,
-    /// What happened.
+    /// Whether the alert fired or resolved.
     pub event: AlertEvent,
-    /// The severity of the alert.
+    /// The severity of the alert. A resolved alert has the level that it last had.
     pub level: Level,
     /// The lag at that time, or its lower bound; `None` if it is unknown, as for a follower without data.
     #[serde(serialize_with = "optional_seconds", rename = "lag_seconds")]
     pub lag: Option<Duration>,
     /// The [backlog](crate::FollowerStatus::backlog) at that time; `None` if it is unknown.
     pub backlog: Option<u64>,
-    /// When it happened.
+    /// The time of the event.
     #[serde(serialize_with = "unix_seconds", rename = "at_unix_seconds")]
     pub at: SystemTime,
-    /// A sentence for operators.
+    /// A sentence for operators, such as `standby is 6.6 s behind (warning at 5 s)`. Its wording may change, so code
+    /// should read the other fields.
     pub message: String,
 }

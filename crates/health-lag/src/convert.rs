@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde::Serializer;
+use serde::{Serialize, Serializer};
 
 /// A count as a float, to 53 bits.
 #[expect(clippy::cast_precision_loss, reason = "the callers need no more")]
@@ -47,8 +47,5 @@ pub(crate) fn optional_seconds<S: Serializer>(
     time: &Option<Duration>,
     to: S,
 ) -> Result<S::Ok, S::Error> {
-    match time {
-        Some(time) => seconds(time, to),
-        None => to.serialize_none(),
-    }
+    time.map(|time| time.as_secs_f64()).serialize(to)
 }

@@ -1,34 +1,40 @@
 //! The error of a monitor and its followers.
 
-/// Why a monitor is not created, a follower is not registered, polling does not start, or a sample is refused.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+use health_core::integration::debug_as_sentence;
+
+/// The error of creating a monitor, registering a follower, starting a poller or pushing a sample.
+///
+/// `Debug` prints the same sentence as `Display`, so `main` can return the error.
+#[derive(Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LagError {
-    /// An option is invalid. The text names it.
-    #[error("{0}")]
+    /// An option of the monitor or of a poller is invalid. The text names the option.
+    #[error("invalid lag options: {0}")]
     Options(String),
-    /// The node has a monitor already.
-    #[error("the node has a lag monitor already; clone that one to add sources and followers")]
+    /// The node already has a monitor.
+    #[error("the node already has a lag monitor; clone that one to add sources and followers")]
     Duplicate,
     /// The node refused the monitor's check.
     #[error(transparent)]
     Check(#[from] health_core::Error),
-    /// The name of a follower or its leader is invalid.
-    #[error("{0:?} is not a valid name; use 1 to 60 of a-z A-Z 0-9 - _ . :")]
+    /// The name of a follower or of its leader is invalid.
+    #[error("{0:?} is not a valid name; expected 1 to 60 characters of a-z A-Z 0-9 - _ . :")]
     Name(String),
-    /// A follower of this name is registered.
-    #[error("a follower `{0}` is registered already")]
+    /// A follower with this name is already registered.
+    #[error("the follower `{0}` is already registered")]
     Taken(String),
-    /// The monitor has 100,000 followers.
-    #[error("the monitor has 100000 followers, which is the maximum")]
+    /// The monitor already has 100,000 followers, or the source 10,000.
+    #[error("too many followers: a monitor can have 100000, and a source 10000")]
     Full,
-    /// The lag is negative, infinite, NaN or too large.
-    #[error("a lag of {0} s is not a finite time from zero on")]
+    /// The pushed lag is negative, infinite, NaN or too large.
+    #[error("the lag is {0} s; expected a finite number of seconds, at least 0")]
     InvalidLag(f64),
     /// The follower is no longer registered.
-    #[error("the follower is not registered any more")]
+    #[error("the follower is no longer registered")]
     Unregistered,
-    /// The node has stopped, or was dropped.
-    #[error("the node has stopped, or its last `Health` was dropped; polling needs a node")]
+    /// The node has stopped, or its last `Health` was dropped.
+    #[error("cannot start polling: the node has stopped, or its last `Health` was dropped")]
     Stopped,
 }
+
+debug_as_sentence!(LagError);

@@ -13,7 +13,7 @@
 //! health.start()?;
 //!
 //! // Push the positions of leader and follower wherever both are known.
-//! let follower = monitor.follower_of("standby-1", "primary")?;
+//! let follower = monitor.register_follower_of("standby-1", "primary")?;
 //! follower.push(Sample::new(132_651_720, 132_651_720))?;
 //!
 //! let status = follower.status().ok_or("unregistered")?;
@@ -40,8 +40,8 @@
 //! # fn begin(primary: impl LagSource) -> Result<(), Box<dyn std::error::Error>> {
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
-//! // `standby-1` must be there. Others are registered when the primary names them.
-//! monitor.poll("db1", primary).expect("standby-1").start()?;
+//! // `standby-1` is required. Other followers are registered when the primary lists them.
+//! monitor.poll("db1", primary).expect_follower("standby-1").start()?;
 //! # Ok(()) }
 //! ```
 //!
@@ -84,6 +84,18 @@
 //! | degraded | is at the warning level, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
 //!
 //! Each source says which followers are [`Expected`]. The check is healthy without any followers if none are.
+//!
+//! # The log
+//!
+//! Each [`Alert`] is one line: an error if it is critical, a warning otherwise, and at the info level when it resolves.
+//! A source that starts or stops failing is one line too. The check does not repeat these lines, unless you
+//! make it critical: it then also logs each change of its status, as the reason for a change of readiness.
+//!
+//! ```text
+//!  WARN standby is 6.6 s behind (warning at 5 s) alert="lag"
+//! ERROR standby is 30 s behind (critical at 30 s) alert="lag"
+//!  INFO standby has caught up resolved="lag"
+//! ```
 //!
 //! # Metrics
 //!
@@ -146,6 +158,8 @@ pub use act::wait::{UnprovableLag, WaitError};
 pub use act::wait_for::Position;
 pub use alert::level::{Condition, Conditions, Level};
 pub use alert::{Alert, AlertEvent, AlertKind};
+#[doc(no_inline)]
+pub use async_trait::async_trait;
 #[cfg(feature = "deserialize")]
 pub use config::PollConfig;
 pub use error::LagError;

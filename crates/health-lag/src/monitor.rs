@@ -26,8 +26,11 @@ use crate::name::validate_name;
 /// The maximum number of followers of one monitor.
 const MAX_FOLLOWERS: usize = 100_000;
 
-/// Watches the lag of any number of followers. Cheap to clone; all clones are the same monitor. Its node
-/// owns it, so dropping a handle stops nothing.
+/// A monitor of the replication lag of any number of followers.
+///
+/// Create one per node, and then [poll](Self::poll) a source or [register](Self::register_follower) followers and push
+/// their positions. Clones are cheap and share the same monitor. The node owns the monitor, so it keeps running when
+/// you drop a handle.
 ///
 /// The monitor reads tokio's clock, so a test or a replay can pause and advance the time.
 ///
@@ -41,7 +44,7 @@ const MAX_FOLLOWERS: usize = 100_000;
 /// # async fn main() -> Result<(), health_lag::LagError> {
 /// let health = health_core::Health::new();
 /// let monitor = LagMonitor::new(&health)?;
-/// let follower = monitor.follower("standby-1")?;
+/// let follower = monitor.register_follower("standby-1")?;
 /// for second in 0..60 {
 ///     // The leader writes 100 entries per second. The follower stops after 10 s.
 ///     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -71,23 +74,25 @@ impl LagMonitor {
         self.shared.now()
     }
 
-    /// Registers a follower, until [`Follower::unregister`] is called. Its name is unique in the monitor, and has
-    /// 1 to 60 of `a-z A-Z 0-9 - _ . :`.
+    /// Registers a follower whose positions you [push](Follower::push) yourself. It stays registered until
+    /// [`Follower::unregister`] is called.
+    ///
+    /// The name must be unique in the monitor, and consist of 1 to 60 characters of `a-z A-Z 0-9 - _ . :`.
     ///
     /// # Errors
     ///
-    /// The name is invalid or taken, or there are 100,000 followers already.
-    pub fn follower(&self, name: &str) -> Result<Follower, LagError> {
+    /// Fails if the name is invalid or taken, or if the monitor already has 100,000 followers.
+    pub fn register_follower(&self, name: &str) -> Result<Follower, LagError> {
         self.register(name, None, self.now())
     }
 
-    /// Like [`follower`](Self::follower), with the name of its leader. Followers of one leader share the history of
-    /// its positions, so that the lag of a new follower is known at its first sample.
+    /// Registers a follower of the named leader. Use it when a leader has several followers: they share the history of
+    /// its positions, so the lag of a new follower is known from its first sample.
     ///
     /// # Errors
     ///
-    /// As [`follower`](Self::follower), and if the leader's name is invalid.
-    pub fn follower_of(&self, name: &str, leader: &str) -> Result<Follower, LagError> {
+    /// Fails in the same cases as [`register_follower`](Self::register_follower), and if the leader's name is invalid.
+    pub fn register_follower_of(&self, name: &str, leader: &str) -> Result<Follower, LagError> {
         self.register(name, Some(leader), self.now())
     }
 
@@ -108,42 +113,37 @@ impl LagMonitor {
         }
         let shared_leader = registry.leader(leader.as_ref());
         let policy = Arc::clone(self.shared.policy_of(&name));
-        let entry = Arc::new(FollowerEntry::new(name, leader, shared_leader, policy, now));
-        registry
-            .followers
-            .insert(Arc::clone(&entry.name), Arc::clone(&entry));
+        let entry = FollowerEntry::new(Arc::clone(&name), leader, shared_leader, policy, now);
+        let entry = Arc::new(entry);
+        registry.followers.insert(name, Arc::clone(&entry));
         Ok(self.handle(entry))
     }
 
-    /// The follower of this name.
+    /// Returns the follower with this name, or `None` if it is not registered. Use it to get a handle on a polled
+    /// follower, for example to [wait for a write](Follower::wait_for).
     pub fn get(&self, name: &str) -> Option<Follower> {
         let entry = lock(&self.shared.registry).followers.get(name).cloned();
         entry.map(|entry| self.handle(entry))
     }
 
-    /// All followers, sorted by name.
+    /// Returns all registered followers, sorted by name.
     pub fn followers(&self) -> Vec<Follower> {
         let registry = lock(&self.shared.registry);
-        let entries = registry.followers.values();
-        entries
-            .map(|entry| self.handle(Arc::clone(entry)))
-            .collect()
+        let entries = registry.followers.values().cloned();
+        entries.map(|entry| self.handle(entry)).collect()
     }
 
-    /// The status of each follower, sorted by name.
+    /// Returns the current status of each follower, sorted by name. Use it to build a custom report.
     pub fn statuses(&self) -> Vec<FollowerStatus> {
         self.statuses_at(self.now())
     }
 
     pub(crate) fn statuses_at(&self, now: Duration) -> Vec<FollowerStatus> {
-        let followers = self.followers();
-        followers
-            .iter()
-            .filter_map(|it| it.status_at(now))
-            .collect()
+        let status = |follower: &Follower| follower.status_at(now);
+        self.followers().iter().filter_map(status).collect()
     }
 
-    /// Statistics over all followers.
+    /// Summarizes all followers: how many are at each level, and the percentiles of their lags.
     pub fn statistics(&self) -> Statistics {
         let now = self.now();
         let followers = self.followers();
@@ -166,20 +166,24 @@ impl LagMonitor {
         }
     }
 
-    /// The last 1,024 alerts that fired or resolved, the oldest first.
+    /// Returns the last 1,024 alerts that fired or resolved, the oldest first. To receive alerts as they happen, use
+    /// [`subscribe`](Self::subscribe).
     pub fn alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().recent.iter().cloned().collect()
     }
 
-    /// Empties the list of alerts, and returns what it held. The check, the metrics, the log, subscribers and
-    /// cooldowns are not affected: an alert that fires still resolves later.
+    /// Empties the list of alerts, and returns what it held. Use it to process each alert once without a subscription.
+    ///
+    /// The check, the metrics, the log, subscribers and cooldowns are not affected, so a firing alert still resolves
+    /// later.
     #[allow(clippy::must_use_candidate, reason = "it is called for its effect")]
     pub fn clear_alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().recent.drain(..).collect()
     }
 
-    /// Subscribes to the alerts from now on. A receiver that is more than 1,024 alerts behind loses the oldest, and
-    /// learns how many.
+    /// Subscribes to future alerts, for example to forward them to a pager.
+    ///
+    /// A receiver that falls more than 1,024 alerts behind loses the oldest, and gets an error with their number.
     pub fn subscribe(&self) -> Receiver<Arc<Alert>> {
         self.shared.alerts().subscribers.subscribe()
     }

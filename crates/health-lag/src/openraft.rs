@@ -1,33 +1,32 @@
-//! The followers of a Raft leader, from the metrics that `openraft` keeps.
+//! Measures the followers of a Raft leader, from the metrics that `openraft` keeps.
 //!
 //! Positions are indices of the log, and the epoch is the term. No other node is queried.
 
-use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use openraft::{Node, NodeId, RaftMetrics, ServerState};
+use openraft::ServerState;
+#[doc(no_inline)]
+pub use openraft::{Node, NodeId, RaftMetrics};
 use tokio::sync::watch;
 
 use crate::clock;
 use crate::measure::sample::Sample;
-use crate::measure::source::SourceError;
-use crate::measure::source::{Expected, FollowerReading, LagSource, Readings};
+use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, SourceError};
 
-/// The followers of this node while it is the leader, from [`RaftMetrics`]: the last entry that
-/// each has stored, against the last one of the leader. What a follower has applied is known only
-/// to itself.
+/// A source for the followers of a Raft node while it is the leader.
 ///
-/// The name of a follower is its id. A follower that has never answered the leader has no data. A
-/// node that is not the leader reports no followers, so poll every node. If a quorum has not
-/// answered the leader for 10 s, or its metrics have not changed for 10 s, it may have lost its
-/// leadership, and the poll fails. It also fails while the node is a candidate.
+/// It reads [`RaftMetrics`], and compares the last entry that each follower has stored with the leader's last entry.
+/// The leader does not know what a follower has applied. Each follower is named by its ID, and has the detail `leader`.
+/// The cluster's membership says which followers there should be, so the source takes no number.
 ///
-/// The membership of the cluster says which followers there should be, so the source needs no number.
+/// A node that is not the leader reports no followers, so poll every node. The poll fails while the node is a
+/// candidate, and when it [may have lost its leadership](Self::silence). A follower that has never responded to the
+/// leader has no data.
 ///
-/// `openraft` 0.9 does not report when a follower last answered. So
-/// a follower that fails while nothing is written is noticed at the next entry. Detail: `leader`.
+/// `openraft` 0.9 does not report when a follower last responded. So a follower that fails while nothing is written is
+/// noticed only at the next entry.
 ///
 /// # Examples
 ///
@@ -44,19 +43,21 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings};
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[derive(Debug)]
 pub struct OpenraftLeader<NID: NodeId, N: Node> {
     metrics: Mutex<ObservedMetrics<NID, N>>,
     silence: Duration,
 }
 
 /// The metrics, and when they last changed.
+#[derive(Debug)]
 struct ObservedMetrics<NID: NodeId, N: Node> {
     metrics: watch::Receiver<RaftMetrics<NID, N>>,
     changed_at: Option<Instant>,
 }
 
 impl<NID: NodeId, N: Node> OpenraftLeader<NID, N> {
-    /// Reads the metrics that `Raft::metrics()` returns.
+    /// Creates a source from the receiver that `Raft::metrics()` returns.
     pub fn new(metrics: watch::Receiver<RaftMetrics<NID, N>>) -> Self {
         Self {
             metrics: Mutex::new(ObservedMetrics {
@@ -67,7 +68,8 @@ impl<NID: NodeId, N: Node> OpenraftLeader<NID, N> {
         }
     }
 
-    /// For how long a quorum may not answer the leader, or its metrics may not change.
+    /// Sets how long the leader may go without a response from a quorum, or without a change of its metrics, before the
+    /// poll fails. The default is 10 s. Keep it well above the heartbeat interval.
     pub fn silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
@@ -92,33 +94,28 @@ fn readings<NID: NodeId, N: Node>(
     let quorum = metrics.millis_since_quorum_ack.map(Duration::from_millis);
     if quorum.is_some_and(|since| since > silence) {
         return Err(SourceError::new(
-            "the raft leader has no answer from a quorum, and may have lost its leadership",
+            "the raft leader has no response from a quorum, and may have lost its leadership",
         ));
     }
     let has_others = replication.keys().any(|id| *id != metrics.id);
     if has_others && unchanged > silence {
         return Err(SourceError::new(
-            "the metrics of the raft leader do not change, not even for its heartbeats",
+            "the metrics of the raft leader do not change, so it seems to send no heartbeats",
         ));
     }
     let leader = metrics.last_log_index;
     let epoch = metrics.current_term;
     let others = replication.iter().filter(|(id, _)| **id != metrics.id);
     let readings = others.fold(Readings::new(), |readings, (id, matched)| {
-        let sample = leader.zip(matched.as_ref()).map_or_else(
-            || {
-                Err(SourceError::new(
-                    "the follower has not answered this leader yet",
-                ))
-            },
-            |(leader, matched)| {
-                Ok(Sample::new(leader, matched.index)
-                    .epoch(epoch)
-                    // Another leader may have taken writes since a quorum last confirmed this one.
-                    .possible_lag(quorum.unwrap_or_default() + unchanged)
-                    .waitable(false))
-            },
-        );
+        let silent = || SourceError::new("the follower has not responded to this leader yet");
+        let positions = leader.zip(matched.as_ref()).ok_or_else(silent);
+        let sample = positions.map(|(leader, matched)| {
+            Sample::new(leader, matched.index)
+                .epoch(epoch)
+                // Another leader may have taken writes since a quorum last confirmed this one.
+                .possible_lag(quorum.unwrap_or_default() + unchanged)
+                .waitable(false)
+        });
         let reading = FollowerReading::new(id.to_string(), sample);
         readings.follower(reading.detail("leader", metrics.id.to_string()))
     });
@@ -126,14 +123,6 @@ fn readings<NID: NodeId, N: Node>(
         Some(position) => readings.leader(position, epoch),
         None => readings,
     })
-}
-
-impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OpenraftLeader")
-            .field("silence", &self.silence)
-            .finish_non_exhaustive()
-    }
 }
 
 #[async_trait]
@@ -147,14 +136,12 @@ impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
         let now = clock::instant();
         let mut observed = self.metrics.lock().unwrap_or_else(PoisonError::into_inner);
         let Ok(changed) = observed.metrics.has_changed() else {
-            return Err(SourceError::new("the raft node is gone"));
+            return Err(SourceError::new("the raft node was dropped"));
         };
-        if changed || observed.changed_at.is_none() {
+        if changed {
             observed.changed_at = Some(now);
         }
-        let unchanged = observed
-            .changed_at
-            .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
+        let unchanged = now.saturating_duration_since(*observed.changed_at.get_or_insert(now));
         let metrics = observed.metrics.borrow_and_update();
         readings(&metrics, unchanged, self.silence)
     }
@@ -202,7 +189,7 @@ mod tests {
                 .possible_lag(Duration::from_millis(50))
         );
         let error = four.sample.as_ref().unwrap_err();
-        assert!(error.message().contains("has not answered"), "{error}");
+        assert!(error.message().contains("has not responded"), "{error}");
     }
 
     #[test]
@@ -212,19 +199,19 @@ mod tests {
             change(&mut metrics);
             readings(&metrics, Duration::ZERO, SECOND)
         };
-        let none = change(|it| it.replication = None).unwrap();
+        let none = change(|metrics| metrics.replication = None).unwrap();
         assert!(none.followers().is_empty() && none.is_inactive && none.leader.is_none());
         for (changed, words) in [
             (
-                change(|it| it.millis_since_quorum_ack = Some(1_001)),
-                "no answer from a quorum",
+                change(|metrics| metrics.millis_since_quorum_ack = Some(1_001)),
+                "quorum",
             ),
             (
-                change(|it| it.running_state = Err(Fatal::Panicked)),
+                change(|metrics| metrics.running_state = Err(Fatal::Panicked)),
                 "has stopped",
             ),
             (
-                change(|it| it.state = ServerState::Candidate),
+                change(|metrics| metrics.state = ServerState::Candidate),
                 "has no leader",
             ),
         ] {
@@ -239,7 +226,12 @@ mod tests {
             ..metrics()
         };
         assert!(readings(&alone, late, SECOND).is_ok());
-        let empty = change(|it| it.last_log_index = None).unwrap();
-        assert!(empty.followers().iter().all(|it| it.sample.is_err()));
+        let empty = change(|metrics| metrics.last_log_index = None).unwrap();
+        assert!(
+            empty
+                .followers()
+                .iter()
+                .all(|reading| reading.sample.is_err())
+        );
     }
 }

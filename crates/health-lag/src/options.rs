@@ -8,11 +8,14 @@ use health_core::integration::duration;
 
 use crate::name::valid_name;
 
-/// The options of a [`LagMonitor`](crate::LagMonitor), or of one follower. `None` selects the default; for a
-/// follower, it selects the monitor's value.
+/// The options of a [`LagMonitor`](crate::LagMonitor), or of one of its followers.
 ///
-/// The feature `deserialize` reads the options from a configuration, with times such as `"500ms"` or `"2h"`. An
-/// unknown key is an error.
+/// Use them when the default limits, a warning at 5 s and critical at 30 s, do not suit your service. The setters do
+/// not fail: [`LagMonitor::with_options`](crate::LagMonitor::with_options) reports the first invalid option.
+///
+/// The `deserialize` feature reads the options from a configuration. Its keys are the names of the setters, except
+/// that `followers` maps each name to its options. Times are strings such as `"500ms"` or `"2h"`. An unknown key is an
+/// error.
 ///
 /// # Examples
 ///
@@ -20,79 +23,141 @@ use crate::name::valid_name;
 /// use std::time::Duration;
 /// use health_lag::{LagMonitor, LagOptions};
 ///
-/// let delayed = LagOptions {
-///     warning: Some(Duration::from_secs(3_900)),
-///     critical: Some(Duration::from_secs(5_400)),
-///     ..LagOptions::default()
-/// };
-/// let options = LagOptions {
-///     critical: Some(Duration::from_secs(20)),
-///     followers: [("delayed-1h".to_owned(), delayed)].into(),
-///     ..LagOptions::default()
-/// };
+/// let delayed = LagOptions::new().warning(Duration::from_mins(65)).critical(Duration::from_mins(90));
+/// let options = LagOptions::new().critical(Duration::from_secs(20)).for_follower("delayed-1h", delayed);
 /// # let health = health_core::Health::new();
 /// let monitor = LagMonitor::with_options(&health, options)?;
-/// let status = monitor.follower("delayed-1h")?.status().unwrap();
-/// assert_eq!(status.critical.as_secs(), 5_400);
+/// let status = monitor.register_follower("delayed-1h")?.status().unwrap();
+/// assert_eq!(status.critical, Duration::from_mins(90));
 /// # Ok::<(), health_lag::LagError>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(
-    feature = "deserialize",
-    derive(serde::Deserialize),
-    serde(default, deny_unknown_fields)
-)]
+#[cfg_attr(feature = "deserialize", derive(serde::Deserialize))]
+#[cfg_attr(feature = "deserialize", serde(default, deny_unknown_fields))]
+#[must_use = "options have no effect until a monitor is created with them"]
+#[non_exhaustive]
 pub struct LagOptions {
-    /// The lag at which the level becomes warning; 5 s by default. A level ends 10 % below its limit.
-    ///
-    /// A follower whose limit is above the monitor's may be delayed on purpose: until its lag reaches the limit,
-    /// standing still does not count as a stall.
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub warning: Option<Duration>,
-    /// The lag at which the level becomes critical; 30 s by default.
+    pub(crate) warning: Option<Duration>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub critical: Option<Duration>,
-    /// The backlog at which the level becomes warning; none by default. The backlog is what the follower has
-    /// not applied, or what the leader retains for it if that is more. Its unit is that of the positions: bytes
-    /// for PostgreSQL and Redis.
-    pub warning_backlog: Option<u64>,
-    /// The backlog at which the level becomes critical; none by default.
-    pub critical_backlog: Option<u64>,
-    /// A follower that is behind and makes no progress for this time, and for 3 intervals between
-    /// samples, is stalled, which is critical. The default is the critical limit, and at least 10 s.
+    pub(crate) critical: Option<Duration>,
+    pub(crate) warning_backlog: Option<u64>,
+    pub(crate) critical_backlog: Option<u64>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub stalled: Option<Duration>,
-    /// A follower without a sample for this time, and for 3 intervals, has no data; 10 s by default.
-    /// Before the second sample an interval of 10 s is assumed.
+    pub(crate) stalled: Option<Duration>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub silence: Option<Duration>,
-    /// After an alert fired, it does not fire again for this time unless it is worse; 60 s by default.
-    /// If the condition still holds after the cooldown, a suppressed alert fires.
+    pub(crate) silence: Option<Duration>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub cooldown: Option<Duration>,
-    /// How far ahead the lag and a breach of the critical limit are predicted; 60 s by default. A breach
-    /// raises an alert once the lag has reached the warning limit, and never with a horizon of zero.
+    pub(crate) cooldown: Option<Duration>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub horizon: Option<Duration>,
-    /// How far back the history of a follower reaches; 5 min by default.
+    pub(crate) horizon: Option<Duration>,
     #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
-    pub retention: Option<Duration>,
-    /// The options of single followers, by name. A name may be spelled as its source does, and includes the
-    /// poller's prefix. These options cannot have `followers` themselves.
-    pub followers: BTreeMap<String, LagOptions>,
+    pub(crate) retention: Option<Duration>,
+    pub(crate) followers: BTreeMap<String, LagOptions>,
 }
 
 impl LagOptions {
-    /// Takes the options that are not set from `fallback`, also those of each follower. `configured.or(in_code)`
-    /// lets a configuration override the service's own values.
-    #[must_use]
+    /// Creates options in which nothing is set, so that the defaults apply.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the lag at which the level becomes warning. The default is 5 s. A level ends once the lag is 10 % below its
+    /// limit.
+    ///
+    /// A follower whose warning limit is above the monitor's counts as delayed on purpose: until its lag reaches the
+    /// limit, a standstill is not a stall.
+    pub fn warning(mut self, lag: Duration) -> Self {
+        self.warning = Some(lag);
+        self
+    }
+
+    /// Sets the lag at which the level becomes critical. The default is 30 s. It must be above the
+    /// [warning](Self::warning) limit.
+    pub fn critical(mut self, lag: Duration) -> Self {
+        self.critical = Some(lag);
+        self
+    }
+
+    /// Sets the backlog at which the level becomes warning. By default there is no such limit. Use it when unapplied
+    /// log could fill the leader's disk.
+    ///
+    /// The backlog is the log that the follower has not applied, or the log that the leader retains for it if that is
+    /// more. Its unit is that of the positions: bytes for PostgreSQL and Redis.
+    pub fn warning_backlog(mut self, size: u64) -> Self {
+        self.warning_backlog = Some(size);
+        self
+    }
+
+    /// Sets the [backlog](Self::warning_backlog) at which the level becomes critical. By default there is no such
+    /// limit.
+    pub fn critical_backlog(mut self, size: u64) -> Self {
+        self.critical_backlog = Some(size);
+        self
+    }
+
+    /// Sets how long a follower may be behind without progress before it is stalled, which is critical. The default is
+    /// the critical limit, and at least 10 s. Lower it to notice a hung follower before its lag is critical.
+    ///
+    /// A stall also takes at least 3 intervals between samples.
+    pub fn stalled(mut self, time: Duration) -> Self {
+        self.stalled = Some(time);
+        self
+    }
+
+    /// Sets how long a follower may go without a sample before it has no data. The default is 10 s. Raise it if a
+    /// restart or a failover of your database takes longer.
+    ///
+    /// A follower always gets at least 3 intervals between samples. Before the second sample, the monitor assumes an
+    /// interval of 10 s.
+    pub fn silence(mut self, time: Duration) -> Self {
+        self.silence = Some(time);
+        self
+    }
+
+    /// Sets how long an alert is suppressed after it has fired, unless it becomes worse. The default is 60 s. Raise it
+    /// if a lag that hovers around a limit alerts too often.
+    ///
+    /// A suppressed alert fires after the cooldown if its condition still holds.
+    pub fn cooldown(mut self, time: Duration) -> Self {
+        self.cooldown = Some(time);
+        self
+    }
+
+    /// Sets how far ahead the lag is predicted. The default is 60 s.
+    ///
+    /// An alert fires if the lag has reached the warning limit, and is predicted to become critical within this time.
+    /// Zero turns that alert off.
+    pub fn horizon(mut self, time: Duration) -> Self {
+        self.horizon = Some(time);
+        self
+    }
+
+    /// Sets how far back the [history](crate::FollowerStatus::history) of a follower reaches, and with it the chart on
+    /// the status page. The default is 5 minutes.
+    pub fn retention(mut self, time: Duration) -> Self {
+        self.retention = Some(time);
+        self
+    }
+
+    /// Sets the options of one follower, such as a replica that is delayed on purpose. The follower inherits the
+    /// options that it does not set from the monitor.
+    ///
+    /// `name` may be spelled as the source spells it, and includes the poller's prefix. `options` cannot have followers
+    /// of their own.
+    pub fn for_follower(mut self, name: impl Into<String>, options: Self) -> Self {
+        self.followers.insert(name.into(), options);
+        self
+    }
+
+    /// Fills in the options that are not set from `fallback`, including those of each follower. Write
+    /// `configured.or(in_code)` to let a configuration override the service's own values.
     pub fn or(self, fallback: Self) -> Self {
         let mut followers = fallback.followers;
         for (name, options) in self.followers {
-            let same = followers
-                .keys()
-                .find(|it| valid_name(it) == valid_name(&name));
-            let fallback = same.cloned().and_then(|it| followers.remove(&it));
+            let is_same = |other: &&String| valid_name(other) == valid_name(&name);
+            let same = followers.keys().find(is_same).cloned();
+            let fallback = same.and_then(|other| followers.remove(&other));
             followers.insert(name, options.or(fallback.unwrap_or_default()));
         }
         Self {

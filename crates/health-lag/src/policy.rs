@@ -1,6 +1,7 @@
 //! The validated options that apply to a follower, with defaults and inherited values filled in.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,60 +27,43 @@ pub(crate) struct LagPolicy {
     pub(crate) delay: Duration,
 }
 
-impl Default for LagPolicy {
-    fn default() -> Self {
-        Self {
-            warning: Duration::from_secs(5),
-            critical: Duration::from_secs(30),
-            warning_backlog: None,
-            critical_backlog: None,
-            stalled: None,
-            silence: Duration::from_secs(10),
-            cooldown: Duration::from_secs(60),
-            horizon: Duration::from_secs(60),
-            retention: Duration::from_secs(5 * 60),
-            delay: Duration::ZERO,
-        }
-    }
-}
-
 impl LagPolicy {
-    /// This policy with the values that `options` sets, or what is wrong with the result.
-    pub(crate) fn with(&self, options: &LagOptions) -> Result<Self, String> {
+    /// Fills in the defaults, or returns what is wrong with the options.
+    pub(crate) fn new(options: &LagOptions) -> Result<Self, String> {
         let policy = Self {
-            warning: options.warning.unwrap_or(self.warning),
-            critical: options.critical.unwrap_or(self.critical),
-            warning_backlog: options.warning_backlog.or(self.warning_backlog),
-            critical_backlog: options.critical_backlog.or(self.critical_backlog),
-            stalled: options.stalled.or(self.stalled),
-            silence: options.silence.unwrap_or(self.silence),
-            cooldown: options.cooldown.unwrap_or(self.cooldown),
-            horizon: options.horizon.unwrap_or(self.horizon),
-            retention: options.retention.unwrap_or(self.retention),
+            warning: options.warning.unwrap_or(Duration::from_secs(5)),
+            critical: options.critical.unwrap_or(Duration::from_secs(30)),
+            warning_backlog: options.warning_backlog,
+            critical_backlog: options.critical_backlog,
+            stalled: options.stalled,
+            silence: options.silence.unwrap_or(Duration::from_secs(10)),
+            cooldown: options.cooldown.unwrap_or(Duration::from_secs(60)),
+            horizon: options.horizon.unwrap_or(Duration::from_secs(60)),
+            retention: options.retention.unwrap_or(Duration::from_secs(5 * 60)),
             delay: Duration::ZERO,
         };
         policy.validate().map(|()| policy)
     }
 
-    /// The policies of the followers that have their own options, by the name in their status.
+    /// The policies of the followers that have their own options, by the name in their status. `self` is the policy of
+    /// `monitor`.
     pub(crate) fn of_followers(
         &self,
-        followers: BTreeMap<String, LagOptions>,
+        mut monitor: LagOptions,
     ) -> Result<HashMap<String, Arc<Self>>, String> {
         let mut policies = HashMap::new();
-        for (name, options) in followers {
+        for (name, options) in mem::take(&mut monitor.followers) {
             let invalid = |problem: &str| format!("follower `{name}`: {problem}");
             if !options.followers.is_empty() {
                 return Err(invalid("only the monitor has the option `followers`"));
             }
-            let mut policy = self.with(&options).map_err(|it| invalid(&it))?;
+            let options = options.or(monitor.clone());
+            let mut policy = Self::new(&options).map_err(|problem| invalid(&problem))?;
             if policy.warning > self.warning {
                 policy.delay = policy.warning;
             }
-            if policies
-                .insert(valid_name(&name), Arc::new(policy))
-                .is_some()
-            {
+            let earlier = policies.insert(valid_name(&name), Arc::new(policy));
+            if earlier.is_some() {
                 return Err(invalid("its options are set twice, in different spellings"));
             }
         }
@@ -116,7 +100,7 @@ impl LagPolicy {
         }
         let backlogs = [Some(0), self.warning_backlog, self.critical_backlog];
         if !backlogs.iter().flatten().is_sorted_by(|a, b| a < b) {
-            return Err("backlog limits must be more than 0, and warning below critical".into());
+            return Err("expected 0 < `warning_backlog` < `critical_backlog`".into());
         }
         Ok(())
     }
@@ -126,15 +110,21 @@ impl LagPolicy {
 mod tests {
     use super::*;
 
+    impl Default for LagPolicy {
+        fn default() -> Self {
+            Self::new(&LagOptions::new()).unwrap()
+        }
+    }
+
     /// In seconds, with three leap days.
     const TEN_YEARS: u64 = 315_619_200;
 
     fn refused(change: fn(&mut LagOptions)) -> String {
         let mut options = LagOptions::default();
         change(&mut options);
-        let policy = LagPolicy::default().with(&options);
+        let policy = LagPolicy::new(&options);
         policy
-            .and_then(|it| it.of_followers(options.followers))
+            .and_then(|policy| policy.of_followers(options))
             .unwrap_err()
     }
 
@@ -149,34 +139,37 @@ mod tests {
         const TOO_LONG: Option<Duration> = Some(Duration::from_secs(TEN_YEARS + 1));
         const CRITICAL: Option<Duration> = Some(Duration::from_secs(30));
         for (error, word) in [
-            (refused(|it| it.warning = ZERO), "`warning`"),
-            (refused(|it| it.critical = MAX), "`critical`"),
+            (refused(|options| options.warning = ZERO), "`warning`"),
+            (refused(|options| options.critical = MAX), "`critical`"),
             (
-                refused(|it| it.warning = CRITICAL),
+                refused(|options| options.warning = CRITICAL),
                 "not below the critical",
             ),
-            (refused(|it| it.stalled = ZERO), "`stalled`"),
-            (refused(|it| it.silence = ZERO), "`silence`"),
-            (refused(|it| it.horizon = MAX), "`horizon`"),
-            (refused(|it| it.retention = ZERO), "`retention`"),
-            (refused(|it| it.cooldown = MAX), "`cooldown`"),
+            (refused(|options| options.stalled = ZERO), "`stalled`"),
+            (refused(|options| options.silence = ZERO), "`silence`"),
+            (refused(|options| options.horizon = MAX), "`horizon`"),
+            (refused(|options| options.retention = ZERO), "`retention`"),
+            (refused(|options| options.cooldown = MAX), "`cooldown`"),
             (
-                refused(|it| it.silence = TOO_LONG),
+                refused(|options| options.silence = TOO_LONG),
                 "the maximum is 10 years",
             ),
-            (refused(|it| it.critical_backlog = Some(0)), "backlog"),
             (
-                refused(|it| follower(it, "b").warning = CRITICAL),
+                refused(|options| options.critical_backlog = Some(0)),
+                "backlog",
+            ),
+            (
+                refused(|options| follower(options, "b").warning = CRITICAL),
                 "`b`: the warning limit",
             ),
             (
-                refused(|it| _ = follower(follower(it, "b"), "c")),
+                refused(|options| _ = follower(follower(options, "b"), "c")),
                 "`b`: only the monitor",
             ),
             (
-                refused(|it| {
-                    follower(it, "a b");
-                    follower(it, "a_b");
+                refused(|options| {
+                    follower(options, "a b");
+                    follower(options, "a_b");
                 }),
                 "set twice",
             ),
@@ -188,13 +181,11 @@ mod tests {
     #[test]
     fn a_follower_with_a_higher_warning_limit_is_delayed_on_purpose() {
         for (warning, delay, tolerance) in [(2, 0, 0.1), (5, 0, 0.25), (3_600, 3_600, 180.0)] {
-            let options = LagOptions {
-                warning: Some(Duration::from_secs(warning)),
-                critical: Some(Duration::from_secs(TEN_YEARS)),
-                ..LagOptions::default()
-            };
-            let followers = BTreeMap::from([("b".to_owned(), options)]);
-            let policy = &LagPolicy::default().of_followers(followers).unwrap()["b"];
+            let options = LagOptions::new()
+                .warning(Duration::from_secs(warning))
+                .critical(Duration::from_secs(TEN_YEARS));
+            let monitor = LagOptions::new().for_follower("b", options);
+            let policy = &LagPolicy::default().of_followers(monitor).unwrap()["b"];
             assert_eq!(policy.delay.as_secs(), delay, "{warning} s");
             assert!((policy.tolerance() - tolerance).abs() < 1e-9, "{warning} s");
         }

@@ -16,7 +16,7 @@
 //!
 //! | source | knows | does not know |
 //! |---|---|---|
-//! | [`PostgresPrimary`] | every connected standby: received, flushed, applied | the position of a standby that is not connected; while the primary is idle, a standby reports only every `wal_receiver_status_interval` |
+//! | [`PostgresPrimary`] | every connected standby: received and applied | the position of a standby that is not connected; while the primary is idle, a standby reports only every `wal_receiver_status_interval` |
 //! | [`PostgresStandby`] with its [primary](PostgresStandby::primary) | one standby at this moment, also in a cascade, and why its replay waits | |
 //! | [`PostgresStandby`] alone | a lower bound of the lag | the position of the primary, so it never proves that the standby has caught up |
 //! | [`PostgresSlots`] | what the consumer of a slot confirmed, and how much of the log the slot retains | how far the standby of a physical slot has applied |

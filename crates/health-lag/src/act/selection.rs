@@ -10,17 +10,18 @@ use crate::monitor::follower::{Follower, Snapshot};
 use crate::name::valid_name;
 
 impl LagMonitor {
-    /// The followers whose lag is proven to be at most `limit`, sorted by name.
+    /// Returns the followers whose lag is proven to be at most `limit`, sorted by name. Use it to choose a replica for
+    /// a read, and read from the leader if the result is empty.
     ///
-    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out; its status shows
-    /// the [proven bound](crate::FollowerStatus::lag_at_most). If the result is empty, read from the leader. To exclude
-    /// followers, see [`select`](Self::select).
+    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. A follower's status
+    /// shows the [proven bound](crate::FollowerStatus::lag_at_most). To exclude followers, see
+    /// [`select`](Self::select).
     ///
     /// The call does not wait. It makes the next poll of each source start at most a quarter of `limit` after the last.
     ///
     /// # Errors
     ///
-    /// The source of a follower can never prove its lag, for example because it does not know the primary.
+    /// Fails if the source of a follower can never prove its lag, for example because it does not know the primary.
     ///
     /// # Examples
     ///
@@ -31,11 +32,11 @@ impl LagMonitor {
     /// # let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
     /// let started = Instant::now();
-    /// monitor.follower("current")?.push(Sample::new(700, 700).started(started))?;
-    /// monitor.follower("silent")?;
+    /// monitor.register_follower("current")?.push(Sample::new(700, 700).started(started))?;
+    /// monitor.register_follower("silent")?;
     ///
     /// let followers = monitor.followers_within(Duration::from_secs(10))?;
-    /// assert!(followers.iter().map(|it| it.name()).eq(["current"]));
+    /// assert!(followers.iter().map(|follower| follower.name()).eq(["current"]));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
@@ -74,24 +75,26 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Keeps only the followers of this leader.
+    /// Keeps only the followers of this leader. Use it when the monitor watches several databases.
     pub fn leader(mut self, name: impl AsRef<str>) -> Self {
         self.leader = Some(valid_name(name.as_ref()));
         self
     }
 
-    /// Leaves out the follower with this [name](Follower::name), which may be spelled as its source does. It
-    /// includes the poller's prefix. Several calls add up.
+    /// Leaves out the follower with this [name](Follower::name), such as one that is delayed on purpose. Call it once
+    /// for each follower.
+    ///
+    /// The name may be spelled as the source spells it, and includes the poller's prefix.
     pub fn exclude(mut self, name: impl AsRef<str>) -> Self {
         self.excluded.insert(valid_name(name.as_ref()));
         self
     }
 
-    /// Like [`LagMonitor::followers_within`], for the selected followers.
+    /// Returns the selected followers whose lag is proven to be at most `limit`; see [`LagMonitor::followers_within`].
     ///
     /// # Errors
     ///
-    /// The source of a selected follower can never prove its lag.
+    /// Fails if the source of a selected follower can never prove its lag.
     pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
         self.request_poll(limit / 4);
         let mut within = Vec::new();
@@ -107,7 +110,9 @@ impl Selection {
 
     pub(crate) fn followers(&self) -> Vec<Follower> {
         let mut followers = self.monitor.followers();
-        followers.retain(|it| self.has_leader(it.leader()) && !self.excluded.contains(it.name()));
+        followers.retain(|follower| {
+            self.has_leader(follower.leader()) && !self.excluded.contains(follower.name())
+        });
         followers
     }
 
@@ -133,5 +138,5 @@ pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, Un
         let follower = status.follower.clone();
         return Err(UnprovableLag { follower });
     }
-    Ok(status.lag_at_most.is_some_and(|it| it <= limit))
+    Ok(status.lag_at_most.is_some_and(|bound| bound <= limit))
 }

@@ -23,8 +23,8 @@ const SLOWEST_POLL: Duration = Duration::from_millis(100);
 const LOG_AFTER: Duration = Duration::from_secs(5);
 
 impl LagMonitor {
-    /// Creates a [`Throttle`] that keeps the lag of all followers within `limit`. To exclude followers, see
-    /// [`select`](Self::select).
+    /// Creates a [`Throttle`] that keeps the lag of all followers within `limit`. Use it to pace a backfill or another
+    /// bulk write. To exclude followers, see [`select`](Self::select).
     pub fn throttle(&self, limit: Duration) -> Throttle {
         self.select().throttle(limit)
     }
@@ -82,7 +82,8 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Sets how long [`ready`](Self::ready) waits; 5 minutes by default. Later clones inherit it.
+    /// Sets how long [`ready`](Self::ready) waits before it fails. The default is 5 minutes. Later clones inherit the
+    /// timeout.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -106,7 +107,7 @@ impl Throttle {
     ///
     /// # Cancel safety
     ///
-    /// Cancel safe: a cancelled call admits no batch. It loses its place in the queue.
+    /// This method is cancel safe. A cancelled call admits no batch, and loses its place in the queue.
     pub async fn ready(&mut self) -> Result<(), WaitError> {
         self.end_batch();
         let Ok(start) = tokio::time::timeout(self.timeout, self.gate.admit()).await else {
@@ -117,7 +118,8 @@ impl Throttle {
         Ok(())
     }
 
-    /// Why this throttle or a clone has been waiting since the last batch was admitted, for a progress report.
+    /// Returns why this throttle or a clone is waiting, or `None` if it has not waited since the last batch was
+    /// admitted. Use it in a progress report.
     pub fn reason(&self) -> Option<String> {
         lock(&self.gate.state).reason.clone()
     }
@@ -127,7 +129,7 @@ impl Throttle {
             let mut state = lock(&self.gate.state);
             // The samples so far were taken before the end of this batch.
             self.gate.observe(&mut state);
-            if let Some(index) = state.running.iter().position(|it| *it == start) {
+            if let Some(index) = state.running.iter().position(|other| *other == start) {
                 state.running.swap_remove(index);
             }
             state.written += 1;
@@ -136,7 +138,7 @@ impl Throttle {
     }
 }
 
-/// A handle for another writer.
+/// Creates a handle for another writer, which shares the followers' capacity.
 impl Clone for Throttle {
     fn clone(&self) -> Self {
         Self {
@@ -241,15 +243,13 @@ impl Gate {
             }
         }
         if snapshots.is_empty() && reason.is_none() {
+            let is_silent = |source: &PollState| source.is_inactive || source.error.is_some();
             if sources.is_empty() {
                 reason = Some("there is no follower and no source".to_owned());
-            } else if sources
-                .iter()
-                .all(|(_, it)| it.is_inactive || it.error.is_some())
-            {
+            } else if sources.iter().all(|(_, source)| is_silent(source)) {
                 reason = Some("there is no follower".to_owned());
             } else if !mem::replace(&mut state.has_warned_of_no_followers, true) {
-                tracing::warn!("writes are not throttled: the leader has no followers");
+                tracing::warn!("writes are not throttled, because the leader has no followers");
             }
         }
         reason = reason.or_else(|| self.full_window(&mut state, started));
@@ -293,12 +293,14 @@ impl Gate {
 
     /// The reason to wait if the window of a follower has no room after `started` batches.
     fn full_window(&self, state: &mut GateState, started: u64) -> Option<String> {
-        let full = state.windows.iter().filter(|(_, it)| !it.has_room(started));
-        let (delay, name) = full.map(|(name, it)| (it.usual_delay(), name)).max()?;
+        let windows = state.windows.iter();
+        let full = windows.filter(|(_, window)| !window.has_room(started));
+        let delays = full.map(|(name, window)| (window.usual_delay(), name));
+        let (delay, name) = delays.max()?;
         let limit = self.limit;
         if delay <= limit / 4 {
             return Some(format!(
-                "{name}: no sample shows yet that it has applied enough of the earlier writes"
+                "{name} has not yet reported enough progress on the earlier writes"
             ));
         }
         let reason = format!(
@@ -306,7 +308,7 @@ impl Gate {
              full throughput needs a limit of four times the delay"
         );
         if !mem::replace(&mut state.has_warned_of_delay, true) {
-            tracing::warn!(%reason, "writes are slowed down");
+            tracing::warn!(%reason, "throttling writes more than the lag requires");
         }
         Some(reason)
     }
@@ -314,9 +316,9 @@ impl Gate {
     /// The leader and the state of each selected source.
     fn sources(&self) -> Vec<(String, Arc<PollState>)> {
         let sources = self.selection.monitor.sources().into_iter();
-        let selected = sources.filter(|it| self.selection.has_leader(Some(&it.leader)));
+        let selected = sources.filter(|source| self.selection.has_leader(Some(&source.leader)));
         selected
-            .map(|it| (it.leader, it.state.borrow().clone()))
+            .map(|source| (source.leader, source.state.borrow().clone()))
             .collect()
     }
 
@@ -329,29 +331,30 @@ impl Gate {
             let error = reading.sample.as_ref().err()?;
             (!self.selection.excludes(&format!("{}{name}", state.prefix))).then_some(error)
         });
-        if let Some(error) = of_followers.chain(unassigned).find(|it| it.is_permanent()) {
+        let mut errors = of_followers.chain(unassigned);
+        if let Some(error) = errors.find(|error| error.is_permanent()) {
             return Err(WaitError::Source(describe(error.message())));
         }
-        let problem = match unassigned {
-            Some(error) => error.message(),
-            None if state.polls == 0 => "no response yet; polling starts with the node",
-            None if state.unmonitored > 0 => "the monitor refused a follower; see the check",
-            None => return Ok(state.shortage.as_ref().map(|(_, it)| describe(it))),
+        let problem = match (unassigned, &state.shortage) {
+            (Some(error), _) => error.message(),
+            _ if state.polls == 0 => "no response yet; polling starts with the node",
+            _ if state.unmonitored > 0 => "it lists a follower that cannot be monitored",
+            (None, Some((_, shortage))) => shortage,
+            (None, None) => return Ok(None),
         };
         Ok(Some(describe(problem)))
     }
 }
 
 fn beyond_limit(Snapshot { status, .. }: &Snapshot, limit: Duration) -> String {
-    let explanation = format!("{}: {}", status.follower, status.explain());
     if let Some(at_most) = status.lag_at_most {
         let silence = status.silence;
         format!(
-            "{explanation}, as of {silence:.1?} ago; the limit is {limit:?}, and the lag may be {at_most:.1?}"
+            "{status}, as of {silence:.1?} ago; the limit is {limit:?}, and the lag may be {at_most:.1?}"
         )
     } else if status.is_proven() {
-        format!("{explanation}, but no sample proves an upper bound yet")
+        format!("{status}, but no sample proves an upper bound yet")
     } else {
-        explanation
+        status.to_string()
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::debug_as_sentence;
 use health_core::model::Lifecycle;
 use tokio::time::timeout;
 
@@ -29,14 +30,14 @@ pub(crate) async fn wait_until(
     }
 }
 
-/// Why [`Throttle::ready`](crate::Throttle::ready) or [`Follower::wait_for`](crate::Follower::wait_for) failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// The error of [`Throttle::ready`](crate::Throttle::ready) and [`Follower::wait_for`](crate::Follower::wait_for).
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// The timeout has passed, for this reason. The call can be repeated.
+    /// The wait timed out; the text says what it was waiting for. The call can be repeated.
     #[error("timed out waiting for replication: {0}")]
     Timeout(String),
-    /// The follower is not expected to reach the position, for this reason. Read from the leader.
+    /// The follower is not expected to reach the position; the text says why. Read from the leader.
     #[error("the follower is unavailable: {0}")]
     Unavailable(String),
     /// A source reports this [permanent](crate::SourceError::permanent) error.
@@ -51,13 +52,16 @@ pub enum WaitError {
     /// The follower of this name has only a lag, or its samples are not [waitable](crate::Sample::waitable()).
     #[error("the source of `{0}` does not report which writes are applied; use another source")]
     NoPositions(Arc<str>),
-    /// The node shuts down, or its last `Health` was dropped.
-    #[error("the node shuts down, or its last `Health` was dropped")]
+    /// The node is shutting down, or its last `Health` was dropped.
+    #[error("the node is shutting down, or its last `Health` was dropped")]
     Shutdown,
 }
 
-/// The source of a follower reports only a lower bound of its lag.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+debug_as_sentence!(WaitError);
+
+/// The error of routing or throttling by a follower whose source reports only a lower bound of the lag. Use a source
+/// that reads the primary, or [exclude](crate::Selection::exclude) the follower.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the source of `{follower}` cannot prove its lag; use a source that reads the primary and the applied position, or exclude the follower"
 )]
@@ -66,3 +70,5 @@ pub struct UnprovableLag {
     /// The name of the follower.
     pub follower: Arc<str>,
 }
+
+debug_as_sentence!(UnprovableLag);

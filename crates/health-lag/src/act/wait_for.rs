@@ -20,14 +20,15 @@ const RECOVERY_POLL: Duration = Duration::from_millis(100);
 /// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into a session.
 ///
 /// A plain `u64` converts into a position in the follower's current epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Position {
     offset: u64,
     epoch: Option<u64>,
 }
 
 impl Position {
-    /// A position in the unit of [`Sample::applied`](crate::Sample::applied), and the epoch in which it was written.
+    /// Creates a position from an offset in the unit of [`Sample::applied`](crate::Sample::applied), and the epoch in
+    /// which it was written. With the epoch, [`Follower::wait_for`] notices a failover that may have lost the write.
     pub fn new(offset: u64, epoch: u64) -> Self {
         let epoch = Some(epoch);
         Self { offset, epoch }
@@ -59,7 +60,7 @@ impl Follower {
     ///
     /// # Cancel safety
     ///
-    /// Cancel safe.
+    /// This method is cancel safe.
     ///
     /// # Examples
     ///
@@ -69,7 +70,7 @@ impl Follower {
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let health = health_core::Health::new();
-    /// let follower = LagMonitor::new(&health)?.follower("search-index")?;
+    /// let follower = LagMonitor::new(&health)?.register_follower("search-index")?;
     /// follower.push(Sample::new(720, 700))?;
     ///
     /// let timeout = Duration::from_millis(50);
@@ -104,8 +105,9 @@ impl Follower {
     /// The error while the follower is not registered. It may return for as long as its leader is polled.
     fn absence(&self) -> WaitError {
         let sources = lock(&self.shared.sources);
-        if sources.iter().any(|it| self.leader() == Some(&it.leader)) {
-            WaitError::Unavailable(format!("{}: its leader does not name it", self.name()))
+        let mut leaders = sources.iter().map(|source| source.leader.as_str());
+        if leaders.any(|leader| self.leader() == Some(leader)) {
+            WaitError::Unavailable(format!("{}: its leader does not list it", self.name()))
         } else {
             WaitError::Unregistered(self.name().into())
         }
@@ -120,7 +122,7 @@ impl Follower {
         let snapshot = self.read_current(Self::snapshot);
         let Snapshot { status, last } = snapshot.ok_or_else(|| self.absence())?;
         let name = self.name();
-        let report_interval = last.map(|it| it.report_interval).unwrap_or_default();
+        let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));
         let wait = |reason| {
             if is_unavailable(&status, patience) {
@@ -135,29 +137,27 @@ impl Follower {
             && !status.conditions.has(Condition::NoData)
             && !status.conditions.has(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {
-            return wait(format!("{name}: {}", status.explain()));
+            return wait(status.to_string());
         };
         let Some(visible) = last.visible else {
             // The position of a stopped follower may become known again.
             if status.stopped {
-                return wait(format!("{name}: {}", status.explain()));
+                return wait(status.to_string());
             }
             return Err(WaitError::NoPositions(status.follower));
         };
         let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);
         if wanted != actual {
             return Err(WaitError::Unavailable(format!(
-                "{name}: is in epoch {actual}, but the position is from epoch {wanted}"
+                "{name} is in epoch {actual}, but the position is from epoch {wanted}"
             )));
         }
         let wanted = position.offset;
         if visible >= wanted {
             return Ok(None);
         }
-        wait(format!(
-            "{name}: has applied {visible} of {wanted}; {}",
-            status.explain()
-        ))
+        let state = status.explain();
+        wait(format!("{name} has applied {visible} of {wanted}; {state}"))
     }
 }
 
@@ -165,10 +165,8 @@ impl Follower {
 fn is_unavailable(status: &FollowerStatus, patience: Duration) -> bool {
     let has = |condition| status.conditions.has(condition);
     // Only samples show a standstill; the time since the last one does not.
-    let standstill = status
-        .no_progress
-        .unwrap_or_default()
-        .saturating_sub(status.silence);
+    let no_progress = status.no_progress.unwrap_or_default();
+    let standstill = no_progress.saturating_sub(status.silence);
     has(Condition::Stalled)
         || status.is_stuck
         || has(Condition::NoData)

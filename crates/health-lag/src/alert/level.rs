@@ -22,24 +22,22 @@ const HYSTERESIS: f64 = 0.1;
 /// A reset is over after this many samples.
 const RESET_SAMPLES: u8 = 3;
 
-/// The severity of a lag.
+/// The severity of a follower's lag or backlog. Levels are ordered, so `level >= Level::Warning` includes critical.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Level {
-    /// Below both limits.
+    /// The follower is below its warning limits.
     #[default]
     Normal,
-    /// At or above the first limit, 5 s by default.
+    /// The follower has reached a [warning](crate::LagOptions::warning) limit, by default a lag of 5 s.
     Warning,
-    /// At or above the second limit, 30 s by default.
+    /// The follower has reached a [critical](crate::LagOptions::critical) limit, by default a lag of 30 s.
     Critical,
 }
 
 impl Level {
-    /// All levels, the worst last.
-    pub const ALL: [Self; 3] = [Self::Normal, Self::Warning, Self::Critical];
-
-    /// `normal`, `warning` or `critical`.
+    /// Returns the name that metrics and JSON use: `normal`, `warning` or `critical`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Normal => "normal",
@@ -52,7 +50,7 @@ impl Level {
     fn of(observation: &Observation, policy: &LagPolicy, factor: f64) -> Self {
         let reaches = |lag: Duration, backlog: Option<u64>| {
             observation.lag.duration() >= lag.mul_f64(factor)
-                || backlog.is_some_and(|it| float(observation.backlog) >= float(it) * factor)
+                || backlog.is_some_and(|limit| float(observation.backlog) >= float(limit) * factor)
         };
         if reaches(policy.critical, policy.critical_backlog) {
             Self::Critical
@@ -64,7 +62,7 @@ impl Level {
     }
 }
 
-/// What is wrong with a follower apart from the size of its lag.
+/// A problem of a follower other than the size of its lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -74,23 +72,23 @@ pub enum Condition {
     Stalled,
     /// No sample has arrived for 10 s by default, or for 3 intervals if that is longer.
     NoData,
-    /// The follower has applied more than its leader has: they have different histories, or the leader
-    /// went back.
+    /// The follower has applied more than its leader has written. Either they have diverged, or the leader has lost
+    /// writes.
     FollowerAhead,
-    /// The leader went back or began a new epoch. Earlier samples no longer count.
+    /// A position has moved backwards, or the leader has started a new epoch. Earlier samples no longer count.
     Reset,
 }
 
 impl Condition {
     /// All conditions.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: &[Self] = &[
         Self::Stalled,
         Self::NoData,
         Self::FollowerAhead,
         Self::Reset,
     ];
 
-    /// `stalled`, `no_data`, `follower_ahead` or `reset`.
+    /// Returns the name that metrics and JSON use: `stalled`, `no_data`, `follower_ahead` or `reset`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Stalled => "stalled",
@@ -105,51 +103,44 @@ impl Condition {
     }
 }
 
-/// A set of conditions.
+/// The set of [`Condition`]s that hold for a follower.
 ///
 /// # Examples
 ///
 /// ```
-/// use health_lag::{Condition, Conditions};
+/// use health_lag::{Condition, LagMonitor, Sample};
 ///
-/// let conditions = Conditions::default().with(Condition::Stalled);
-/// assert!(conditions.has(Condition::Stalled) && !conditions.has(Condition::NoData));
+/// # let health = health_core::Health::new();
+/// let follower = LagMonitor::new(&health)?.register_follower("standby-1")?;
+/// follower.push(Sample::new(700, 700).stopped(true))?;
+/// assert!(follower.status().unwrap().conditions.has(Condition::Stalled));
+/// # Ok::<(), health_lag::LagError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Conditions(u8);
 
 impl Conditions {
-    /// The set with `condition`.
-    pub fn with(self, condition: Condition) -> Self {
-        Self(self.0 | condition.bit())
+    pub(crate) fn set(&mut self, condition: Condition, holds: bool) {
+        self.0 &= !condition.bit();
+        if holds {
+            self.0 |= condition.bit();
+        }
     }
 
-    /// The set without `condition`.
-    pub fn without(self, condition: Condition) -> Self {
-        Self(self.0 & !condition.bit())
-    }
-
-    fn set(&mut self, condition: Condition, holds: bool) {
-        *self = if holds {
-            self.with(condition)
-        } else {
-            self.without(condition)
-        };
-    }
-
-    /// Whether `condition` is in the set.
+    /// Returns whether `condition` holds.
     pub fn has(self, condition: Condition) -> bool {
         self.0 & condition.bit() != 0
     }
 
-    /// Whether the set is empty.
+    /// Returns whether no condition holds.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// The conditions in the set.
+    /// Iterates over the conditions that hold.
     pub fn iter(self) -> impl Iterator<Item = Condition> {
-        Condition::ALL.into_iter().filter(move |it| self.has(*it))
+        let all = Condition::ALL.iter().copied();
+        all.filter(move |condition| self.has(*condition))
     }
 }
 
@@ -187,7 +178,7 @@ pub(crate) struct Observation {
 }
 
 /// Keeps the state of one follower.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StateTracker {
     state: FollowerState,
     since: Duration,
@@ -205,13 +196,9 @@ pub(crate) struct StateTracker {
 impl StateTracker {
     pub(crate) fn new(now: Duration) -> Self {
         Self {
-            state: FollowerState::default(),
             since: now,
             last_sample: now,
-            no_progress: None,
-            is_stuck: false,
-            applied: 0,
-            samples: None,
+            ..Self::default()
         }
     }
 
@@ -262,20 +249,21 @@ impl StateTracker {
             }
             level => reached.max(level),
         };
-        let standstill = self.no_progress.map(|it| observation.at.saturating_sub(it));
-        let lasts = |time| standstill >= Some(time);
+        let elapsed = |since| observation.at.saturating_sub(since);
+        let lasts = |time| self.no_progress.map(elapsed) >= Some(time);
         self.is_stuck = observation.lag.duration() >= policy.delay
             && lasts(policy.stalled.unwrap_or(STUCK_TIME))
-            && interval.is_none_or(|it| lasts(it.saturating_mul(MISSED_INTERVALS)))
+            && interval.is_none_or(|interval| lasts(interval.saturating_mul(MISSED_INTERVALS)))
             && lasts(observation.report_interval.saturating_mul(MISSED_REPORTS));
         let is_stalled = self.is_stuck && lasts(policy.stalled.unwrap_or(policy.critical));
-        let mut conditions = self.state.conditions.without(Condition::NoData);
+        let mut conditions = self.state.conditions;
+        conditions.set(Condition::NoData, false);
         conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);
         conditions.set(Condition::FollowerAhead, observation.is_ahead);
         if observation.reset {
-            conditions = conditions.with(Condition::Reset);
+            conditions.set(Condition::Reset, true);
         } else if is_known && self.samples >= Some(RESET_SAMPLES) {
-            conditions = conditions.without(Condition::Reset);
+            conditions.set(Condition::Reset, false);
         }
         self.set(FollowerState { level, conditions }, observation.at);
     }
@@ -302,20 +290,12 @@ impl StateTracker {
         interval: Option<Duration>,
         policy: &LagPolicy,
     ) {
-        let silence = policy.silence.max(
-            interval
-                .unwrap_or(UNKNOWN_INTERVAL)
-                .saturating_mul(MISSED_INTERVALS),
-        );
-        if now.saturating_sub(self.last_sample) >= silence {
-            let conditions = self.state.conditions.with(Condition::NoData);
-            self.set(
-                FollowerState {
-                    conditions,
-                    ..self.state
-                },
-                now,
-            );
+        let interval = interval.unwrap_or(UNKNOWN_INTERVAL);
+        let missed = interval.saturating_mul(MISSED_INTERVALS);
+        if now.saturating_sub(self.last_sample) >= policy.silence.max(missed) {
+            let mut state = self.state;
+            state.conditions.set(Condition::NoData, true);
+            self.set(state, now);
         }
     }
 

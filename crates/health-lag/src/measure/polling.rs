@@ -3,6 +3,7 @@
 mod followers;
 mod headcount;
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -29,22 +30,23 @@ const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 impl LagMonitor {
-    /// Polls a source for the followers of a leader.
+    /// Prepares to poll `source` for the followers of `leader`. Set options on the returned [`Poller`], and then
+    /// [start](Poller::start) it.
     ///
-    /// The monitor has the followers that the source lists, and those that are expected by name. A follower that is no
-    /// longer listed leaves the monitor, with a line in the log. It raises an alert only if fewer remain than the
-    /// source [expects](LagSource::expected). Its [handles](crate::Follower) work again when it returns. Followers that
-    /// share a name are monitored as one, with the lag of the slowest.
+    /// The monitor registers the followers that the source lists, and those that are expected by name. A follower that
+    /// is no longer listed leaves the monitor, with a line in the log. That raises an alert only if fewer remain than
+    /// the source [expects](LagSource::expected). The follower's [handles](crate::Follower) work again when it returns.
+    /// Followers that share a name are monitored as one, with the lag of the slowest.
     ///
-    /// While polls fail, the followers have no data, and their
-    /// status shows the reason. In names, characters that the monitor does not allow become `_`.
-    /// A source may have 10,000 followers. Further ones, and those whose name is taken, degrade the check.
+    /// While polls fail, the followers have no data, and their status shows the reason.
+    ///
+    /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers. Further followers, and
+    /// those whose name is taken, degrade the check.
     ///
     /// # Examples
     ///
     /// ```
-    /// # use async_trait::async_trait;
-    /// # use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
+    /// # use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError, async_trait};
     /// # struct Queue;
     /// # #[async_trait]
     /// # impl LagSource for Queue {
@@ -61,10 +63,10 @@ impl LagMonitor {
     /// # tokio::runtime::Builder::new_current_thread().enable_time().build()?.block_on(async {
     /// let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
-    /// let mut polling = monitor.poll("queue", Queue).expect("worker").start()?;
+    /// let mut polling = monitor.poll("queue", Queue).expect_follower("worker").start()?;
     /// health.start()?;
     /// polling.next().await;
-    /// assert_eq!(monitor.get("worker").and_then(|it| it.status()).unwrap().explain(), "caught up");
+    /// assert_eq!(monitor.statuses()[0].explain(), "caught up");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -82,8 +84,10 @@ impl LagMonitor {
     }
 }
 
-/// Sets up the polling of a source. By default it is polled every second, each poll may take 5 s, and
-/// after failures in a row the interval doubles, up to ten intervals or 10 s.
+/// A builder that sets how a source is polled, from [`LagMonitor::poll`].
+///
+/// By default the source is polled every second, and each poll may take 5 s. After consecutive failures the interval
+/// doubles, up to ten intervals or 10 s.
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
     followers: PolledFollowers,
@@ -95,46 +99,58 @@ pub struct Poller {
     configs: Vec<PollConfig>,
 }
 
+impl fmt::Debug for Poller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Poller")
+            .field("leader", &self.followers.leader())
+            .field("interval", &self.interval)
+            .finish_non_exhaustive()
+    }
+}
+
 impl Poller {
-    /// Requires a follower by name. It has no data while the source does not list it, even if it has become the
-    /// leader. Where roles change, rely on the [number](crate::Expected::AtLeast) instead.
-    pub fn expect(mut self, follower: impl Into<String>) -> Self {
+    /// Requires a follower by name. Use it for a follower that no other can replace, such as the only one in a region.
+    ///
+    /// The follower has no data while the source does not list it, even if it has become the leader. Where roles
+    /// change, rely on the [number](crate::Expected::AtLeast) instead.
+    pub fn expect_follower(mut self, follower: impl Into<String>) -> Self {
         self.followers.expect(&follower.into());
         self
     }
 
-    /// A prefix for the name of each follower, to distinguish the followers of several sources.
+    /// Sets a prefix for the name of each follower. Use it when several sources list followers with the same name.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.followers.prefix = prefix.into();
         self
     }
 
-    /// The time from the start of a poll to that of the next. Calls that [act on lag](crate#acting-on-lag) shorten it
-    /// while they are in use.
+    /// Sets the time from the start of one poll to the start of the next. The default is 1 s. Calls that [act on
+    /// lag](crate#acting-on-lag) shorten it while they are in use.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
     }
 
-    /// How long a poll may take.
+    /// Sets how long a poll may take before it is cancelled and counts as failed. The default is 5 s.
     pub fn timeout(mut self, limit: Duration) -> Self {
         self.timeout = limit;
         self
     }
 
-    /// Overrides options with those of the service's configuration, including options that are set after this call.
+    /// Applies the service's configuration. Its values override the other setters, even those that are called later.
     #[cfg(feature = "deserialize")]
     pub fn configure(mut self, config: &PollConfig) -> Self {
         self.configs.push(config.clone());
         self
     }
 
-    /// Polls while the node runs: from [`Health::start`](health_core::Health::start) on, or at once if the node
-    /// was started. The returned handle may be dropped.
+    /// Starts polling, at once if the node is running, and otherwise from [`Health::start`](health_core::Health::start)
+    /// on. Polling ends with the node, so you may drop the returned handle.
     ///
     /// # Errors
     ///
-    /// A time is out of range, an expected follower cannot be registered, or the node has stopped.
+    /// Fails if the interval or the timeout is zero or longer than a day, if an expected follower cannot be registered,
+    /// or if the node has stopped.
     pub fn start(mut self) -> Result<Polling, LagError> {
         #[cfg(feature = "deserialize")]
         for config in &self.configs {
@@ -146,7 +162,7 @@ impl Poller {
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
                 return Err(LagError::Options(format!(
-                    "the {what} is {time:?}; it must be more than zero and at most a day"
+                    "the poll {what} is {time:?}; expected more than 0 and at most a day"
                 )));
             }
         }
@@ -179,7 +195,8 @@ impl Poller {
         }
         self.followers.unregister_all();
         let state = publish.subscribe();
-        lock(&self.followers.monitor.shared.sources).retain(|it| !it.state.same_channel(&state));
+        lock(&self.followers.monitor.shared.sources)
+            .retain(|source| !source.state.same_channel(&state));
     }
 
     async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
@@ -216,12 +233,7 @@ impl Poller {
                 }
             }
             self.followers.report_shortage(&mut state);
-            log.write(
-                self.followers.leader(),
-                state.error.as_ref(),
-                &shared.redaction,
-                end,
-            );
+            log.write(self.followers.leader(), &state, &shared.redaction, end);
             publish.send_replace(Arc::new(state.clone()));
             match failures {
                 0 => self.pause(begin, latency).await,
@@ -270,18 +282,18 @@ async fn poll(
     running.spawn(async move { catch_panic(|| source.poll()).await });
     match timeout(limit, running.join_next()).await {
         Ok(Some(Ok(Ok(result)))) => result,
-        Ok(Some(Ok(Err(panic)))) => Err(SourceError::new(format!("panicked: {panic}"))),
-        Ok(_) => Err(SourceError::new("the runtime ended the poll")),
+        Ok(Some(Ok(Err(panic)))) => Err(SourceError::new(format!("the poll panicked: {panic}"))),
+        Ok(_) => Err(SourceError::new("the runtime cancelled the poll")),
         Err(_) => {
             running.abort_all();
-            Err(SourceError::new(format!(
-                "did not respond within {limit:?}"
-            )))
+            let message = format!("the source did not respond within {limit:?}");
+            Err(SourceError::new(message))
         }
     }
 }
 
-/// A handle on a polled source. Polling continues when the handle is dropped.
+/// A handle on a source that is being polled. Use it to inspect the polls or to stop them. Dropping the handle does not
+/// stop them.
 #[derive(Clone, Debug)]
 pub struct Polling {
     stop: watch::Sender<bool>,
@@ -289,20 +301,24 @@ pub struct Polling {
 }
 
 impl Polling {
-    /// The result of the last poll.
+    /// Returns the result of the last poll, and the counts so far.
     pub fn state(&self) -> Arc<PollState> {
         self.state.borrow().clone()
     }
 
-    /// Waits for a result that this handle has not returned from `next` yet, and returns the newest one; `None` once
-    /// polling has ended. Cancel safe.
+    /// Waits for a poll that this handle has not returned yet, and returns the newest one. Returns `None` once polling
+    /// has ended. Use it to wait for the first poll, or in a test.
+    ///
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Arc<PollState>> {
         self.state.changed().await.ok()?;
         Some(self.state.borrow_and_update().clone())
     }
 
-    /// Stops polling, and removes the source and its followers from the monitor. Nothing is pushed after this
-    /// returns. Cancel safe: once the future was polled, polling stops.
+    /// Stops polling, and removes the source and its followers from the monitor. Use it when a database is retired
+    /// while the service keeps running. No sample arrives after this method returns.
+    ///
+    /// Polling stops even if the future is cancelled after its first poll.
     pub async fn stop(self) {
         self.stop.send_replace(true);
         self.stop.closed().await;

@@ -83,15 +83,16 @@ impl Leader {
             self.confirmed = at;
         }
         let before = *previous;
-        let changed_epoch = before.is_some_and(|it| it.epoch != sample.epoch);
+        // The samples of one follower are in order. Those of different followers may not be.
+        let went_back = before.is_some_and(|before| {
+            before.generation == self.generation && sample.leader < before.leader
+        });
+        let changed_epoch = before.is_some_and(|before| before.epoch != sample.epoch);
         if self.epoch != Some(sample.epoch) {
             if changed_epoch || self.is_unconfirmed(at) {
                 self.restart(sample.epoch, at);
             }
-        } else if !changed_epoch
-            // The samples of one follower are in order. Those of different followers may not be.
-            && before.is_some_and(|it| it.generation == self.generation && sample.leader < it.leader)
-        {
+        } else if !changed_epoch && went_back {
             self.restart(sample.epoch, at);
         }
         let is_current = self.epoch == Some(sample.epoch);
@@ -102,8 +103,8 @@ impl Leader {
                 self.checkpoints.observe(sample.leader, earliest);
             }
         }
-        let reset = before.is_some_and(|it| {
-            changed_epoch || it.generation != self.generation || sample.applied < it.applied
+        let reset = before.is_some_and(|before| {
+            changed_epoch || before.generation != self.generation || sample.applied < before.applied
         });
         // The age of a partial entry counts from when the leader completes it.
         let reached = match before {
@@ -125,14 +126,12 @@ impl Leader {
             Lag::AtLeast(at.saturating_sub(self.started))
         };
         let (lag, evidence) = weigh_evidence(by_positions, sample);
-        let complete_until = self
-            .checkpoints
-            .complete_until(reached)
-            .filter(|_| is_current);
+        let complete_until = self.checkpoints.complete_until(reached);
+        let at_most = complete_until.map(|time| at.saturating_sub(time));
         MeasuredLag {
             lag,
             staleness: at.saturating_sub(read_at),
-            at_most: complete_until.map(|it| at.saturating_sub(it)),
+            at_most: at_most.filter(|_| is_current),
             evidence,
             reset,
         }
@@ -143,7 +142,7 @@ impl Leader {
         match started {
             Started::At(started) if end.saturating_sub(started) >= SLOW_POLL => {
                 let expected = self.timeline.extrapolate(position);
-                expected.map_or(started, |it| it.clamp(started, end))
+                expected.map_or(started, |time| time.clamp(started, end))
             }
             _ => end,
         }

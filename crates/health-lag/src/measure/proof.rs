@@ -40,7 +40,7 @@ impl Checkpoints {
 
     /// A follower at `applied` has all entries that were written before this time.
     pub(crate) fn complete_until(&self, applied: u64) -> Option<Duration> {
-        let reached = self.0.partition_point(|it| it.position <= applied);
+        let reached = self.0.partition_point(|point| point.position <= applied);
         let checkpoint = self.0.get(reached.checked_sub(1)?)?;
         Some(Duration::from_nanos(checkpoint.at))
     }
@@ -93,7 +93,10 @@ mod tests {
         let time = |step: u64| Duration::from_millis(100 * step);
         for now in 0..60_000 {
             checkpoints.observe(now, time(now));
-            for lag in [0, 3, 20, 600, 36_000].into_iter().filter(|it| *it <= now) {
+            for lag in [0, 3, 20, 600, 36_000]
+                .into_iter()
+                .filter(|lag| *lag <= now)
+            {
                 let until = checkpoints.complete_until(now - lag).unwrap();
                 let bound = time(now).saturating_sub(until);
                 assert!(

@@ -29,7 +29,8 @@ impl Report {
         age: Duration,
         elapsed: Duration,
     ) -> Self {
-        let unchanged = last.filter(|it| it.applied == sample.applied && sample.behind() > 0);
+        let unchanged =
+            last.filter(|report| report.applied == sample.applied && sample.behind() > 0);
         unchanged.unwrap_or(Self {
             at,
             applied: sample.applied,

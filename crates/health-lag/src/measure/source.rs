@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::{MAX_MESSAGE, Redaction, truncate};
+use health_core::integration::{MAX_MESSAGE, Redaction, debug_as_sentence, truncate};
 use health_core::{BoxError, Status};
-use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use crate::measure::sample::Sample;
@@ -18,17 +17,18 @@ use crate::measure::sample::Sample;
 /// The length of the message that is kept with a follower, in bytes.
 const MAX_SHORT_MESSAGE: usize = 256;
 
-/// A source of the positions of a leader and its followers.
+/// A source that reads the positions of a leader and its followers.
 ///
-/// A poll is dropped at its timeout, at any await. It must not block the thread. A position that is not
-/// known is an error: after an error, a timeout or a panic the followers have no data, never a lag of
-/// zero.
+/// Implement it for a system that has no ready-made source, and pass it to
+/// [`LagMonitor::poll`](crate::LagMonitor::poll), which adds the timeout and the backoff.
+///
+/// A poll must not block the thread, and is cancelled at its timeout, at any `await`. Return an error for a position
+/// that is unknown. After an error, a timeout or a panic the followers have no data, never a lag of zero.
 ///
 /// # Examples
 ///
 /// ```
-/// use async_trait::async_trait;
-/// use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
+/// use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError, async_trait};
 ///
 /// struct Queue;
 ///
@@ -66,18 +66,20 @@ pub trait LagSource: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Expected {
-    /// At least this many, whatever their names. Each reading counts, so two connections with one name are two.
+    /// The source should list at least this many followers, whatever their names. Each reading counts, so two
+    /// connections with one name are two.
     ///
-    /// With fewer, the check is degraded and the throttle waits. After the [`silence`](crate::LagOptions::silence),
-    /// or three poll intervals if that is longer, the check is unhealthy and
-    /// [one alert](crate::AlertKind::TooFewFollowers) fires. Zero suits a database without replicas, as on a laptop.
+    /// With fewer, the check is degraded and the throttle waits. After the [`silence`](crate::LagOptions::silence), or
+    /// three poll intervals if that is longer, the check is unhealthy and [one
+    /// alert](crate::AlertKind::TooFewFollowers) fires. Zero suits a database without replicas, as on a laptop.
     AtLeast(usize),
-    /// The follower of this name, for a source that reads a single replica. It is registered before the first poll.
+    /// The source reads a single replica, and should list it under this name. The follower is registered before the
+    /// first poll.
     Named(String),
 }
 
-/// The result of a poll.
-#[derive(Clone, Debug, Default, Serialize)]
+/// The result of a successful [poll](LagSource::poll): a reading for each follower.
+#[derive(Clone, Debug, Default)]
 pub struct Readings {
     pub(crate) followers: Vec<FollowerReading>,
     /// The position and the epoch of the leader.
@@ -86,13 +88,14 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// An empty result.
+    /// Creates a result without followers. Add them with [`follower`](Self::follower).
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The result of a server that has nothing to report in its current role, such as a promoted replica or a Raft
-    /// node that does not lead. What the source [expects](LagSource::expected) is not required meanwhile.
+    /// Creates the result for a server that has nothing to report in its current role, such as a promoted replica or a
+    /// Raft node that is not the leader. The followers that the source [expects](LagSource::expected) are not required
+    /// meanwhile.
     pub fn inactive() -> Self {
         Self {
             is_inactive: true,
@@ -100,33 +103,34 @@ impl Readings {
         }
     }
 
-    /// Adds a follower.
+    /// Adds the reading of a follower.
     pub fn follower(mut self, reading: FollowerReading) -> Self {
         self.followers.push(reading);
         self
     }
 
-    /// Adds the position of the leader itself, so that its progress is known while it has no followers.
-    /// A new [epoch](Sample::epoch()) means a new leader.
+    /// Adds the position of the leader itself, so that the monitor knows its progress even while it has no followers. A
+    /// new [epoch](Sample::epoch()) means a new leader.
     pub fn leader(mut self, position: u64, epoch: u64) -> Self {
         self.leader = Some((position, epoch));
         self
     }
 
-    /// The followers.
+    /// Returns the readings of the followers, for example to test a source.
     pub fn followers(&self) -> &[FollowerReading] {
         &self.followers
     }
 }
 
-/// The results of the polls of a source.
-#[derive(Clone, Debug, Default, Serialize)]
+/// The result of a source's last poll and its counts so far, from [`Polling::state`](crate::Polling::state).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
 pub struct PollState {
     /// The number of polls.
     pub polls: u64,
     /// The number of polls that failed.
     pub failed: u64,
-    /// Why the last poll failed.
+    /// The error of the last poll; `None` if it succeeded.
     pub error: Option<SourceError>,
     /// The position of the leader when it was last read.
     pub leader_position: Option<u64>,
@@ -134,42 +138,36 @@ pub struct PollState {
     pub epoch: Option<u64>,
     /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
-    /// How many of the [required](Expected::AtLeast) followers were missing at the last successful poll.
+    /// The number of [required](Expected::AtLeast) followers that were missing at the last successful poll.
     pub missing: usize,
-    /// How many followers the monitor refused at the last successful poll.
+    /// The number of followers that the monitor refused at the last successful poll.
     pub unmonitored: usize,
     /// When a poll last succeeded, since the monitor was created.
-    #[serde(skip)]
     pub(crate) succeeded_at: Option<Duration>,
     /// The prefix of the followers' names in the monitor.
-    #[serde(skip)]
     pub(crate) prefix: String,
     /// The status of the check and its message, while followers are missing.
-    #[serde(skip)]
     pub(crate) shortage: Option<(Status, String)>,
     /// Whether the last successful poll was [inactive](Readings::inactive).
-    #[serde(skip)]
     pub(crate) is_inactive: bool,
 }
 
-/// What a poll found out about one follower.
-#[derive(Clone, Debug, Serialize)]
+/// The result of a poll for one follower.
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FollowerReading {
-    /// The name of the follower, the same in each poll.
+    /// The name of the follower. It must be the same in each poll.
     pub follower: String,
-    /// The positions, or why they are not known.
+    /// The positions, or the reason why they are unknown.
     pub sample: Result<Sample, SourceError>,
     /// A known cause of lag, in a sentence for operators.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
-    /// Further details.
-    #[serde(skip_serializing_if = "Map::is_empty")]
+    /// Further values that the source has read.
     pub details: Map<String, Value>,
 }
 
 impl FollowerReading {
-    /// A reading without remark and details.
+    /// Creates a reading for the named follower. Pass an error if only this follower's positions are unknown.
     pub fn new(follower: impl Into<String>, sample: Result<Sample, SourceError>) -> Self {
         Self {
             follower: follower.into(),
@@ -179,32 +177,35 @@ impl FollowerReading {
         }
     }
 
-    /// Adds a known cause of lag, in a sentence for operators. The check and the alerts show it.
+    /// Adds a known cause of lag, such as `replay is paused`. The check and the alerts show it to operators.
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
         self
     }
 
-    /// Adds a detail.
-    pub fn detail(mut self, key: &str, value: impl Into<Value>) -> Self {
-        self.details.insert(key.to_owned(), value.into());
+    /// Adds a value that the source has read along with the positions. The service can read it from
+    /// [`PollState::followers`].
+    pub fn detail(mut self, key: impl Into<String>, value: impl Into<Value>) -> Self {
+        self.details.insert(key.into(), value.into());
         self
     }
 
     /// Removes credentials from the texts, and truncates them.
     pub(crate) fn redacted(self, redaction: &Redaction) -> Self {
+        let shorten = |remark: String| redact(redaction, &remark, MAX_MESSAGE);
         Self {
             follower: redaction.line(&self.follower),
             sample: self.sample.map_err(|error| error.redacted(redaction)),
-            remark: self
-                .remark
-                .map(|remark| redact(redaction, &remark, MAX_MESSAGE)),
+            remark: self.remark.map(shorten),
             ..self
         }
     }
 }
 
-/// Why the positions are not known: a public message, and an error for the log.
+/// The error of a source that cannot read its positions.
+///
+/// It has a public message, which the check and the status page show, and optionally an underlying error, which only
+/// the log shows. `Display` and `Debug` print only the message.
 ///
 /// # Examples
 ///
@@ -223,7 +224,7 @@ pub struct SourceError {
 }
 
 impl SourceError {
-    /// What was observed. The monitor applies the node's redaction to it.
+    /// Creates an error whose public `message` says what was observed. The monitor removes credentials from it.
     pub fn new(message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             message: message.into(),
@@ -232,25 +233,26 @@ impl SourceError {
         }
     }
 
-    /// Sets whether the error lasts until a configuration is changed, like a wrong password; false by default. The
-    /// source is still polled, but [`Throttle::ready`](crate::Throttle::ready) fails instead of waiting.
+    /// Sets whether the error lasts until a configuration is changed, like a wrong password. The default is false.
+    ///
+    /// The source is still polled, but [`Throttle::ready`](crate::Throttle::ready) fails instead of waiting.
     pub fn permanent(mut self, is_permanent: bool) -> Self {
         self.is_permanent = is_permanent;
         self
     }
 
-    /// Whether the error is [permanent](Self::permanent).
+    /// Returns whether the error is [permanent](Self::permanent).
     pub fn is_permanent(&self) -> bool {
         self.is_permanent
     }
 
-    /// Adds the underlying error, which only the log shows.
+    /// Adds the underlying error, which only the log shows. Use it for a client's error, which may name users or hosts.
     pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(Arc::from(error.into()));
         self
     }
 
-    /// The public message.
+    /// Returns the public message.
     pub fn message(&self) -> &str {
         &self.message
     }
@@ -284,21 +286,6 @@ impl fmt::Display for SourceError {
     }
 }
 
-/// Omits the underlying error.
-impl fmt::Debug for SourceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SourceError")
-            .field("message", &self.message)
-            .field("is_permanent", &self.is_permanent)
-            .finish_non_exhaustive()
-    }
-}
+debug_as_sentence!(SourceError);
 
 impl Error for SourceError {}
-
-/// Serializes only the message.
-impl Serialize for SourceError {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&self.message)
-    }
-}

@@ -98,7 +98,9 @@ impl PositionTimeline {
         if applied >= newest.position {
             return Lag::Exact(Duration::ZERO);
         }
-        let next = self.points.partition_point(|it| it.position <= applied);
+        let next = self
+            .points
+            .partition_point(|point| point.position <= applied);
         let mut around = self.points.iter().skip(next.saturating_sub(1));
         match (next, around.next(), around.next()) {
             (1.., Some(from), Some(to)) => Lag::Exact(age(from.time_at(applied, to))),
@@ -273,10 +275,10 @@ mod tests {
             }
             for (index, (applied, _)) in observed.iter().enumerate().step_by(37) {
                 // The exact age: since the last time at which the leader was at that position.
-                let Some(next) = observed.iter().skip(index).find(|(it, _)| it > applied) else {
+                let Some(next) = observed.iter().skip(index).find(|(position, _)| position > applied) else {
                     continue;
                 };
-                let still = observed.iter().rev().find(|(it, _)| it <= applied).unwrap().1;
+                let still = observed.iter().rev().find(|(position, _)| position <= applied).unwrap().1;
                 prop_assert!(still <= next.1);
                 let truth = time - still;
                 let lag = timeline.lag(*applied, Duration::from_nanos(time)).duration();

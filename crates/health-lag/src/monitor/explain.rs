@@ -3,10 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::alert::AlertKind;
 use crate::alert::level::{Condition, Level};
-use crate::alert::{AlertEvent, AlertKind};
+use crate::convert::float;
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::status::FollowerStatus;
+use crate::policy::LagPolicy;
 use crate::predict::forecast::Crossing;
 
 /// A lag that changes by less than this per second is steady, in seconds.
@@ -64,21 +66,17 @@ fn ahead(crossing: Crossing) -> Option<String> {
 }
 
 impl FollowerStatus {
-    /// The status in words: `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
+    /// Describes the status for people, for example in a progress report. The wording may change between releases.
+    ///
+    /// A typical result is `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
+    /// `Display` prints the same after the follower's name.
     pub fn explain(&self) -> String {
         let has = |condition| self.conditions.has(condition);
-        let because = self
-            .cause()
-            .map_or_else(String::new, |cause| format!(" ({cause})"));
-        if self.samples == 0 {
-            return if has(Condition::NoData) {
-                format!(
-                    "no sample for {}{because}, and none before",
-                    DisplayDuration(self.silence)
-                )
-            } else {
-                format!("no sample yet{because}")
-            };
+        let (because, silence) = (self.because(), DisplayDuration(self.silence));
+        if self.samples == 0 && has(Condition::NoData) {
+            return format!("no sample yet after {silence}{because}");
+        } else if self.samples == 0 {
+            return format!("no sample yet{because}");
         }
         let mut words = Vec::new();
         let quiet = DisplayDuration(self.no_progress.unwrap_or_default());
@@ -95,10 +93,8 @@ impl FollowerStatus {
         if has(Condition::Reset) {
             words.push("reset".to_owned());
         }
-        let caught_up =
-            !self.stopped && (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0));
         words.extend(self.lag.map(|lag| match lag {
-            _ if caught_up => "caught up".to_owned(),
+            _ if self.has_caught_up() => "caught up".to_owned(),
             Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
             Lag::Estimated(lag) => format!("lag about {}", DisplayDuration(lag)),
             Lag::AtLeast(bound) if self.evidence == Some(Evidence::Unprovable) => {
@@ -106,7 +102,7 @@ impl FollowerStatus {
             }
             Lag::AtLeast(Duration::ZERO) => {
                 let behind = self.behind.unwrap_or(0);
-                format!("{behind} behind, lag not known yet")
+                format!("{behind} positions behind, lag not known yet")
             }
             Lag::AtLeast(bound) => format!("lag at least {}", DisplayDuration(bound)),
         }));
@@ -114,54 +110,60 @@ impl FollowerStatus {
             words.push(format!("backlog {backlog}, limit {limit}"));
         }
         if self.is_lost() {
-            let age = self.last_sample_age.unwrap_or(self.silence);
             let last = words.join(", ");
-            return format!(
-                "no sample for {}{because}, the last one had {last}",
-                DisplayDuration(age)
-            );
+            return format!("no sample for {silence}{because}; last known: {last}");
         }
         // Just after a catch-up the forecast may still be based on earlier samples.
-        if !caught_up {
+        if !self.has_caught_up() {
             words.extend(self.trend());
         }
         words.join(", ") + &because
     }
 
-    fn cause(&self) -> Option<&str> {
+    /// Whether the last sample proves that the follower had applied everything.
+    fn has_caught_up(&self) -> bool {
+        !self.stopped && (self.lag, self.behind) == (Some(Lag::Exact(Duration::ZERO)), Some(0))
+    }
+
+    /// The lag as the predicate of a sentence: `is 6.6 s behind`.
+    fn distance(&self) -> String {
+        match self.lag.filter(|_| !self.is_lost()) {
+            None | Some(Lag::AtLeast(Duration::ZERO)) => "has an unknown lag".to_owned(),
+            _ if self.has_caught_up() => "has caught up".to_owned(),
+            Some(Lag::Exact(lag)) => format!("is {} behind", DisplayDuration(lag)),
+            Some(Lag::Estimated(lag)) => format!("is about {} behind", DisplayDuration(lag)),
+            Some(Lag::AtLeast(lag)) => format!("is at least {} behind", DisplayDuration(lag)),
+        }
+    }
+
+    /// The known cause of a problem, in parentheses; empty if there is none.
+    fn because(&self) -> String {
         let is_blocked = self.is_stuck && !self.stopped && self.not_received == Some(0);
         let blocked = "it receives the log but does not apply it";
         let reported = self.source_error.as_deref().or(self.remark.as_deref());
-        reported.or(is_blocked.then_some(blocked))
+        let cause = reported.or(is_blocked.then_some(blocked));
+        cause.map_or_else(String::new, |cause| format!(" ({cause})"))
     }
 
     fn trend(&self) -> Vec<String> {
         let mut words = Vec::new();
-        match self.growth {
-            Some(growth) if growth >= STEADY_GROWTH => {
-                words.push(format!("growing {growth:.2} s/s"));
+        let growth = self.growth.unwrap_or_default();
+        if growth <= -STEADY_GROWTH {
+            words.push(format!("shrinking {:.2} s/s", -growth));
+        } else if growth >= STEADY_GROWTH {
+            words.push(format!("growing {growth:.2} s/s"));
+            if let Some(predicted) = self.predicted {
+                let [lag, horizon] = [predicted.lag, predicted.horizon].map(DisplayDuration);
+                words.push(format!("predicted {lag} in {horizon}"));
             }
-            Some(growth) if growth <= -STEADY_GROWTH => {
-                words.push(format!("shrinking {:.2} s/s", -growth));
-            }
-            _ => {}
-        }
-        if let Some(predicted) = self
-            .predicted
-            .filter(|_| self.growth >= Some(STEADY_GROWTH))
-        {
-            let [lag, horizon] = [predicted.lag, predicted.horizon].map(DisplayDuration);
-            words.push(format!("predicted {lag} in {horizon}"));
         }
         if let Some(ahead) = ahead(self.breach) {
-            words.push(format!(
-                "reaches {} {ahead}",
-                DisplayDuration(self.critical)
-            ));
+            let critical = DisplayDuration(self.critical);
+            words.push(format!("reaches {critical} {ahead}"));
         } else if self.lag_duration().is_none_or(|lag| lag >= SMALL_LAG)
             && let Some(ahead) = ahead(self.catch_up)
         {
-            words.push(format!("caught up {ahead}"));
+            words.push(format!("catches up {ahead}"));
         }
         words
     }
@@ -173,27 +175,71 @@ impl fmt::Display for FollowerStatus {
     }
 }
 
-/// The message of an alert.
-pub(crate) fn alert(
+/// The message of an alert that fires.
+pub(crate) fn firing(
     kind: AlertKind,
-    event: AlertEvent,
     level: Level,
     status: &FollowerStatus,
+    policy: &LagPolicy,
 ) -> String {
-    let follower = &status.follower;
-    let what = match kind {
-        AlertKind::Lag => format!("lag is {}", level.name()),
-        AlertKind::Stalled => "stalled".to_owned(),
-        AlertKind::NoData | AlertKind::TooFewFollowers => "no data".to_owned(),
-        AlertKind::FollowerAhead => "ahead of its leader".to_owned(),
-        AlertKind::PredictedBreach => format!("will reach {}", DisplayDuration(status.critical)),
+    let (distance, critical) = (status.distance(), DisplayDuration(status.critical));
+    let silence = DisplayDuration(status.silence);
+    let standstill = DisplayDuration(status.no_progress.unwrap_or_default());
+    let problem = match kind {
+        AlertKind::Lag => over_limit(level, status, policy),
+        AlertKind::Stalled if status.stopped => "has stopped replicating".to_owned(),
+        AlertKind::Stalled => format!("has stalled: it has applied nothing for {standstill}"),
+        AlertKind::NoData | AlertKind::TooFewFollowers => {
+            format!("has had no sample for {silence}")
+        }
+        AlertKind::FollowerAhead => "has applied more than its leader has written".to_owned(),
+        AlertKind::PredictedBreach => {
+            let when = ahead(status.breach).unwrap_or_else(|| "soon".to_owned());
+            format!("{distance}, and is predicted to reach the critical {critical} {when}")
+        }
     };
-    let over = match event {
-        AlertEvent::Resolved if kind == AlertKind::PredictedBreach => ", no longer a forecast",
-        AlertEvent::Resolved => ", over",
-        AlertEvent::Firing => "",
+    format!("{} {problem}{}", status.follower, status.because())
+}
+
+/// Names the lag or the backlog with its limit for `level`, whichever is the larger share of that limit.
+fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> String {
+    let (limit, backlog_limit) = match level {
+        Level::Critical => (policy.critical, policy.critical_backlog),
+        Level::Warning | Level::Normal => (policy.warning, policy.warning_backlog),
     };
-    format!("{follower}: {what}{over}: {}", status.explain())
+    let (level, lag) = (level.name(), status.lag_duration().unwrap_or_default());
+    match status.backlog.zip(backlog_limit) {
+        Some((backlog, most)) if float(backlog) / float(most) > lag.div_duration_f64(limit) => {
+            format!("has a backlog of {backlog} ({level} at {most})")
+        }
+        _ => format!(
+            "{} ({level} at {})",
+            status.distance(),
+            DisplayDuration(limit)
+        ),
+    }
+}
+
+/// The message of an alert whose condition is over.
+pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
+    let is_critical = status.level == Level::Critical;
+    let change = match kind {
+        AlertKind::Lag if status.has_caught_up() && !status.is_lost() => "",
+        AlertKind::Lag if status.is_proven() => "is within its limits again, and ",
+        AlertKind::Lag => "no longer shows a high lag, and ",
+        AlertKind::Stalled => "is no longer stalled, and ",
+        AlertKind::NoData | AlertKind::TooFewFollowers => "has samples again, and ",
+        AlertKind::FollowerAhead => "is no longer ahead of its leader, and ",
+        AlertKind::PredictedBreach if is_critical => "has become critical, and ",
+        AlertKind::PredictedBreach => "is no longer predicted to become critical, and ",
+    };
+    format!("{} {change}{}", status.follower, status.distance())
+}
+
+/// The message of an alert that ends because its follower has left the monitor.
+pub(crate) fn left(kind: AlertKind, status: &FollowerStatus) -> String {
+    let (follower, kind) = (&status.follower, kind.name());
+    format!("{follower} is no longer monitored, so its `{kind}` alert has ended")
 }
 
 #[cfg(test)]
@@ -259,8 +305,10 @@ mod tests {
     }
 
     fn with(condition: Condition, status: FollowerStatus) -> FollowerStatus {
+        let mut conditions = Conditions::default();
+        conditions.set(condition, true);
         FollowerStatus {
-            conditions: Conditions::default().with(condition),
+            conditions,
             no_progress: Some(secs(14.04)),
             ..status
         }
@@ -299,7 +347,7 @@ mod tests {
                     catch_up: within(20.0, 25.0, Some(4_000.0)),
                     ..exact(12.0)
                 },
-                "lag 12 s, shrinking 0.50 s/s, caught up in 25 s (20 s to 67 min)",
+                "lag 12 s, shrinking 0.50 s/s, catches up in 25 s (20 s to 67 min)",
             ),
             (caught_up(), "caught up"),
             (
@@ -312,7 +360,7 @@ mod tests {
             (exact(0.004), "lag 4 ms"),
             (
                 status(Some(Lag::AtLeast(Duration::ZERO))),
-                "7 behind, lag not known yet",
+                "7 positions behind, lag not known yet",
             ),
             (status(Some(Lag::AtLeast(secs(3.25)))), "lag at least 3.2 s"),
             (
@@ -344,7 +392,7 @@ mod tests {
             (status(None), "no sample yet"),
             (
                 with(Condition::NoData, status(None)),
-                "no sample for 42 s, and none before",
+                "no sample yet after 42 s",
             ),
             (
                 failed(status(None)),
@@ -352,23 +400,23 @@ mod tests {
             ),
             (
                 failed(with(Condition::NoData, status(None))),
-                "no sample for 42 s (db1 refuses the login), and none before",
+                "no sample yet after 42 s (db1 refuses the login)",
             ),
             (
                 failed(with(Condition::NoData, exact(12.3))),
-                "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
+                "no sample for 42 s (db1 refuses the login); last known: lag 12.3 s",
             ),
             (
                 failed(exact(12.3)),
-                "no sample for 42 s (db1 refuses the login), the last one had lag 12.3 s",
+                "no sample for 42 s (db1 refuses the login); last known: lag 12.3 s",
             ),
             (
                 with(Condition::NoData, exact(12.3)),
-                "no sample for 42 s, the last one had lag 12.3 s",
+                "no sample for 42 s; last known: lag 12.3 s",
             ),
             (
                 with(Condition::NoData, caught_up()),
-                "no sample for 42 s, the last one had caught up",
+                "no sample for 42 s; last known: caught up",
             ),
         ] {
             assert_eq!(status.explain(), words);
@@ -393,13 +441,81 @@ mod tests {
     }
 
     #[test]
-    fn the_message_of_an_alert_names_the_follower_and_its_status() {
-        let message = alert(
-            AlertKind::Lag,
-            AlertEvent::Resolved,
-            Level::Critical,
-            &exact(3.0),
-        );
-        assert_eq!(message, "b: lag is critical, over: lag 3 s");
+    fn a_firing_alert_names_the_observation_and_the_limit_that_it_reached() {
+        use AlertKind::{Lag as TooLate, NoData, Stalled};
+        use Level::{Critical, Warning};
+        let policy = LagPolicy {
+            warning_backlog: Some(100),
+            ..LagPolicy::default()
+        };
+        let retains = |backlog| FollowerStatus {
+            backlog: Some(backlog),
+            remark: Some(Arc::from("no consumer")),
+            ..exact(0.0)
+        };
+        let bound = status(Some(Lag::AtLeast(secs(40.0))));
+        for (kind, level, status, facts) in [
+            (
+                TooLate,
+                Warning,
+                exact(6.6),
+                ["6.6 s behind", "warning at 5 s"],
+            ),
+            (
+                TooLate,
+                Critical,
+                bound,
+                ["at least 40 s", "critical at 30 s"],
+            ),
+            (
+                TooLate,
+                Warning,
+                retains(120),
+                ["backlog of 120", "warning at 100"],
+            ),
+            // A level holds until 10 % below its limit.
+            (
+                TooLate,
+                Warning,
+                retains(95),
+                ["backlog of 95", "no consumer"],
+            ),
+            (
+                Stalled,
+                Critical,
+                with(Condition::Stalled, exact(13.0)),
+                ["stalled", "14 s"],
+            ),
+            (
+                NoData,
+                Critical,
+                with(Condition::NoData, exact(1.0)),
+                ["no sample", "42 s"],
+            ),
+        ] {
+            let message = firing(kind, level, &status, &policy);
+            assert!(message.starts_with("b "), "{message}");
+            assert!(facts.iter().all(|fact| message.contains(fact)), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_resolved_alert_says_caught_up_only_with_proof() {
+        let stopped = FollowerStatus {
+            stopped: true,
+            ..caught_up()
+        };
+        for (status, has_caught_up) in [
+            (caught_up(), true),
+            (exact(3.0), false),
+            (status(Some(Lag::AtLeast(Duration::ZERO))), false),
+            (with(Condition::NoData, caught_up()), false),
+            (stopped, false),
+        ] {
+            for &kind in AlertKind::ALL {
+                let message = resolved(kind, &status);
+                assert_eq!(message.contains("caught up"), has_caught_up, "{message}");
+            }
+        }
     }
 }

@@ -19,8 +19,11 @@ pub(crate) struct Snapshot {
     pub(crate) last: Option<LastSample>,
 }
 
-/// A follower of a [`LagMonitor`](crate::LagMonitor). Cheap to clone; all clones are the same follower. Dropping it does
-/// not unregister the follower, which then has no data.
+/// A handle on one follower of a [`LagMonitor`](crate::LagMonitor). Use it to push samples, to read the status, or to
+/// [wait for a write](Self::wait_for).
+///
+/// Clones are cheap and refer to the same follower. Dropping a handle does not [unregister](Self::unregister) the
+/// follower, so a follower that gets no more samples raises an alert.
 ///
 /// A polled follower is unregistered while its source does not list it. A handle has no status meanwhile, and works
 /// again when the follower returns.
@@ -35,23 +38,24 @@ impl Follower {
         Self { shared, entry }
     }
 
-    /// The name of the follower.
+    /// Returns the name of the follower, including the poller's prefix.
     pub fn name(&self) -> &str {
         &self.entry.name
     }
 
-    /// The name of its leader, if it was registered with one.
+    /// Returns the name of the leader, if the follower was registered with one.
     pub fn leader(&self) -> Option<&str> {
         self.entry.leader.as_deref()
     }
 
-    /// Adds a sample with the current positions. Read the position of the follower before that of
-    /// the leader. Otherwise the follower may seem to be ahead. To route reads or throttle writes, also say when the
-    /// reading [started](Sample::started()).
+    /// Records the current positions of the follower and its leader. Call it regularly, even while they do not change.
+    ///
+    /// Read the follower's position before the leader's; otherwise the follower may seem to be ahead. If you route
+    /// reads or throttle writes, also say when the reading [started](Sample::started()).
     ///
     /// # Errors
     ///
-    /// [`LagError::Unregistered`] if the follower is no longer registered.
+    /// Returns [`LagError::Unregistered`] if the follower is no longer registered.
     pub fn push(&self, sample: Sample) -> Result<(), LagError> {
         self.push_at(self.shared.now(), sample)
     }
@@ -60,13 +64,16 @@ impl Follower {
         self.observe(at, &Measurement::Positions(sample))
     }
 
-    /// Adds the current lag, as measured elsewhere, and the number of entries that are not applied
-    /// yet. Use it for a follower whose positions are not known. The measurement may be as old as the previous
-    /// push, so the time since then adds to the [proven bound](FollowerStatus::lag_at_most).
+    /// Records a lag that was measured elsewhere, and the number of entries that are not applied yet. Use it for a
+    /// follower whose positions are unknown.
+    ///
+    /// The measurement may be as old as the previous push, so the time since then adds to the [proven
+    /// bound](FollowerStatus::lag_at_most).
     ///
     /// # Errors
     ///
-    /// As [`push`](Self::push), and [`LagError::InvalidLag`] if the lag is negative or not finite.
+    /// Returns [`LagError::InvalidLag`] if the lag is negative or not finite, and [`LagError::Unregistered`] if the
+    /// follower is no longer registered.
     pub fn push_lag(&self, lag_seconds: f64, entries: u64) -> Result<(), LagError> {
         let Ok(lag) = Duration::try_from_secs_f64(lag_seconds) else {
             if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
@@ -93,7 +100,7 @@ impl Follower {
         let started = match (given, tracker.poll.started.take(), tracker.last) {
             (Some(time), ..) => {
                 let started = time.checked_duration_since(self.shared.origin);
-                started.map_or(Started::Unknown, |it| Started::At(it.min(at)))
+                started.map_or(Started::Unknown, |started| Started::At(started.min(at)))
             }
             (None, Some(poll), _) => Started::At(poll),
             (None, None, Some(last)) => Started::After(last.at),
@@ -113,8 +120,11 @@ impl Follower {
         Ok(())
     }
 
-    /// Reports why there is no sample now. Until its next sample the follower is at least degraded.
-    /// Credentials are removed, and the first 256 bytes of the message are kept.
+    /// Records why the positions could not be read. Call it instead of [`push`](Self::push), so that the status and the
+    /// alerts show the reason.
+    ///
+    /// The follower is at least degraded until its next sample. The monitor removes credentials from the message, and
+    /// keeps its first 256 bytes.
     ///
     /// # Examples
     ///
@@ -123,15 +133,15 @@ impl Follower {
     ///
     /// # let health = health_core::Health::new();
     /// let monitor = LagMonitor::new(&health)?;
-    /// let follower = monitor.follower("standby-1")?;
-    /// follower.failed(&SourceError::new("the log is locked"));
+    /// let follower = monitor.register_follower("standby-1")?;
+    /// follower.push_error(&SourceError::new("the log is locked"));
     /// assert_eq!(
     ///     follower.status().unwrap().explain(),
     ///     "no sample yet (the log is locked)"
     /// );
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn failed(&self, error: &SourceError) {
+    pub fn push_error(&self, error: &SourceError) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
             tracker.source_error = Some(short_message(&self.shared.redaction, error.message()));
         }
@@ -140,7 +150,7 @@ impl Follower {
     pub(crate) fn describe_poll(&self, timing: PollTiming, remark: Option<&str>) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
             tracker.poll = timing;
-            tracker.remark = remark.map(|it| short_message(&self.shared.redaction, it));
+            tracker.remark = remark.map(|remark| short_message(&self.shared.redaction, remark));
         }
     }
 
@@ -163,9 +173,9 @@ impl Follower {
         })
     }
 
-    /// The status now; `None` while the follower is not registered.
+    /// Returns the current status, or `None` while the follower is not registered.
     pub fn status(&self) -> Option<FollowerStatus> {
-        self.read_current(|it| it.status_at(self.shared.now()))
+        self.read_current(|follower| follower.status_at(self.shared.now()))
     }
 
     pub(crate) fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
@@ -194,17 +204,21 @@ impl Follower {
         Some(inspect(tracker))
     }
 
-    /// The lag after `horizon` from the last sample on, if the current rate continues; `None` if
-    /// the lag is not known.
+    /// Predicts the lag `horizon` after the last sample, if the current rate continues. Returns `None` if the lag is
+    /// unknown.
+    ///
+    /// Use it for another horizon than the one of [`FollowerStatus::predicted`].
     pub fn forecast(&self, horizon: Duration) -> Option<Forecast> {
-        self.read_current(|it| {
-            let state = lock(&it.entry.state);
+        self.read_current(|follower| {
+            let state = lock(&follower.entry.state);
             Some(state.as_ref()?.tracker.trend()?.forecast(horizon))
         })
     }
 
-    /// Removes the follower from its monitor, and resolves its alerts. A polled
-    /// follower returns if its source names it, or if it is [expected](crate::Poller::expect).
+    /// Removes the follower from its monitor, and resolves its alerts. Call it when you retire a follower whose samples
+    /// you push.
+    ///
+    /// A polled follower returns if its source lists it, or if it is [expected](crate::Poller::expect_follower).
     pub fn unregister(&self) {
         self.shared.unregister(&self.entry);
     }

@@ -13,7 +13,7 @@ use health_core::integration::{Redaction, WeakHealth, redaction};
 use tokio::sync::{Notify, watch};
 
 use crate::alert::list::AlertList;
-use crate::alert::{Alert, AlertKind};
+use crate::alert::{Alert, AlertEvent, AlertKind};
 use crate::clock;
 use crate::measure::position::Leader;
 use crate::measure::source::PollState;
@@ -80,10 +80,10 @@ impl Registry {
 impl Shared {
     /// Fails if an option is invalid.
     pub(crate) fn new(health: &Health, options: LagOptions) -> Result<Self, String> {
-        let policy = LagPolicy::default().with(&options)?;
+        let policy = LagPolicy::new(&options)?;
         Ok(Self {
             origin: clock::instant(),
-            follower_policies: policy.of_followers(options.followers)?,
+            follower_policies: policy.of_followers(options)?,
             policy: Arc::new(policy),
             registry: Mutex::default(),
             alerts: Mutex::new(AlertList::new()),
@@ -108,10 +108,7 @@ impl Shared {
         }
         registry.followers.remove(&entry.name);
         if let Some(name) = &entry.leader
-            && registry
-                .leaders
-                .get(name)
-                .is_some_and(|it| it.strong_count() == 0)
+            && registry.leaders.get(name).map(Weak::strong_count) == Some(0)
         {
             registry.leaders.remove(name);
         }
@@ -119,7 +116,8 @@ impl Shared {
 
     /// Requests that the next poll of the matching leaders starts `interval` after the previous one, at the latest.
     pub(crate) fn request_poll(&self, matches: impl Fn(&str) -> bool, interval: Duration) {
-        for source in lock(&self.sources).iter().filter(|it| matches(&it.leader)) {
+        let sources = lock(&self.sources);
+        for source in sources.iter().filter(|source| matches(&source.leader)) {
             source.requested.send_if_modified(|requested| {
                 let is_shorter = interval < *requested;
                 *requested = interval.min(*requested);
@@ -145,16 +143,21 @@ impl Shared {
         changes: &Changes,
         at: Duration,
     ) {
-        if changes.from.level != changes.to.level {
+        if changes.has_level_changed {
             self.level_changes.fetch_add(1, Ordering::Relaxed);
         }
         if changes.alerts.iter().all(Option::is_none) {
             return;
         }
         let status = entry.status(tracker, at);
-        for (kind, report) in AlertKind::ALL.into_iter().zip(changes.alerts) {
+        for (&kind, report) in AlertKind::ALL.iter().zip(changes.alerts) {
             let Some((event, level)) = report else {
                 continue;
+            };
+            let message = match event {
+                AlertEvent::Firing => explain::firing(kind, level, &status, &entry.policy),
+                AlertEvent::Resolved if changes.has_left => explain::left(kind, &status),
+                AlertEvent::Resolved => explain::resolved(kind, &status),
             };
             self.alerts().push(Alert {
                 follower: Arc::clone(&entry.name),
@@ -164,7 +167,7 @@ impl Shared {
                 lag: status.lag_duration().filter(|_| !status.is_lost()),
                 backlog: status.backlog.filter(|_| !status.is_lost()),
                 at: clock::wall(),
-                message: explain::alert(kind, event, level, &status),
+                message,
             });
         }
     }

@@ -7,49 +7,49 @@ use serde::Serialize;
 use crate::alert::level::{Condition, FollowerState, Level};
 use crate::convert::{optional_seconds, seconds};
 
-/// Statistics over the followers of a monitor.
+/// A summary of all followers of a monitor, from [`LagMonitor::statistics`](crate::LagMonitor::statistics).
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Statistics {
     /// The number of followers.
     pub followers: u64,
-    /// Followers with a normal lag.
+    /// The number of followers at the normal level.
     pub normal: u64,
-    /// Followers with a lag of the level warning.
+    /// The number of followers at the warning level.
     pub warning: u64,
-    /// Followers with a critical lag.
+    /// The number of followers at the critical level.
     pub critical: u64,
-    /// Followers whose lag is not known: without data, or ahead of their leader.
+    /// The number of followers whose lag is unknown, because they have no data or are ahead of their leader.
     pub unknown: u64,
-    /// Followers that are stalled.
+    /// The number of stalled followers.
     pub stalled: u64,
-    /// Followers without data.
+    /// The number of followers without data.
     pub no_data: u64,
-    /// Followers ahead of their leader.
+    /// The number of followers that are ahead of their leader.
     pub follower_ahead: u64,
-    /// Followers that were reset a few samples ago.
+    /// The number of followers that were reset within their last few samples.
     pub reset: u64,
     /// The mean of the known lags; `None` if there are none.
     #[serde(serialize_with = "optional_seconds", rename = "mean_lag_seconds")]
     pub mean: Option<Duration>,
-    /// The maximum.
+    /// The highest known lag; `None` if no lag is known.
     #[serde(serialize_with = "optional_seconds", rename = "max_lag_seconds")]
     pub max: Option<Duration>,
-    /// The median.
+    /// The median of the known lags; `None` if there are none.
     #[serde(serialize_with = "optional_seconds", rename = "p50_lag_seconds")]
     pub p50: Option<Duration>,
-    /// The 99th percentile.
+    /// The 99th percentile of the known lags; `None` if there are none.
     #[serde(serialize_with = "optional_seconds", rename = "p99_lag_seconds")]
     pub p99: Option<Duration>,
-    /// The number of samples, with those of followers that are no longer registered.
+    /// The number of samples so far, including those of followers that are no longer registered.
     pub samples: u64,
     /// The number of refused samples.
     pub refused: u64,
-    /// How often a level changed.
+    /// The number of times that a follower's level has changed.
     pub level_changes: u64,
     /// The number of alerts that the list dropped because it was full.
     pub alerts_dropped: u64,
-    /// The age of the monitor.
+    /// The time since the monitor was created.
     #[serde(serialize_with = "seconds", rename = "uptime_seconds")]
     pub uptime: Duration,
 }
@@ -89,12 +89,9 @@ impl Statistics {
         statistics.p50 = percentile(50);
         statistics.p99 = percentile(99);
         statistics.max = percentile(100);
-        let sum = lags
-            .iter()
-            .fold(Duration::ZERO, |sum, lag| sum.saturating_add(*lag));
-        statistics.mean = u32::try_from(lags.len())
-            .ok()
-            .and_then(|count| sum.checked_div(count));
+        let sum = lags.iter().copied().reduce(Duration::saturating_add);
+        let count = u32::try_from(lags.len()).ok();
+        statistics.mean = sum.zip(count).map(|(sum, count)| sum / count);
         statistics
     }
 }

@@ -13,17 +13,20 @@ use crate::policy::LagPolicy;
 use crate::predict::forecast::{Crossing, Forecast, Trend};
 use crate::predict::history::History;
 
-/// The status of a follower. As JSON, all times are in seconds, as their keys say.
+/// A snapshot of a follower: its lag, its problems, and where the lag is heading.
+///
+/// Get one from [`Follower::status`](crate::Follower::status) or [`LagMonitor::statuses`](crate::LagMonitor::statuses).
+/// It serializes all times as seconds, under keys that end in `seconds`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct FollowerStatus {
     /// The name of the follower.
     pub follower: Arc<str>,
-    /// The name of its leader; `None` if it shares its leader with no other follower.
+    /// The name of the leader; `None` if the follower was registered without one.
     pub leader: Option<Arc<str>>,
     /// The severity of the lag, as far as it is known; see [`is_proven`](Self::is_proven).
     pub level: Level,
-    /// What is wrong apart from the lag.
+    /// The problems of the follower other than its lag.
     pub conditions: Conditions,
     /// The time since the level or a condition last changed.
     #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
@@ -37,28 +40,28 @@ pub struct FollowerStatus {
     pub lag_at_most: Option<Duration>,
     /// The lag that the regression predicts, 60 s ahead by default; `None` if the lag is not known.
     pub predicted: Option<Forecast>,
-    /// What the lag is based on; `None` before the first sample.
+    /// The evidence on which the lag is based; `None` before the first sample.
     pub evidence: Option<Evidence>,
-    /// Whether the server reports that the follower does not receive, or does not apply.
+    /// Whether the server reports that the follower has stopped receiving or applying the log.
     pub stopped: bool,
     /// The number of positions or entries that are not applied yet.
     pub behind: Option<u64>,
     /// The larger of `behind` and the log that the leader retains for the follower.
     pub backlog: Option<u64>,
-    /// The highest limit on the backlog that it has reached.
+    /// The highest backlog limit that the follower has reached, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backlog_limit: Option<u64>,
     /// The number of positions that the follower has not received yet, if the source reports it.
     pub not_received: Option<u64>,
-    /// How many positions the leader writes per second; `None` before the second sample, and if no positions
-    /// are known.
+    /// The number of positions that the leader writes per second; `None` before the second sample, and if only a lag is
+    /// pushed.
     pub leader_per_second: Option<f64>,
-    /// How many positions the follower applies per second; `None` in the same cases.
+    /// The number of positions that the follower applies per second; `None` in the same cases as `leader_per_second`.
     pub applied_per_second: Option<f64>,
-    /// By how many seconds the lag grows per second: negative if it shrinks, 0 unless the samples clearly
-    /// show a change, `None` if the lag is not known.
+    /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the samples clearly
+    /// show a change, and `None` if the lag is unknown.
     pub growth: Option<f64>,
-    /// For how long the follower has been behind without progress.
+    /// The time for which the follower has been behind without progress; `None` if it is not behind.
     #[serde(serialize_with = "optional_seconds", rename = "no_progress_seconds")]
     pub no_progress: Option<Duration>,
     /// The age of the last sample.
@@ -70,10 +73,10 @@ pub struct FollowerStatus {
     /// The time since the last sample or, before the first one, since the registration.
     #[serde(serialize_with = "seconds", rename = "silence_seconds")]
     pub silence: Duration,
-    /// Why there has been no sample since the last one, as the source reported it; up to 256 bytes.
+    /// The error that the source has reported since the last sample, cut to 256 bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_error: Option<Arc<str>>,
-    /// A cause that the source knows, such as paused replay; up to 256 bytes.
+    /// A cause of lag that the source knows, such as paused replay, cut to 256 bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remark: Option<Arc<str>>,
     /// The warning limit of this follower.
@@ -82,12 +85,12 @@ pub struct FollowerStatus {
     /// The critical limit of this follower.
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
-    /// When the lag reaches the critical limit, at the current rate.
+    /// The time until the lag reaches the critical limit, at the current rate.
     pub breach: Crossing,
     /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit within
     /// the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
-    /// When the follower will have caught up, at the current rate.
+    /// The time until the follower has caught up, at the current rate.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
@@ -125,15 +128,15 @@ impl FollowerStatus {
             lasted: since(tracker.state.since()),
             lag: tracker.lag(),
             lag_at_most: None,
-            predicted: tracker.trend().map(|it| it.forecast(policy.horizon)),
+            predicted: tracker.trend().map(|trend| trend.forecast(policy.horizon)),
             evidence: last.map(|last| last.evidence),
             stopped: last.is_some_and(|last| last.is_stopped),
             backlog,
             backlog_limit: reached(policy.critical_backlog).or(reached(policy.warning_backlog)),
             behind: last.map(|last| last.behind),
             not_received: last.and_then(|last| last.not_received),
-            leader_per_second: rates.map(|it| it.leader_per_second),
-            applied_per_second: rates.map(|it| it.applied_per_second),
+            leader_per_second: rates.map(|rates| rates.leader_per_second),
+            applied_per_second: rates.map(|rates| rates.applied_per_second),
             growth: tracker.trend().map(Trend::growth),
             no_progress: tracker.state.no_progress().map(since),
             last_sample_age: last.map(|last| since(last.at)),
@@ -152,20 +155,19 @@ impl FollowerStatus {
             at: now,
             retention: policy.retention,
         };
-        if let Some(bound) = last
-            .and_then(|last| last.at_most)
-            .filter(|_| status.is_proven())
-        {
+        let proof = last.and_then(|last| last.at_most);
+        if let Some(bound) = proof.filter(|_| status.is_proven()) {
             let bound = bound.max(status.lag_duration().unwrap_or_default());
-            status.lag_at_most = bound
-                .checked_add(status.silence)
-                .filter(|it| *it < Duration::MAX);
+            let bound = bound.saturating_add(status.silence);
+            status.lag_at_most = (bound < Duration::MAX).then_some(bound);
         }
         status
     }
 
-    /// The recent lags as `(age, lag)`, the oldest first. They reach back as far as the monitor's retention, and
-    /// are thinned evenly to at most 80 points. The JSON of a status leaves them out.
+    /// Returns the recent lags as `(age, lag)`, the oldest first. Use it to draw a chart.
+    ///
+    /// The points reach back as far as the [retention](crate::LagOptions::retention), and are thinned evenly to at most
+    /// 80. They are not serialized.
     pub fn history(&self) -> impl Iterator<Item = (Duration, Duration)> {
         let points = self.history.iter();
         points
@@ -173,9 +175,10 @@ impl FollowerStatus {
             .filter(|(age, _)| *age <= self.retention)
     }
 
-    /// Whether the lag is proven: a recent sample has the leader's position, the source has reported no error
-    /// since, and the follower is not stopped. To route reads, use [`lag_at_most`](Self::lag_at_most), which also
-    /// counts the age of that sample.
+    /// Returns whether the lag is proven, rather than a lower bound or out of date.
+    ///
+    /// That takes a recent sample with the leader's position, no error since, and a follower that has not stopped. To
+    /// route reads, use [`lag_at_most`](Self::lag_at_most), which also counts the age of that sample.
     pub fn is_proven(&self) -> bool {
         matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))
             && !self.is_lost()
@@ -187,7 +190,7 @@ impl FollowerStatus {
         self.conditions.has(Condition::NoData) || self.source_error.is_some()
     }
 
-    /// The lag, or its lower bound.
+    /// Returns the lag or its lower bound, for display. The result is `None` whenever [`lag`](Self::lag) is.
     pub fn lag_duration(&self) -> Option<Duration> {
         self.lag.map(Lag::duration)
     }

@@ -32,8 +32,9 @@ pub(crate) enum Measurement {
 /// What changed, and what to report.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Changes {
-    pub(crate) from: FollowerState,
-    pub(crate) to: FollowerState,
+    pub(crate) has_level_changed: bool,
+    /// The alerts end because the follower leaves the monitor.
+    pub(crate) has_left: bool,
     /// The event of each alert, in the order of [`AlertKind::ALL`].
     pub(crate) alerts: [Option<(AlertEvent, Level)>; AlertKind::ALL.len()],
 }
@@ -69,7 +70,7 @@ pub(crate) struct PollTiming {
     pub(crate) started: Option<Duration>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FollowerTracker {
     pub(crate) poll: PollTiming,
     pub(crate) last: Option<LastSample>,
@@ -95,21 +96,8 @@ pub(crate) struct FollowerTracker {
 impl FollowerTracker {
     pub(crate) fn new(now: Duration) -> Self {
         Self {
-            poll: PollTiming::default(),
-            last: None,
             state: StateTracker::new(now),
-            history: History::default(),
-            report: None,
-            samples: 0,
-            refused: 0,
-            source_error: None,
-            remark: None,
-            unproven_history: None,
-            previous: None,
-            rates: RateMeter::default(),
-            trend: None,
-            breach: BreachPredictor::default(),
-            alerts: Default::default(),
+            ..Self::default()
         }
     }
 
@@ -175,20 +163,20 @@ impl FollowerTracker {
             is_ahead: sample.applied > sample.leader,
             reset,
         };
+        let to_leader = |position| sample.leader.saturating_sub(position);
+        let visible = sample.contiguous.unwrap_or(sample.applied);
         let last = LastSample {
             at,
             behind: sample.behind(),
-            not_received: sample.received.map(|it| sample.leader.saturating_sub(it)),
+            not_received: sample.received.map(to_leader),
             lag,
             applied: sample.applied,
             evidence,
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
             has_positions: true,
-            visible: sample
-                .waitable
-                .then_some(sample.contiguous.unwrap_or(sample.applied)),
-            at_most: measured.at_most.map(|it| it.max(sample.possible_lag)),
+            visible: sample.waitable.then_some(visible),
+            at_most: measured.at_most.map(|bound| bound.max(sample.possible_lag)),
             oldest_entry: (measured.lag.duration() + measured.staleness).max(sample.possible_lag),
             report_interval: sample.report_interval,
             epoch: sample.epoch,
@@ -207,7 +195,7 @@ impl FollowerTracker {
         let age = measured.lag.duration();
         let elapsed = self
             .last
-            .map_or(Duration::MAX, |it| at.saturating_sub(it.at));
+            .map_or(Duration::MAX, |last| at.saturating_sub(last.at));
         let report = Report::after(self.report, sample, at, age, elapsed);
         self.report = Some(report);
         let held = report.lag(at, sample.report_interval);
@@ -218,11 +206,12 @@ impl FollowerTracker {
             // The bound is one interval higher even if no response is late.
             accuracy = accuracy.saturating_add(interval);
         }
-        let is_from_gap = elapsed / 3 > interval
-            && self
-                .last
-                .is_some_and(|it| sample.applied >= it.applied.saturating_add(it.behind));
-        let uncertainty = measured.at_most.map(|it| it.saturating_sub(age));
+        let last_leader = self
+            .last
+            .map(|last| last.applied.saturating_add(last.behind));
+        let is_from_gap =
+            elapsed / 3 > interval && last_leader.is_some_and(|end| sample.applied >= end);
+        let uncertainty = measured.at_most.map(|bound| bound.saturating_sub(age));
         let is_vague = is_from_gap || uncertainty > Some(accuracy);
         let lag = match (measured.lag, held) {
             (Lag::Exact(Duration::ZERO), _) if sample.behind() == 0 => measured.lag,
@@ -280,7 +269,7 @@ impl FollowerTracker {
             visible: None,
             at_most: started
                 .earliest()
-                .map(|it| lag.saturating_add(at.saturating_sub(it))),
+                .map(|start| lag.saturating_add(at.saturating_sub(start))),
             oldest_entry: lag,
             report_interval: Duration::ZERO,
             epoch: 0,
@@ -299,15 +288,11 @@ impl FollowerTracker {
         }
         let time = observation.at.as_secs_f64();
         let lag = observation.lag.duration().as_secs_f64();
-        let is_still = observation.is_behind
-            && self
-                .last
-                .is_some_and(|last| last.applied == observation.applied);
-        let is_repeated = self.report.is_some_and(|it| {
-            it.at < observation.at
-                && it
-                    .lag(observation.at, observation.report_interval)
-                    .is_some()
+        let applied_before = self.last.map(|last| last.applied);
+        let is_still = observation.is_behind && applied_before == Some(observation.applied);
+        let is_repeated = self.report.is_some_and(|report| {
+            let held = report.lag(observation.at, observation.report_interval);
+            report.at < observation.at && held.is_some()
         });
         match &mut self.trend {
             _ if observation.is_ahead => self.trend = None,
@@ -334,47 +319,36 @@ impl FollowerTracker {
     }
 
     fn update_alerts(&mut self, from: FollowerState, now: Duration, policy: &LagPolicy) -> Changes {
-        let to = self.state.state();
+        let (to, last_sample) = (self.state.state(), self.state.last_sample());
         let mut alerts = [None; AlertKind::ALL.len()];
-        for ((kind, state), report) in AlertKind::ALL
-            .into_iter()
-            .zip(&mut self.alerts)
-            .zip(&mut alerts)
-        {
+        let states = AlertKind::ALL.iter().zip(&mut self.alerts);
+        for ((&kind, state), report) in states.zip(&mut alerts) {
             let condition = condition(kind, to, self.breach.is_predicted());
-            let event = state.update(
-                kind,
-                condition,
-                now,
-                self.state.last_sample(),
-                policy.cooldown,
-            );
+            let event = state.update(kind, condition, now, last_sample, policy.cooldown);
             *report = event.map(|event| (event, state.level()));
         }
-        Changes { from, to, alerts }
+        Changes {
+            has_level_changed: from.level != to.level,
+            has_left: false,
+            alerts,
+        }
     }
 
-    /// Ends all alerts.
+    /// Ends all alerts, because the follower leaves the monitor.
     pub(crate) fn end_alerts(&mut self) -> Changes {
-        let state = self.state.state();
+        let alerts = self.alerts.each_mut();
         Changes {
-            from: state,
-            to: state,
-            alerts: self
-                .alerts
-                .each_mut()
-                .map(|alert| Some((alert.end()?, alert.level()))),
+            has_level_changed: false,
+            has_left: true,
+            alerts: alerts.map(|alert| Some((alert.end()?, alert.level()))),
         }
     }
 
     /// The lag at the last sample. That of a follower ahead of its leader is not known: it has applied
     /// entries that the leader never wrote.
     pub(crate) fn lag(&self) -> Option<Lag> {
-        let conditions = self.state.state().conditions;
-        let last = self
-            .last
-            .filter(|_| !conditions.has(Condition::FollowerAhead));
-        last.map(|last| last.lag)
+        let is_ahead = self.state.state().conditions.has(Condition::FollowerAhead);
+        self.last.filter(|_| !is_ahead).map(|last| last.lag)
     }
 
     /// `None` before the second sample, and if no positions are known.
@@ -391,7 +365,7 @@ impl FollowerTracker {
     /// When the lag will be critical.
     pub(crate) fn breach(&self, policy: &LagPolicy) -> Crossing {
         let trend = self.trend.as_ref();
-        trend.map_or(Crossing::Unknown, |it| it.breach(policy.critical))
+        trend.map_or(Crossing::Unknown, |trend| trend.breach(policy.critical))
     }
 
     pub(crate) fn is_breach_predicted(&self) -> bool {
@@ -440,7 +414,7 @@ mod tests {
         track(
             samples
                 .into_iter()
-                .map(|(at, it)| (at, Measurement::Positions(it))),
+                .map(|(at, sample)| (at, Measurement::Positions(sample))),
         )
     }
 

@@ -16,30 +16,33 @@ use crate::options::LagOptions;
 const NAME: &str = "lag";
 
 impl LagMonitor {
-    /// Attaches a monitor with the default options to `health`, before or after [`Health::start`].
+    /// Creates a monitor with the default options, and attaches it to the node. You can call it before or after
+    /// [`Health::start`].
     ///
     /// # Errors
     ///
-    /// The node has a monitor, or a check named `lag`, already. The node is then unchanged.
+    /// Fails if the node already has a monitor, or a check named `lag`. The node is then unchanged.
     pub fn new(health: &Health) -> Result<Self, LagError> {
         Self::with_options(health, LagOptions::default())
     }
 
-    /// Like [`new`](Self::new), with other options.
+    /// Creates a monitor with custom limits or other [options](LagOptions), and attaches it to the node.
     ///
     /// # Errors
     ///
-    /// As [`new`](Self::new), and if an option is invalid.
+    /// Fails in the same cases as [`new`](Self::new), and if an option is invalid.
     pub fn with_options(health: &Health, options: LagOptions) -> Result<Self, LagError> {
         Self::with_check(health, options, |check| check)
     }
 
-    /// Like [`with_options`](Self::with_options), and sets options of the monitor's [check](crate#the-check),
-    /// such as `critical`, `tag` or `within`. To opt out of the check, use `informational` or `disabled`.
+    /// Creates a monitor, and lets `configure` set the options of its [check](crate#the-check).
+    ///
+    /// Use it to make the check `critical`, so that lag takes the node out of service. To opt out of the check, make it
+    /// `informational` or `disabled`; the monitor still logs its alerts.
     ///
     /// # Errors
     ///
-    /// As [`with_options`](Self::with_options), and if the node refuses the check.
+    /// Fails in the same cases as [`with_options`](Self::with_options), and if the node refuses the check.
     ///
     /// # Examples
     ///
@@ -61,7 +64,7 @@ impl LagMonitor {
         let shared = Arc::new(Shared::new(health, options).map_err(LagError::Options)?);
         let monitor = Self { shared };
         let check = configure(check::registration(NAME, monitor.clone()));
-        let extension = LagExtension::new(monitor.clone());
+        let extension = LagExtension(monitor.clone());
         health
             .attach(NAME, extension.clone())
             .map_err(|_| LagError::Duplicate)?;

@@ -3,24 +3,28 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use health_core::integration::logs_own_results;
 use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::alert::level::{Condition, Conditions, Level};
+use crate::alert::level::{Condition, Level};
 use crate::measure::sample::Evidence;
 use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
+use crate::node::logging::unmonitored;
 
 /// How long a run waits for the first poll of new sources, so that a normal start reports no failure.
 const FIRST_POLL_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) fn registration(name: &str, monitor: LagMonitor) -> Registration {
-    check_fn(name, move |_| run(monitor.clone()))
+    let check = check_fn(name, move |_| run(monitor.clone()))
         .description("replication lag")
         .interval(Duration::from_secs(1))
-        .passive()
+        .passive();
+    // The check reports only the worst follower. The monitor logs each follower and source.
+    logs_own_results(check)
 }
 
 async fn run(monitor: LagMonitor) -> Outcome {
@@ -62,13 +66,7 @@ fn source_problem(state: &PollState, now: Duration, silence: Duration) -> Option
         (Some(error), _) if has_data => Some((Status::Degraded, error.to_string())),
         (Some(error), _) => Some((Status::Unhealthy, error.to_string())),
         (None, 0) => None,
-        (None, count) => Some((
-            Status::Degraded,
-            format!(
-                "{count} of its followers cannot be monitored; each needs a unique name \
-             (see `Poller::prefix`), and at most 10000 are allowed"
-            ),
-        )),
+        (None, count) => Some((Status::Degraded, unmonitored(count))),
     };
     let problems = state.shortage.clone().into_iter().chain(problem);
     problems.max_by_key(|(status, _)| *status)
@@ -83,26 +81,22 @@ pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStat
 /// What the status of a follower means for the health of the node.
 pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     let has = |condition| status.conditions.has(condition);
-    let failing = [
-        Condition::Stalled,
-        Condition::NoData,
-        Condition::FollowerAhead,
-    ];
-    if status.lag.is_none() || status.level == Level::Critical || failing.into_iter().any(has) {
+    let is_broken =
+        has(Condition::Stalled) || has(Condition::NoData) || has(Condition::FollowerAhead);
+    if status.lag.is_none() || status.level == Level::Critical || is_broken {
         return Status::Unhealthy;
     }
     let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_lost();
-    if status.level == Level::Warning || unknown || status.conditions != Conditions::default() {
+    if status.level == Level::Warning || unknown || !status.conditions.is_empty() {
         return Status::Degraded;
     }
     Status::Healthy
 }
 
 fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
-    let source = sources.iter().max_by_key(|it| it.status);
-    let follower = followers
-        .iter()
-        .max_by_key(|it| (health_status(it), it.lag_duration()));
+    let source = sources.iter().max_by_key(|source| source.status);
+    let severity = |status: &&FollowerStatus| (health_status(status), status.lag_duration());
+    let follower = followers.iter().max_by_key(severity);
     let (status, worst) = match (source, follower) {
         // A failing source is the reason why its followers have no data.
         (Some(source), _) if Some(source.status) >= follower.map(health_status) => (
@@ -112,16 +106,12 @@ fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
         (_, Some(follower)) => (health_status(follower), follower.to_string()),
         (_, None) => (Status::Healthy, "no followers".to_owned()),
     };
-    let failing = followers
-        .iter()
-        .filter(|it| health_status(it) != Status::Healthy)
-        .count();
+    let statuses = followers.iter().map(health_status);
+    let failing = statuses.filter(|status| *status != Status::Healthy).count();
+    let total = followers.len();
     let message = match failing {
         0 | 1 => worst,
-        _ => format!(
-            "{worst}; {failing} of {} followers are not healthy",
-            followers.len()
-        ),
+        _ => format!("{worst}; {failing} of {total} followers are not healthy"),
     };
     let outcome = Outcome::new(status, message);
     let outcome = match follower {
@@ -130,7 +120,7 @@ fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
         None => outcome.detail("lag", Value::Null),
     };
     outcome
-        .detail("followers", followers.len())
+        .detail("followers", total)
         .detail("failing_followers", failing)
         .detail("failing_sources", sources.len())
 }

@@ -14,23 +14,17 @@ use crate::node::section::section;
 const TICK: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
-pub(crate) struct LagExtension {
-    monitor: LagMonitor,
-}
+pub(crate) struct LagExtension(pub(crate) LagMonitor);
 
 impl LagExtension {
-    pub(crate) fn new(monitor: LagMonitor) -> Self {
-        Self { monitor }
-    }
-
     /// Detects missing samples, and logs the alerts, so that pushing a sample does not log.
     pub(crate) async fn run(self, mut logger: AlertLogger) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let now = self.monitor.now();
-            for follower in self.monitor.followers() {
+            let now = self.0.now();
+            for follower in self.0.followers() {
                 follower.inspect_at(now, |_| ());
             }
             logger.write(now);
@@ -40,15 +34,15 @@ impl LagExtension {
 
 impl Extension for LagExtension {
     fn state(&self, state: &mut ExtensionState) {
-        state.lag = state.lag.max(self.monitor.statistics().max);
+        state.lag = state.lag.max(self.0.statistics().max);
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        metrics(&self.monitor)
+        metrics(&self.0)
     }
 
     fn section(&self) -> Option<Section> {
-        let section = section(&self.monitor, self.monitor.now());
+        let section = section(&self.0, self.0.now());
         (!section.rows.is_empty()).then_some(section)
     }
 }

@@ -7,8 +7,9 @@ use health_core::integration::Redaction;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 
-use crate::alert::{Alert, AlertEvent};
-use crate::measure::source::SourceError;
+use crate::alert::level::Level;
+use crate::alert::{Alert, AlertEvent, AlertKind};
+use crate::measure::source::{PollState, SourceError};
 use crate::monitor::LagMonitor;
 
 /// Within this time the log gets one line for each source, and [`MAX_ALERT_LINES`] alerts.
@@ -40,7 +41,7 @@ impl AlertLogger {
         if now >= self.window_end {
             let count = std::mem::take(&mut self.suppressed);
             if count > 0 {
-                tracing::warn!("{count} more replication alerts were not logged; see the metrics");
+                tracing::warn!("{count} more replication alerts were not logged");
             }
             self.window_end = now + LOG_INTERVAL;
             self.written = 0;
@@ -57,13 +58,23 @@ impl AlertLogger {
 
     fn write_line(&mut self, alert: &Alert) {
         self.written += 1;
-        let (kind, event) = (alert.kind.name(), alert.event.name());
-        let message = self.redaction.line(&alert.message);
-        match alert.event {
-            AlertEvent::Firing => tracing::warn!(kind, event, "replication of {message}"),
-            AlertEvent::Resolved => tracing::info!(kind, event, "replication of {message}"),
+        let (kind, message) = (alert.kind.name(), self.redaction.line(&alert.message));
+        match (alert.event, alert.level) {
+            (AlertEvent::Firing, Level::Critical) => tracing::error!(alert = kind, "{message}"),
+            (AlertEvent::Firing, _) => tracing::warn!(alert = kind, "{message}"),
+            // The alert for the lag says how a prediction has ended: the lag is critical, or has recovered.
+            _ if alert.kind == AlertKind::PredictedBreach => tracing::debug!("{message}"),
+            _ => tracing::info!(resolved = kind, "{message}"),
         }
     }
+}
+
+/// The message for followers that a source lists, but the monitor has refused.
+pub(crate) fn unmonitored(count: usize) -> String {
+    format!(
+        "cannot monitor {count} of the listed followers: each needs a unique name \
+         (see `Poller::prefix`), and a source can have at most 10000"
+    )
 }
 
 /// Writes to the log when a source fails, fails differently, or answers again.
@@ -78,20 +89,27 @@ impl FailureLog {
     pub(crate) fn write(
         &mut self,
         leader: &str,
-        error: Option<&SourceError>,
+        state: &PollState,
         redaction: &Redaction,
         now: Instant,
     ) {
-        let failure = error.map(SourceError::message);
+        let failure = state.error.as_ref().map(SourceError::message);
         let is_recent = self.at.is_some_and(|at| now < at + LOG_INTERVAL);
         if failure == self.failure.as_deref() || is_recent {
             return;
         }
-        if let Some(error) = error {
-            let private = error.error().map(|it| redaction.line(&it.to_string()));
-            tracing::warn!(%leader, error = private, "the replication lag is not known: {error}");
+        if let Some(failure) = &state.error {
+            let private = failure.error().map(ToString::to_string);
+            let error = private.map(|text| redaction.line(&text));
+            let error = error.filter(|text| !failure.message().contains(text));
+            // A source that has worked may recover. If it does not, its followers raise critical alerts.
+            if failure.is_permanent() || state.succeeded_at.is_none() {
+                tracing::error!(%leader, error, "cannot measure the replication lag: {failure}");
+            } else {
+                tracing::warn!(%leader, error, "cannot measure the replication lag: {failure}");
+            }
         } else {
-            tracing::info!(%leader, "the replication lag is known again");
+            tracing::info!(%leader, "measuring the replication lag again");
         }
         self.failure = failure.map(str::to_owned);
         self.at = Some(now);

@@ -19,7 +19,7 @@ const MAX_FOLLOWERS: usize = 1_000;
 pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
     let statuses = worst_first(monitor.statuses());
     let (shown, rest) = statuses.split_at(statuses.len().min(MAX_FOLLOWERS));
-    let mut metrics = followers(monitor, shown);
+    let mut metrics = followers(shown);
     metrics.extend(totals(monitor, rest.len()));
     metrics.extend(sources(monitor));
     metrics
@@ -27,69 +27,71 @@ pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
 
 /// The lag, unless the follower has no data.
 fn current_lag(status: &FollowerStatus) -> Option<Duration> {
-    status
-        .lag_duration()
-        .filter(|_| !status.conditions.has(Condition::NoData))
+    let has_data = !status.conditions.has(Condition::NoData);
+    status.lag_duration().filter(|_| has_data)
 }
 
-fn followers(monitor: &LagMonitor, statuses: &[FollowerStatus]) -> Vec<Metric> {
+/// The seconds until the lag is critical, if the follower has data and its lag will get there.
+fn breach_in(status: &FollowerStatus) -> Option<f64> {
+    current_lag(status).and(match status.breach {
+        Crossing::Already => Some(0.0),
+        Crossing::In { likely, .. } => Some(likely.as_secs_f64()),
+        Crossing::Never | Crossing::Unknown => None,
+    })
+}
+
+fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
     let gauge = |name, help, value: fn(&FollowerStatus) -> Option<f64>| {
         let series = statuses
             .iter()
-            .filter_map(|it| Some(([&*it.follower], value(it)?)));
+            .filter_map(|status| Some(([&*status.follower], value(status)?)));
         Metric::gauge(name, help).series(["follower"], series)
     };
-    let conditions = statuses.iter().flat_map(|it| {
-        Condition::ALL.map(|condition| {
-            let holds = it.conditions.has(condition);
-            ([&*it.follower, condition.name()], f64::from(holds))
+    let conditions = statuses.iter().flat_map(|status| {
+        Condition::ALL.iter().map(|&condition| {
+            let holds = status.conditions.has(condition);
+            ([&*status.follower, condition.name()], f64::from(holds))
         })
     });
-    let forecasts = statuses.iter().filter_map(|it| {
-        current_lag(it)?;
-        let horizon = monitor.shared.policy_of(&it.follower).horizon;
-        let forecast = monitor.get(&it.follower)?.forecast(horizon)?;
+    let forecasts = statuses.iter().filter_map(|status| {
+        let forecast = current_lag(status).and(status.predicted)?;
         let bounds = [
             ("lower", forecast.lower),
             ("likely", forecast.lag),
             ("upper", forecast.upper),
         ];
-        Some(bounds.map(|(bound, lag)| ([&*it.follower, bound], lag.as_secs_f64())))
+        Some(bounds.map(|(bound, lag)| ([&*status.follower, bound], lag.as_secs_f64())))
     });
     vec![
-        gauge("health_lag_seconds", "The lag at the last sample.", |it| {
-            Some(current_lag(it)?.as_secs_f64())
-        }),
+        gauge(
+            "health_lag_seconds",
+            "The lag at the last sample.",
+            |status| Some(current_lag(status)?.as_secs_f64()),
+        ),
         gauge(
             "health_lag_behind",
             "Positions or entries not applied yet.",
-            |it| it.behind.map(float),
+            |status| status.behind.map(float),
         ),
         gauge(
             "health_lag_level",
             "0 normal, 1 warning, 2 critical.",
-            |it| Some(f64::from(it.level as u8)),
+            |status| Some(f64::from(status.level as u8)),
         ),
         gauge(
             "health_lag_last_sample_age_seconds",
             "How old the last sample is.",
-            |it| Some(it.last_sample_age?.as_secs_f64()),
+            |status| Some(status.last_sample_age?.as_secs_f64()),
         ),
         gauge(
             "health_lag_breach_predicted",
             "1 while a breach of the critical limit is predicted.",
-            |it| Some((it.breach_predicted && current_lag(it).is_some()).into()),
+            |status| Some((status.breach_predicted && current_lag(status).is_some()).into()),
         ),
         gauge(
             "health_lag_breach_in_seconds",
             "The time until the lag is critical, at the current rate.",
-            |it| {
-                current_lag(it).and(match it.breach {
-                    Crossing::Already => Some(0.0),
-                    Crossing::In { likely, .. } => Some(likely.as_secs_f64()),
-                    Crossing::Never | Crossing::Unknown => None,
-                })
-            },
+            breach_in,
         ),
         Metric::gauge("health_lag_condition", "1 while the condition holds.")
             .series(["follower", "condition"], conditions),
@@ -109,18 +111,16 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
         ([Level::Critical.name()], float(statistics.critical)),
         (["unknown"], float(statistics.unknown)),
     ];
-    let events = AlertKind::ALL.into_iter().flat_map(|kind| {
-        AlertEvent::ALL.map(|event| {
-            (
-                [kind.name(), event.name()],
-                float(monitor.shared.alerts().count(kind, event)),
-            )
+    let events = AlertKind::ALL.iter().flat_map(|&kind| {
+        AlertEvent::ALL.iter().map(move |&event| {
+            let count = monitor.shared.alerts().count(kind, event);
+            ([kind.name(), event.name()], float(count))
         })
     });
     vec![
         Metric::gauge("health_lag_followers", "Followers by level.").series(["level"], levels),
         Metric::gauge("health_lag_max_seconds", "The maximum of the known lags.")
-            .series([], statistics.max.map(|it| ([""; 0], it.as_secs_f64()))),
+            .series([], statistics.max.map(|max| ([""; 0], max.as_secs_f64()))),
         Metric::gauge(
             "health_lag_followers_not_shown",
             "Followers without series of their own.",

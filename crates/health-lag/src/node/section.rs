@@ -22,19 +22,20 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
             .message(source.message)
     });
     let statuses = worst_first(monitor.statuses_at(now));
-    let followers = statuses.iter().map(|status| {
-        let follower = monitor.get(&status.follower);
-        let horizon = status.predicted.map_or(Duration::ZERO, |it| it.horizon);
-        let steps = (1..=STEPS).map(|step| horizon * step / STEPS);
-        let forecasts: Vec<_> = steps
-            .filter_map(|horizon| follower.as_ref()?.forecast(horizon))
-            .collect();
-        row(status, &forecasts)
-    });
+    let followers = statuses
+        .iter()
+        .map(|status| row(status, &forecasts(monitor, status).unwrap_or_default()));
     let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
     let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
     section.dropped = dropped as u64;
     section
+}
+
+/// The forecasts for the chart, in even steps up to the horizon; `None` if the lag is unknown.
+fn forecasts(monitor: &LagMonitor, status: &FollowerStatus) -> Option<Vec<Forecast>> {
+    let (follower, horizon) = (monitor.get(&status.follower)?, status.predicted?.horizon);
+    let steps = (1..=STEPS).map(|step| horizon * step / STEPS);
+    steps.map(|horizon| follower.forecast(horizon)).collect()
 }
 
 fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
@@ -50,14 +51,13 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     if let Some(predicted) = status.predicted {
         row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
     }
-    let points = status
-        .history()
-        .map(|(age, lag)| [-age.as_secs_f64(), lag.as_secs_f64()]);
-    let points: Vec<_> = points.collect();
+    let past = |(age, lag): (Duration, Duration)| [-age.as_secs_f64(), lag.as_secs_f64()];
+    let points: Vec<_> = status.history().map(past).collect();
     if !points.is_empty() {
         let age = status.last_sample_age.unwrap_or_default();
         let mut series = Series::new("s", points);
-        series.forecast = forecasts.iter().map(|it| point(it, age)).collect();
+        let future = forecasts.iter().map(|forecast| point(forecast, age));
+        series.forecast = future.collect();
         series.limits = vec![
             ("warning".to_owned(), status.warning.as_secs_f64()),
             ("critical".to_owned(), status.critical.as_secs_f64()),
@@ -127,7 +127,7 @@ mod tests {
     }
 
     fn field<'a>(row: &'a Row, name: &str) -> Option<&'a Field> {
-        let found = row.fields.iter().find(|it| it.name == name)?;
+        let found = row.fields.iter().find(|field| field.name == name)?;
         Some(&found.field)
     }
 
@@ -169,7 +169,10 @@ mod tests {
         );
         let shown = series(&rows[0]);
         assert_eq!(shown.points.len(), 30);
-        assert_eq!(shown.points.last().map(|it| it[0].round()), Some(-171.0));
+        assert_eq!(
+            shown.points.last().map(|point| point[0].round()),
+            Some(-171.0)
+        );
         let rows = rows_after(300, u64::MAX);
         assert!((30..=MAX_POINTS).contains(&series(&rows[0]).points.len()));
     }

@@ -140,7 +140,7 @@ mod tests {
             .chain(tooth())
             .chain((1..=20).map(|lag| (lag, 30 - lag)));
         assert_eq!(
-            predicted(rise).iter().filter(|it| **it > 21).min(),
+            predicted(rise).iter().filter(|second| **second > 21).min(),
             Some(&34)
         );
     }

@@ -30,31 +30,35 @@ const UNUSUAL_PAUSE: f64 = 3.0;
 /// A pause shorter than this many tolerances is not unusual.
 const SHORT_PAUSE: f64 = 4.0;
 
-/// The lag at a future time, if the current rate continues.
+/// The predicted lag at a future time, if the current rate continues.
+///
+/// While the rate does not change, the lag lies between `lower` and `upper` in about 9 of 10 cases.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Forecast {
-    /// How far ahead, from the last sample on.
+    /// The time from the last sample to the moment that is predicted.
     #[serde(serialize_with = "seconds", rename = "horizon_seconds")]
     pub horizon: Duration,
     /// The expected lag.
     #[serde(serialize_with = "seconds", rename = "lag_seconds")]
     pub lag: Duration,
-    /// The lower end of the interval that holds the lag in about 9 of 10 cases, while the rate does not change.
+    /// The lower end of the prediction interval.
     #[serde(serialize_with = "seconds", rename = "lower_seconds")]
     pub lower: Duration,
-    /// Its upper end.
+    /// The upper end of the prediction interval.
     #[serde(serialize_with = "seconds", rename = "upper_seconds")]
     pub upper: Duration,
 }
 
-/// When the lag reaches a limit, if the current rate continues.
+/// The predicted time at which the lag reaches a limit, if the current rate continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Crossing {
-    /// The limit is reached already.
+    /// The lag has already reached the limit.
     Already,
     /// The limit will be reached. The times count from the last sample.
+    #[non_exhaustive]
     In {
         /// The earliest time, at the fastest rate that the samples allow.
         #[serde(serialize_with = "seconds", rename = "earliest_seconds")]

@@ -63,10 +63,8 @@ impl History {
         let points = self
             .points
             .iter()
-            .map(|it| it.map(|it| duration(it.into())));
-        points
-            .map(|[time, lag]| (self.origin + time, lag))
-            .chain(self.last)
+            .map(|&[time, lag]| (self.origin + duration(time.into()), duration(lag.into())));
+        points.chain(self.last)
     }
 }
 

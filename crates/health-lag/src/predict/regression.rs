@@ -95,7 +95,7 @@ mod tests {
                 let time = 3.0 + 1.7 * step + 0.5 * step.sin();
                 let lag = 2.0 + 0.3 * time + (5.0 * step).cos();
                 let weight = 0.6 + 0.4 * (3.0 * step).sin();
-                let total = samples.iter().map(|it| it.2).sum::<f64>() + weight;
+                let total = samples.iter().map(|sample| sample.2).sum::<f64>() + weight;
                 for sample in &mut samples {
                     sample.2 *= f64::min(1.0, 60.0 / total);
                 }

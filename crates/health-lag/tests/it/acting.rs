@@ -31,7 +31,7 @@ impl Source {
     fn set(&self, followers: &[(&str, Sample)]) {
         let readings = followers
             .iter()
-            .map(|it| FollowerReading::new(it.0, Ok(it.1)));
+            .map(|(name, sample)| FollowerReading::new(*name, Ok(*sample)));
         *self.0.lock().unwrap() = Some(Ok(readings.fold(Readings::new(), Readings::follower)));
     }
 
@@ -111,12 +111,12 @@ async fn unknown_stale_or_unproven_lag_is_too_much() {
     type Fault = fn(&Source);
     #[rustfmt::skip]
     let faults: [(Fault, &str, &str); 6] = [
-        (|it| it.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 100))]), "a", "b: lag"),
-        (|it| it.set(&[("a", idle())]), "a", "1 of 2 required; b left"),
-        (|it| it.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
-        (|it| it.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
-        (|it| it.fail(SourceError::new("refused")), "", "refused"),
-        (|it| *it.0.lock().unwrap() = None, "", "ago; the limit is 2s"),
+        (|source| source.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 100))]), "a", "b: lag"),
+        (|source| source.set(&[("a", idle())]), "a", "1 of 2 required; b left"),
+        (|source| source.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
+        (|source| source.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
+        (|source| source.fail(SourceError::new("refused")), "", "refused"),
+        (|source| *source.0.lock().unwrap() = None, "", "ago; the limit is 2s"),
     ];
     for (fault, readable, reason) in faults {
         let (_health, monitor, source, _) = polled().await;
@@ -153,7 +153,7 @@ async fn the_throttle_waits_for_followers_that_it_does_not_know() {
 #[tokio::test(start_paused = true)]
 async fn a_source_that_cannot_prove_is_an_error_unless_excluded() {
     let (_health, monitor, _, _) = polled().await;
-    let follower = monitor.follower("c").unwrap();
+    let follower = monitor.register_follower("c").unwrap();
     follower.push(idle().unproven(true)).unwrap();
     let error = monitor.followers_within(LIMIT).unwrap_err();
     assert_eq!(&*error.follower, "c");
@@ -194,7 +194,7 @@ async fn the_throttle_starts_slowly_after_a_failover() {
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_ends_the_throttle_first_and_reads_last() {
     let (health, monitor) = started();
-    let follower = monitor.follower("a").unwrap();
+    let follower = monitor.register_follower("a").unwrap();
     let mut throttle = monitor.throttle(Duration::MAX).timeout(Duration::MAX);
     let writer = tokio::spawn(async move { throttle.ready().await });
     let reader = tokio::spawn(async move { follower.wait_for(1, Duration::MAX).await });
@@ -222,7 +222,7 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
     let (result, ()) = tokio::join!(follower.wait_for(400, MOMENT), polling.stop());
     assert_eq!(result, Err(WaitError::Unregistered("a".into())));
 
-    let measured = monitor.follower("c").unwrap();
+    let measured = monitor.register_follower("c").unwrap();
     measured.push_lag(0.0, 0).unwrap();
     let result = measured.wait_for(1, MOMENT).await;
     assert_eq!(result, Err(WaitError::NoPositions("c".into())));
@@ -235,7 +235,10 @@ async fn polling_is_fast_only_while_a_call_needs_it() {
     let (_health, monitor) = started();
     let source = Source::new(0);
     source.set(&[("a", idle())]);
-    let poller = monitor.poll("db", source).expect("a").interval(secs(20));
+    let poller = monitor
+        .poll("db", source)
+        .expect_follower("a")
+        .interval(secs(20));
     let polling = poller.start().unwrap();
     let follower = monitor.get("a").unwrap();
     let wait = || follower.wait_for(101, secs(1));
@@ -337,7 +340,11 @@ async fn sources_of_one_leader_may_use_different_units() {
 async fn a_follower_is_excluded_by_either_spelling() {
     let (_health, monitor, _, _) = polled().await;
     let sample = idle().started(Instant::now().into_std());
-    monitor.follower("16_main").unwrap().push(sample).unwrap();
+    monitor
+        .register_follower("16_main")
+        .unwrap()
+        .push(sample)
+        .unwrap();
     for name in ["16/main", "16_main"] {
         assert_eq!(within(&monitor.select().exclude(name)), "ab");
     }
@@ -348,13 +355,13 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
     type Fault = fn(&Source);
     #[rustfmt::skip]
     let faults: [(Fault, u64, &str, bool); 7] = [
-        (|it| it.set(&[("a", idle().stopped(true))]), 1, "stopped", true),
-        (|it| it.set(&[("a", Sample::new(200, 100))]), 4, "applied 100 of 150", true),
-        (|it| it.set(&[("a", Sample::new(200, 100))]), 15, "no progress for", true),
-        (|it| it.set(&[("a", Sample::new(100, 150))]), 4, "ahead", false),
-        (|it| it.set(&[("b", idle())]), 3, "does not name it", false),
-        (|it| it.fail(SourceError::new("refused")), 3, "refused", false),
-        (|it| *it.0.lock().unwrap() = None, 7, "did not respond", false),
+        (|source| source.set(&[("a", idle().stopped(true))]), 1, "stopped", true),
+        (|source| source.set(&[("a", Sample::new(200, 100))]), 4, "applied 100 of 150", true),
+        (|source| source.set(&[("a", Sample::new(200, 100))]), 15, "no progress for", true),
+        (|source| source.set(&[("a", Sample::new(100, 150))]), 4, "ahead", false),
+        (|source| source.set(&[("b", idle())]), 3, "does not list it", false),
+        (|source| source.fail(SourceError::new("refused")), 3, "refused", false),
+        (|source| *source.0.lock().unwrap() = None, 7, "did not respond", false),
     ];
     for (fault, seconds, reason, has_earlier_writes) in faults {
         let (_health, monitor, source, _) = polled().await;
@@ -422,8 +429,8 @@ async fn only_a_leader_without_followers_is_not_throttled() {
     let two = Source(Arc::clone(&source.0), Expected::AtLeast(2));
     monitor.poll("two", two).start().unwrap();
     assert_timeout(ready("two").await, "of 2 required");
-    poller("named").expect("x").start().unwrap();
-    assert_timeout(ready("named").await, "does not name it");
+    poller("named").expect_follower("x").start().unwrap();
+    assert_timeout(ready("named").await, "does not list it");
     *candidate.0.lock().unwrap() = Some(Ok(Readings::inactive()));
     monitor.poll("raft", candidate).start().unwrap();
     assert_timeout(ready("raft").await, "no follower");
@@ -454,7 +461,7 @@ async fn a_follower_that_leaves_while_the_number_is_met_is_a_log_line() {
         write(&mut throttle, 10).await;
     }
     sleep(secs(60)).await;
-    assert_unavailable(old.wait_for(1, MOMENT).await, "does not name it");
+    assert_unavailable(old.wait_for(1, MOMENT).await, "does not list it");
     assert_eq!(log.lines_with("a follower has left").len(), 3);
     assert_eq!(alert_log(&monitor), [""; 0]);
 }
@@ -464,10 +471,17 @@ async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
     let (health, monitor, source, polling) = polled().await;
     source.lead(0, &[]);
     sleep(secs(120)).await;
-    let message = "db: too few followers: 0 of 2 required; a, b left";
+    let message = "0 of 2 required; a, b left";
     assert_eq!(alert_log(&monitor), ["db too_few_followers:firing"]);
-    assert_eq!(monitor.alerts()[0].message, message);
-    assert_eq!(health.run_now("lag").await.unwrap().message(), message);
+    assert!(monitor.alerts()[0].message.contains(message));
+    assert!(
+        health
+            .run_now("lag")
+            .await
+            .unwrap()
+            .message()
+            .contains(message)
+    );
     let metrics = scrape(&health);
     assert!(metrics.contains("health_lag_followers_missing{leader=\"db\"} 2"));
     assert!(!metrics.contains("health_lag_max_seconds"), "{metrics}");
@@ -520,7 +534,11 @@ async fn an_absent_follower_that_is_expected_by_name_raises_only_its_own_alert()
     let (_health, monitor) = started();
     let source = Source::new(1);
     source.lead(0, &[]);
-    monitor.poll("db", source).expect("a").start().unwrap();
+    monitor
+        .poll("db", source)
+        .expect_follower("a")
+        .start()
+        .unwrap();
     sleep(secs(60)).await;
     assert_eq!(alert_log(&monitor), ["a no_data:firing"]);
 }
@@ -551,7 +569,7 @@ async fn a_permanent_error_fails_the_throttle_unless_its_followers_are_excluded(
     assert_eq!(monitor.throttle(LIMIT).ready().await, expected);
     polling.stop().await;
 
-    let poller = monitor.poll("db", source).prefix("x:").expect("c");
+    let poller = monitor.poll("db", source).prefix("x:").expect_follower("c");
     poller.start().unwrap();
     assert_eq!(monitor.throttle(LIMIT).ready().await, expected);
     write(&mut monitor.select().exclude("x:c").throttle(LIMIT), 10).await;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use health_core::CheckStatus;
+use health_core::integration::timeline;
 use health_lag::{AlertEvent, AlertKind, LagMonitor, Level, Sample};
 use health_testkit::log::Log;
 use tokio::sync::broadcast::error::RecvError;
@@ -14,7 +15,9 @@ use crate::{At, alert_log, one_follower, secs, started, status, unstarted};
 /// Makes this many followers critical.
 fn alarm(monitor: &LagMonitor, followers: u64) {
     for number in 0..followers {
-        let follower = monitor.follower(&format!("node-{number:05}")).unwrap();
+        let follower = monitor
+            .register_follower(&format!("node-{number:05}"))
+            .unwrap();
         follower.push_lag(40.0, 5).unwrap();
     }
 }
@@ -53,12 +56,46 @@ async fn clearing_the_list_hides_nothing_from_the_check_the_log_or_a_subscriber(
     sleep(secs(2)).await;
     assert_eq!(alert_log(&monitor), [""; 0]);
     assert_eq!(alerts.try_recv().unwrap().event, AlertEvent::Firing);
-    assert_eq!(log.lines_with("lag is critical").len(), 1);
+    assert_eq!(log.lines_with("40 s behind").len(), 1);
     let check = health.run_now("lag").await.unwrap();
     assert_eq!(check.status(), CheckStatus::Unhealthy);
     assert!(scrape(&health).contains(r#"{event="firing",kind="lag"} 1"#));
     monitor.followers()[0].unregister();
     assert_eq!(alert_log(&monitor), ["node-00000 lag:resolved"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_alert_is_one_line_at_its_level_and_the_check_adds_none() {
+    let log = Log::up_to(tracing::Level::INFO);
+    let _capture = log.capture();
+    let (health, monitor) = started();
+    let follower = monitor.register_follower("standby").unwrap();
+    for (lag, entries) in [(0.0, 0), (6.6, 1), (40.0, 1), (0.0, 0)] {
+        for _ in 0..8 {
+            follower.push_lag(lag, entries).unwrap();
+            sleep(secs(1)).await;
+        }
+    }
+    for (level, fact) in [("WARN", "6.6 s"), ("ERROR", "40 s"), ("INFO", "caught up")] {
+        let mut lines = log.lines_with(fact);
+        // The node's own status is another event.
+        lines.retain(|line| !line.contains("the node is"));
+        assert!(
+            matches!(&lines[..], [line] if line.contains(level)),
+            "{}",
+            log.text()
+        );
+    }
+    assert_eq!(log.lines_with("check="), [""; 0]);
+    assert!(format!("{:?}", timeline(&health)).contains("lag 40 s"));
+}
+
+#[test]
+fn a_follower_that_leaves_is_not_said_to_have_recovered() {
+    let monitor = unstarted();
+    alarm(&monitor, 1);
+    monitor.followers()[0].unregister();
+    assert!(monitor.alerts()[1].message.contains("no longer monitored"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,7 +114,7 @@ async fn a_warning_that_becomes_critical_fires_within_the_cooldown() {
         follower.push_lag_at(secs(second), lag, 3).unwrap();
     }
     assert_eq!(alert_log(&monitor), ["b lag:firing"; 2]);
-    let levels: Vec<_> = monitor.alerts().iter().map(|it| it.level).collect();
+    let levels: Vec<_> = monitor.alerts().iter().map(|alert| alert.level).collect();
     assert_eq!(levels, [Level::Warning, Level::Critical]);
 }
 
@@ -90,14 +127,14 @@ async fn a_pause_is_no_worse_than_the_lag_that_it_causes() {
         (31_000, Unhealthy, Some(Level::Critical)),
     ] {
         let (health, monitor) = started();
-        let follower = monitor.follower("b").unwrap();
+        let follower = monitor.register_follower("b").unwrap();
         for millis in (0..=10_000 + pause).step_by(500) {
             sleep(Duration::from_millis(500)).await;
             let sample = Sample::new(millis, millis.min(10_000));
             follower.push(sample).unwrap();
         }
         let check = health.run_now("lag").await.unwrap();
-        let level = monitor.alerts().iter().map(|it| it.level).max();
+        let level = monitor.alerts().iter().map(|alert| alert.level).max();
         assert_eq!((check.status(), level), (expected_status, expected_level));
         let status = follower.status().unwrap();
         assert!(status.predicted.unwrap().lag > status.critical, "{status}");
@@ -111,7 +148,9 @@ async fn an_alert_has_the_lag_and_the_backlog_unless_they_are_out_of_date() {
     follower.push_lag_at(secs(0), 40.0, 5).unwrap();
     status(&follower, 60);
     let alerts = monitor.alerts();
-    let numbers = alerts.iter().map(|it| (it.kind, it.lag, it.backlog));
+    let numbers = alerts
+        .iter()
+        .map(|alert| (alert.kind, alert.lag, alert.backlog));
     assert_eq!(
         numbers.collect::<Vec<_>>(),
         [
@@ -133,7 +172,7 @@ fn the_keys_in_json_name_the_units() {
     assert!(json["at_unix_seconds"].is_f64());
     let message = json["message"].as_str().unwrap();
     assert!(
-        message.starts_with("node-00000: lag is critical: lag 40 s"),
+        message.contains("node-00000") && message.contains("40 s"),
         "{message}"
     );
     let statistics = serde_json::to_value(monitor.statistics()).unwrap();

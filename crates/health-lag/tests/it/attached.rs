@@ -45,7 +45,8 @@ async fn all_texts_pass_the_redaction_of_the_node() {
         FixedSource(Err(error.clone())),
         one("ssn=hunter2", Err(error)),
     ];
-    let pollings = sources.map(|it| monitor.poll("pg://app:hunter2@db", it).start().unwrap());
+    let pollings =
+        sources.map(|source| monitor.poll("pg://app:hunter2@db", source).start().unwrap());
     health.start().unwrap();
     sleep(secs(60)).await;
     for text in [
@@ -54,8 +55,11 @@ async fn all_texts_pass_the_redaction_of_the_node() {
         format!("{:?}", health.check_state("lag")),
         format!("{:?}", extension_sections(&health)),
         format!("{:?}", monitor.alerts()),
-        format!("{:?}", pollings.map(|it| it.state())),
-        monitor.follower("ssn=hunter2").unwrap_err().to_string(),
+        format!("{:?}", pollings.map(|polling| polling.state())),
+        monitor
+            .register_follower("ssn=hunter2")
+            .unwrap_err()
+            .to_string(),
     ] {
         assert!(text.contains("ssn") && !text.contains("hunter2"), "{text}");
     }
@@ -67,12 +71,14 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
     let _capture = log.capture();
     let (health, monitor) = started();
     for number in 0..10_000 {
-        let follower = monitor.follower(number.to_string().as_str()).unwrap();
+        let follower = monitor
+            .register_follower(number.to_string().as_str())
+            .unwrap();
         follower.push_lag(40.0, 1).unwrap();
     }
     sleep(secs(11)).await;
     assert_eq!(health.report().checks.len(), 1);
-    assert_eq!(log.lines_with("lag is critical").len(), 20);
+    assert_eq!(log.lines_with("40 s behind").len(), 20);
     assert_eq!(log.lines_with("9980 more replication alerts").len(), 1);
     let metrics = scrape(&health);
     assert_eq!(metrics.matches("health_lag_level{").count(), 1_000);
@@ -82,6 +88,8 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_free() {
+    let log = Log::default();
+    let _capture = log.capture();
     let (health, monitor) = started();
     let poll = |leader| {
         monitor
@@ -94,6 +102,7 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
     assert_eq!(status().await, CheckStatus::Healthy, "waits for the poll");
     poll("db2");
     assert_eq!(status().await, CheckStatus::Degraded);
+    assert_eq!(log.lines_with("leader=db2").len(), 1);
     first.stop().await;
     sleep(secs(3)).await;
     assert_eq!(status().await, CheckStatus::Healthy);
@@ -103,11 +112,13 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
 #[test]
 fn a_refused_monitor_leaves_the_node_unchanged() {
     let health = Health::new();
-    let invalid = LagOptions {
-        warning: Some(secs(0)),
-        ..LagOptions::default()
-    };
-    LagMonitor::with_options(&health, invalid).unwrap_err();
+    let invalid = LagOptions::new().warning(secs(0));
+    let error = LagMonitor::with_options(&health, invalid).unwrap_err();
+    assert_eq!(
+        format!("{error:?}"),
+        error.to_string(),
+        "`main` prints `Debug`"
+    );
     LagMonitor::with_check(&health, LagOptions::default(), |check| check.tag("")).unwrap_err();
     LagMonitor::new(&health).unwrap();
     assert_eq!(LagMonitor::new(&health).unwrap_err(), LagError::Duplicate);

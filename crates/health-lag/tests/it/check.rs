@@ -8,12 +8,16 @@ use crate::started;
 
 #[tokio::test(start_paused = true)]
 async fn the_health_of_a_node_follows_the_lag() {
+    let log = health_testkit::log::Log::default();
+    let _capture = log.capture();
     let health = Health::new();
     let monitor = LagMonitor::with_check(&health, LagOptions::default(), |check| {
         check.critical().tag("db")
     })
     .unwrap();
-    let follower = monitor.follower_of("standby-1", "primary").unwrap();
+    let follower = monitor
+        .register_follower_of("standby-1", "primary")
+        .unwrap();
     health.start().unwrap();
     let status = |health: &Health| health.report().status;
 
@@ -38,6 +42,9 @@ async fn the_health_of_a_node_follows_the_lag() {
         state.message()
     );
 
+    let reasons = log.lines_with("check is unhealthy").concat();
+    assert!(reasons.contains("no sample for"), "a critical check logs");
+
     follower.push(Sample::new(40, 40)).unwrap();
     sleep(Duration::from_secs(6)).await;
     assert_eq!(status(&health), NodeStatus::Healthy);
@@ -52,20 +59,17 @@ async fn the_health_of_a_node_follows_the_lag() {
 async fn the_check_says_why_there_is_no_data() {
     let (health, monitor) = started();
     let message = async || health.run_now("lag").await.unwrap().message().to_owned();
-    let follower = monitor.follower("p").unwrap();
-    follower.failed(&SourceError::new("no link").with_error("as alice"));
+    let follower = monitor.register_follower("p").unwrap();
+    follower.push_error(&SourceError::new("no link").with_error("as alice"));
     sleep(Duration::from_secs(42)).await;
-    assert_eq!(
-        message().await,
-        "p: no sample for 42 s (no link), and none before"
-    );
+    assert_eq!(message().await, "p: no sample yet after 42 s (no link)");
 
     follower.push(Sample::new(7, 7)).unwrap();
     sleep(Duration::from_secs(42)).await;
     assert_eq!(
         message().await,
-        "p: no sample for 42 s, the last one had caught up"
+        "p: no sample for 42 s; last known: caught up"
     );
-    follower.failed(&SourceError::new("x".repeat(9_000)));
+    follower.push_error(&SourceError::new("x".repeat(9_000)));
     assert_eq!(follower.status().unwrap().source_error.unwrap().len(), 256);
 }

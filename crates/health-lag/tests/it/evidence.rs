@@ -16,7 +16,7 @@ async fn the_check_follows_the_evidence_from_the_first_sample_on() {
             "b: lag at least 0 ms, unproven",
         ),
         (idle.stopped(true), Unhealthy, "b: stopped, lag 0 ms"),
-        (behind, Degraded, "b: 2 behind, lag not known yet"),
+        (behind, Degraded, "b: 2 positions behind, lag not known yet"),
         (behind.reported_lag(secs(1)), Healthy, "b: lag at least 1 s"),
         (
             behind.reported_lag(secs(90)),
@@ -25,12 +25,12 @@ async fn the_check_follows_the_evidence_from_the_first_sample_on() {
         ),
     ] {
         let (health, monitor) = started();
-        let follower = monitor.follower("b").unwrap();
+        let follower = monitor.register_follower("b").unwrap();
         follower.push(sample).unwrap();
         let check = health.run_now("lag").await.unwrap();
-        assert_eq!((check.status(), &*check.message()), (expected, message));
+        assert_eq!((check.status(), check.message()), (expected, message));
         assert_eq!(follower.status().unwrap().is_proven(), sample == idle);
-        follower.failed(&SourceError::new("no link"));
+        follower.push_error(&SourceError::new("no link"));
         assert!(!follower.status().unwrap().is_proven());
     }
 }
@@ -52,7 +52,8 @@ async fn an_unproven_follower_recovers_and_then_raises_no_alarm() {
 #[tokio::test(start_paused = true)]
 async fn unproven_positions_prove_nothing_about_other_followers() {
     let monitor = unstarted();
-    let [alone, other] = ["alone", "other"].map(|name| monitor.follower_of(name, "db1").unwrap());
+    let [alone, other] =
+        ["alone", "other"].map(|name| monitor.register_follower_of(name, "db1").unwrap());
     alone
         .push_at(secs(0), Sample::new(7, 7).unproven(true))
         .unwrap();

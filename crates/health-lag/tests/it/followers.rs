@@ -6,7 +6,7 @@ use crate::{At, conditions, push, secs, status, unstarted};
 
 fn two_followers() -> (LagMonitor, [health_lag::Follower; 2]) {
     let monitor = unstarted();
-    let followers = ["a", "b"].map(|name| monitor.follower_of(name, "primary").unwrap());
+    let followers = ["a", "b"].map(|name| monitor.register_follower_of(name, "primary").unwrap());
     (monitor, followers)
 }
 
@@ -49,19 +49,19 @@ async fn a_failover_resets_all_followers_for_three_samples() {
 async fn a_name_is_free_again_once_its_follower_is_unregistered() {
     let (monitor, [a, _]) = two_followers();
     let taken = LagError::Taken("a".to_owned());
-    assert_eq!(monitor.follower("a").unwrap_err(), taken);
+    assert_eq!(monitor.register_follower("a").unwrap_err(), taken);
     a.unregister();
     assert!(a.status().is_none());
     let error = a.push(Sample::new(1, 1)).unwrap_err();
-    assert!(error.to_string().contains("not registered any more"));
-    let again = monitor.follower("a").unwrap();
+    assert!(error.to_string().contains("no longer registered"));
+    let again = monitor.register_follower("a").unwrap();
     again.push(Sample::new(1, 1)).unwrap();
     a.unregister();
     assert!(again.status().is_some(), "an old handle does nothing");
     let names: Vec<_> = monitor
         .statuses()
         .iter()
-        .map(|it| it.follower.to_string())
+        .map(|status| status.follower.to_string())
         .collect();
     assert_eq!(names, ["a", "b"]);
     assert_eq!(monitor.statistics().followers, 2);

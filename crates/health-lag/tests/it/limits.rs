@@ -4,27 +4,17 @@ use health_lag::{LagOptions, Level, Sample};
 
 use crate::{At, alert_log, conditions, push, secs, status, unstarted_with};
 
-fn limits(warning: Option<u64>, critical: Option<u64>) -> LagOptions {
-    LagOptions {
-        warning: warning.map(secs),
-        critical: critical.map(secs),
-        ..LagOptions::default()
-    }
-}
-
-fn with_follower(mut monitor: LagOptions, name: &str, options: LagOptions) -> LagOptions {
-    monitor.followers.insert(name.to_owned(), options);
-    monitor
+fn limits(warning: u64, critical: u64) -> LagOptions {
+    LagOptions::new()
+        .warning(secs(warning))
+        .critical(secs(critical))
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_inherits_the_options_that_it_does_not_set() {
-    let own = LagOptions {
-        silence: Some(secs(100)),
-        ..limits(None, Some(99))
-    };
-    let monitor = unstarted_with(with_follower(limits(Some(2), Some(20)), "a", own));
-    let [a, b] = ["a", "b"].map(|name| status(&monitor.follower(name).unwrap(), 0));
+    let own = LagOptions::new().silence(secs(100)).critical(secs(99));
+    let monitor = unstarted_with(limits(2, 20).for_follower("a", own));
+    let [a, b] = ["a", "b"].map(|name| status(&monitor.register_follower(name).unwrap(), 0));
     assert_eq!((a.warning, a.critical), (secs(2), secs(99)));
     assert_eq!((b.warning, b.critical), (secs(2), secs(20)));
     let [a, b] = ["a", "b"].map(|name| conditions(&status(&monitor.get(name).unwrap(), 99)));
@@ -33,9 +23,9 @@ async fn a_follower_inherits_the_options_that_it_does_not_set() {
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_follower_raises_no_alarm_within_its_limits() {
-    let own = limits(Some(70), Some(90));
-    let monitor = unstarted_with(with_follower(LagOptions::default(), "delayed", own));
-    let delayed = monitor.follower("delayed").unwrap();
+    let own = limits(70, 90);
+    let monitor = unstarted_with(LagOptions::new().for_follower("delayed", own));
+    let delayed = monitor.register_follower("delayed").unwrap();
     for second in 0..=200 {
         push(&delayed, second, second, second.saturating_sub(60));
     }
@@ -44,19 +34,19 @@ async fn a_delayed_follower_raises_no_alarm_within_its_limits() {
         push(&delayed, second, second, 140);
     }
     assert_eq!(conditions(&status(&delayed, 290)), ["stalled"]);
-    let other = monitor.follower("other").unwrap();
+    let other = monitor.register_follower("other").unwrap();
     assert_eq!(status(&other, 290).critical, secs(30));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_backlog_has_levels_with_hysteresis() {
     use Level::{Critical, Normal, Warning};
-    let monitor = unstarted_with(LagOptions {
-        warning_backlog: Some(100),
-        critical_backlog: Some(1_000),
-        ..LagOptions::default()
-    });
-    let slot = monitor.follower("slot").unwrap();
+    let monitor = unstarted_with(
+        LagOptions::new()
+            .warning_backlog(100)
+            .critical_backlog(1_000),
+    );
+    let slot = monitor.register_follower("slot").unwrap();
     let cases = [
         (99, Normal),
         (100, Warning),
@@ -108,11 +98,11 @@ async fn a_configuration_is_validated() {
 async fn a_configuration_overrides_only_its_keys() {
     let json = r#"{"warning": "2s", "followers": {"16/main": {"critical": "99s"}}}"#;
     let configured: LagOptions = serde_json::from_str(json).unwrap();
-    let in_code = with_follower(limits(Some(3), Some(20)), "16_main", limits(Some(70), None));
+    let in_code = limits(3, 20).for_follower("16_main", LagOptions::new().warning(secs(70)));
     let monitor = unstarted_with(configured.or(in_code));
-    let other = status(&monitor.follower("other").unwrap(), 0);
+    let other = status(&monitor.register_follower("other").unwrap(), 0);
     assert_eq!((other.warning, other.critical), (secs(2), secs(20)));
-    let status = status(&monitor.follower("16_main").unwrap(), 0);
+    let status = status(&monitor.register_follower("16_main").unwrap(), 0);
     assert_eq!((status.warning, status.critical), (secs(70), secs(99)));
 }
 
@@ -124,7 +114,7 @@ async fn a_configuration_overrides_the_options_of_a_poller() {
 
     struct NoFollowers;
 
-    #[async_trait::async_trait]
+    #[health_lag::async_trait]
     impl LagSource for NoFollowers {
         fn expected(&self) -> Expected {
             Expected::AtLeast(0)

@@ -14,6 +14,7 @@ mod acting;
 mod alerts;
 mod attached;
 mod check;
+mod custom_source;
 mod evidence;
 mod followers;
 #[cfg(target_os = "linux")]
@@ -102,7 +103,7 @@ fn unstarted_with(options: LagOptions) -> LagMonitor {
 /// A monitor of one follower.
 fn one_follower() -> (LagMonitor, Follower) {
     let monitor = unstarted();
-    let follower = monitor.follower("b").unwrap();
+    let follower = monitor.register_follower("b").unwrap();
     (monitor, follower)
 }
 
@@ -126,8 +127,13 @@ fn conditions(status: &FollowerStatus) -> Vec<&'static str> {
 /// The list of alerts, as `follower kind:event`.
 fn alert_log(monitor: &LagMonitor) -> Vec<String> {
     let alerts = monitor.alerts();
-    let words = alerts
-        .iter()
-        .map(|it| format!("{} {}:{}", it.follower, it.kind.name(), it.event.name()));
+    let words = alerts.iter().map(|alert| {
+        format!(
+            "{} {}:{}",
+            alert.follower,
+            alert.kind.name(),
+            alert.event.name()
+        )
+    });
     words.collect()
 }

@@ -26,9 +26,9 @@ fn register(monitor: &LagMonitor, to: &mut Vec<Follower>, leader: impl Fn(u32) -
     let error = SourceError::new("x".repeat(1_000));
     for number in 0..MANY {
         let follower = monitor
-            .follower_of(&format!("{number:060}"), &leader(number))
+            .register_follower_of(&format!("{number:060}"), &leader(number))
             .unwrap();
-        follower.failed(&error);
+        follower.push_error(&error);
         to.push(follower);
     }
 }

@@ -35,10 +35,10 @@ async fn each_follower_has_its_metrics() {
     let health = Health::new();
     let monitor = LagMonitor::new(&health).unwrap();
     for (name, lag) in [("a", 1.5), ("b", 40.0), ("c", 2.0)] {
-        let follower = monitor.follower(name).unwrap();
+        let follower = monitor.register_follower(name).unwrap();
         follower.push_lag(lag, 7).unwrap();
     }
-    monitor.follower("aa").unwrap();
+    monitor.register_follower("aa").unwrap();
     let _ = monitor.get("a").unwrap().push_lag(f64::NAN, 1);
     let text = scrape(&health);
     for line in [
@@ -85,7 +85,7 @@ async fn each_follower_has_its_metrics() {
 #[tokio::test(start_paused = true)]
 async fn the_forecast_is_exported() {
     let (health, monitor) = started();
-    let follower = monitor.follower("a").unwrap();
+    let follower = monitor.register_follower("a").unwrap();
     let figure = |text: &str, name: &str| -> Option<f64> {
         let mut lines = text.lines();
         lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
@@ -95,7 +95,7 @@ async fn the_forecast_is_exported() {
         for _ in 0..seconds {
             tokio::time::advance(Duration::from_secs(1)).await;
             let lag = monitor.get("a").unwrap().status().unwrap().lag_duration();
-            let lag = lag.map_or(0.0, |it| it.as_secs_f64()) + 0.5;
+            let lag = lag.map_or(0.0, |lag| lag.as_secs_f64()) + 0.5;
             follower.push_lag(lag, 1).unwrap();
         }
         scrape(&health)
@@ -129,7 +129,7 @@ async fn the_forecast_is_exported() {
 async fn the_least_healthy_followers_have_series() {
     let (health, monitor) = started();
     for number in 0..=1_000 {
-        let follower = monitor.follower(&format!("{number:04}")).unwrap();
+        let follower = monitor.register_follower(&format!("{number:04}")).unwrap();
         let lag = if number == 1_000 { 40.0 } else { 1.0 };
         follower.push_lag(lag, 1).unwrap();
     }

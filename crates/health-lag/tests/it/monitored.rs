@@ -21,13 +21,11 @@ impl MonitoredFollower {
     pub(crate) fn new(follower: impl Into<String>) -> Self {
         let health = Health::new();
         health.start().unwrap();
-        let options = LagOptions {
-            stalled: Some(SHORT),
-            silence: Some(SHORT),
-            warning: Some(SHORT),
-            horizon: Some(Duration::ZERO),
-            ..LagOptions::default()
-        };
+        let options = LagOptions::new()
+            .stalled(SHORT)
+            .silence(SHORT)
+            .warning(SHORT)
+            .horizon(Duration::ZERO);
         let monitor = LagMonitor::with_options(&health, options).unwrap();
         let follower = follower.into();
         Self {
@@ -43,7 +41,7 @@ impl MonitoredFollower {
             .poll("primary", source)
             .interval(Duration::from_millis(50))
             .timeout(Duration::from_millis(500))
-            .expect(&self.follower)
+            .expect_follower(&self.follower)
             .start()
             .unwrap()
     }

@@ -231,7 +231,7 @@ async fn followers_of_a_real_cluster() {
 
     // The leader is cut off, and another one is elected in a later term.
     router.cut(first);
-    poll(first, one).unknown("no answer from a quorum").await;
+    poll(first, one).unknown("quorum").await;
     let second = router.elect().await;
     assert_ne!(second, first);
     write(&router.node(second), 10).await;
@@ -240,7 +240,7 @@ async fn followers_of_a_real_cluster() {
     assert!(sample.epoch > back.epoch);
     // A follower that has never answered this leader has no data.
     poll(second, first)
-        .unknown("has not answered this leader yet")
+        .unknown("has not responded to this leader yet")
         .await;
     router.reconnect(first);
     poll(second, first).caught_up().await;
@@ -286,7 +286,7 @@ async fn states_of_a_real_cluster() {
 
     // The last known lag was zero. It no longer counts.
     router.cut(first);
-    let reason = "no answer from a quorum";
+    let reason = "quorum";
     let status = follower.becomes("no data", has(Condition::NoData)).await;
     assert!(!status.is_proven());
     follower

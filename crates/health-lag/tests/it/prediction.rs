@@ -17,7 +17,7 @@ fn push_growing(follower: &Follower, start: Instant) -> f64 {
 #[tokio::test(start_paused = true)]
 async fn irregular_samples_give_the_lag_and_a_prediction() {
     let (_health, monitor) = started();
-    let (follower, start) = (monitor.follower("b").unwrap(), Instant::now());
+    let (follower, start) = (monitor.register_follower("b").unwrap(), Instant::now());
     let pauses = [200, 1_000, 1_000, 5_000, 1_000, 10_000, 2_000, 500];
     for pause in pauses.into_iter().cycle().take(160) {
         let truth = push_growing(&follower, start);
@@ -36,7 +36,7 @@ async fn irregular_samples_give_the_lag_and_a_prediction() {
 #[tokio::test(start_paused = true)]
 async fn the_check_shows_the_prediction() {
     let (health, monitor) = started();
-    let (follower, start) = (monitor.follower("b").unwrap(), Instant::now());
+    let (follower, start) = (monitor.register_follower("b").unwrap(), Instant::now());
     push_growing(&follower, start);
     for _ in 0..50 {
         sleep(secs(1)).await;
@@ -54,11 +54,8 @@ async fn the_check_shows_the_prediction() {
 async fn the_history_is_bounded_by_the_retention_and_by_a_number_of_points() {
     for (retention, pause) in [(20, 1_000), (20, 10), (600, 1_000)] {
         let (retention, pause) = (secs(retention), Duration::from_millis(pause));
-        let monitor = unstarted_with(LagOptions {
-            retention: Some(retention),
-            ..LagOptions::default()
-        });
-        let (follower, start) = (monitor.follower("b").unwrap(), Instant::now());
+        let monitor = unstarted_with(LagOptions::new().retention(retention));
+        let (follower, start) = (monitor.register_follower("b").unwrap(), Instant::now());
         for samples in 1..3_000 {
             let truth = push_growing(&follower, start);
             let history: Vec<_> = follower.status().unwrap().history().collect();
@@ -90,7 +87,7 @@ async fn the_history_is_bounded_by_the_retention_and_by_a_number_of_points() {
 async fn one_estimate_after_an_outage_does_not_raise_the_level() {
     for (applied, level) in [(110, Level::Normal), (100, Level::Critical)] {
         let (_health, monitor) = started();
-        let follower = monitor.follower("b").unwrap();
+        let follower = monitor.register_follower("b").unwrap();
         for _ in 0..5 {
             sleep(secs(1)).await;
             follower.push(Sample::new(100, 100)).unwrap();

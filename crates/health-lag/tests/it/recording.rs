@@ -34,7 +34,7 @@ fn rows() -> Vec<TraceRow> {
 #[tokio::test(start_paused = true)]
 async fn the_lag_equals_the_one_that_was_computed_afterwards() {
     let monitor = unstarted();
-    let follower = monitor.follower("standby").unwrap();
+    let follower = monitor.register_follower("standby").unwrap();
     let mut worst: f64 = 0.0;
     for row in rows() {
         let at = Duration::from_secs_f64(row.time);
@@ -50,7 +50,7 @@ async fn the_lag_equals_the_one_that_was_computed_afterwards() {
 #[tokio::test(start_paused = true)]
 async fn the_pause_is_a_stall_and_there_is_no_other() {
     let monitor = unstarted();
-    let follower = monitor.follower("standby").unwrap();
+    let follower = monitor.register_follower("standby").unwrap();
     let mut stalled = Vec::new();
     for row in rows() {
         let at = Duration::from_secs_f64(row.time);
@@ -58,7 +58,9 @@ async fn the_pause_is_a_stall_and_there_is_no_other() {
         follower.push_at(at, sample).unwrap();
         let conditions = follower.status().unwrap().conditions;
         assert!(
-            conditions.without(Condition::Stalled).is_empty(),
+            conditions
+                .iter()
+                .all(|condition| condition == Condition::Stalled),
             "{}",
             row.time
         );
@@ -71,7 +73,7 @@ async fn the_pause_is_a_stall_and_there_is_no_other() {
     let last = stalled.last().unwrap();
     assert!((RESUMED - 1.0..RESUMED + 1.0).contains(last), "{last}");
     let alerts = alert_log(&monitor);
-    let count = |words| alerts.iter().filter(|it| it.contains(words)).count();
+    let count = |words| alerts.iter().filter(|alert| alert.contains(words)).count();
     assert_eq!(
         ["stalled:firing", "no_data", "follower_ahead"].map(count),
         [1, 0, 0]
@@ -81,7 +83,7 @@ async fn the_pause_is_a_stall_and_there_is_no_other() {
 #[tokio::test(start_paused = true)]
 async fn the_breach_is_predicted_25_s_ahead() {
     let monitor = unstarted();
-    let follower = monitor.follower("standby").unwrap();
+    let follower = monitor.register_follower("standby").unwrap();
     let rows = rows();
     let crossed = rows.iter().find(|row| row.lag >= 30.0).unwrap().time;
     let (mut predicted, mut false_alarms) = (Vec::new(), 0);

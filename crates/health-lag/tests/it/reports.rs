@@ -51,7 +51,7 @@ impl Consumer {
 async fn a_healthy_consumer_raises_no_alarm_and_is_no_fresher_for_routing() {
     for (seed, interval) in (0..30).zip([250, 1_000, 5_000].into_iter().cycle()) {
         let (health, monitor) = started();
-        let mut consumer = Consumer::new(monitor.follower("feed").unwrap(), seed);
+        let mut consumer = Consumer::new(monitor.register_follower("feed").unwrap(), seed);
         while consumer.now < 200_000 {
             consumer.sample(interval).await;
             let status = consumer.follower.status().unwrap();
@@ -81,7 +81,7 @@ async fn a_healthy_consumer_raises_no_alarm_and_is_no_fresher_for_routing() {
 async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_30_s() {
     for (seed, healthy_samples) in (0..20).zip([0, 40].into_iter().cycle()) {
         let (_health, monitor) = started();
-        let mut consumer = Consumer::new(monitor.follower("feed").unwrap(), seed);
+        let mut consumer = Consumer::new(monitor.register_follower("feed").unwrap(), seed);
         for _ in 0..healthy_samples {
             consumer.sample(1_000).await;
         }

@@ -31,11 +31,11 @@ impl Database {
     /// Steady writes, bursts and pauses. Each replica has a delay, and stops now and then.
     fn random(rng: &mut Rng) -> Self {
         let mut written = vec![0];
-        while let Some(&last) = written.last().filter(|it| **it < END) {
+        while let Some(&last) = written.last().filter(|time| **time < END) {
             match rng.u8(..4) {
                 0 => written.push(last + rng.u64(..3_000)),
                 1 => written.extend([last + rng.u64(..500); 300]),
-                _ => written.extend((1..rng.u64(..200)).map(|it| last + 10 * it)),
+                _ => written.extend((1..rng.u64(..200)).map(|step| last + 10 * step)),
             }
         }
         let applied = [5, 400, 1_500, 6_000].map(|delay| {
@@ -85,7 +85,7 @@ impl<F: FnMut(u64) -> Delays + Send + 'static> LagSource for Source<F> {
         let applied = database
             .applied
             .iter()
-            .map(|it| database.position(it) as u64);
+            .map(|time| database.position(time) as u64);
         let applied: Vec<_> = applied.collect();
         sleep(millis(between)).await;
         let leader = database.position(&database.written) as u64;
@@ -126,11 +126,18 @@ impl Feed {
         Source<F>: LagSource,
     {
         let replicas = 0..source.0.applied.len();
-        let register = |it: usize| monitor.follower_of(&it.to_string(), "primary").unwrap();
+        let register = |replica: usize| {
+            monitor
+                .register_follower_of(&replica.to_string(), "primary")
+                .unwrap()
+        };
         let followers: Vec<_> = replicas.clone().map(register).collect();
         loop {
             let started = Instant::now().into_std();
-            let lags: Vec<_> = replicas.clone().map(|it| source.0.true_lag(it)).collect();
+            let lags: Vec<_> = replicas
+                .clone()
+                .map(|replica| source.0.true_lag(replica))
+                .collect();
             let readings = source.poll().await.unwrap_or_default();
             for (replica, reading) in readings.followers().iter().enumerate() {
                 let (follower, sample) = (&followers[replica], reading.sample.clone().unwrap());
@@ -190,7 +197,9 @@ async fn no_follower_is_fresher_than_the_truth() {
                 );
             }
             for &limit in limits {
-                fresh += (0..4).filter(|it| database.true_lag(*it) <= limit).count();
+                fresh += (0..4)
+                    .filter(|replica| database.true_lag(*replica) <= limit)
+                    .count();
                 for follower in monitor.followers_within(limit).unwrap() {
                     let truth = database.true_lag(follower.name().parse().unwrap());
                     assert!(

@@ -12,7 +12,9 @@ use crate::started;
 #[tokio::test(start_paused = true)]
 async fn the_section_shows_the_followers() {
     let (health, monitor) = started();
-    let follower = monitor.follower_of("standby-1", "primary").unwrap();
+    let follower = monitor
+        .register_follower_of("standby-1", "primary")
+        .unwrap();
     for second in 0..60 {
         follower
             .push(Sample::new(100 * second, 100 * second))
@@ -22,7 +24,10 @@ async fn the_section_shows_the_followers() {
     let row = || extension_sections(&health)["lag"].rows[0].clone();
     assert_eq!(row().status, Some(CheckStatus::Healthy));
     assert!(
-        row().fields.iter().any(|it| it.name == "lag over time"),
+        row()
+            .fields
+            .iter()
+            .any(|field| field.name == "lag over time"),
         "{:?}",
         row()
     );
@@ -38,7 +43,9 @@ async fn the_section_shows_the_followers() {
     sleep(Duration::from_secs(2)).await;
     assert!(extension_sections(&health).is_empty());
     for number in 0..300 {
-        monitor.follower(format!("f{number:03}").as_str()).unwrap();
+        monitor
+            .register_follower(format!("f{number:03}").as_str())
+            .unwrap();
     }
     sleep(Duration::from_secs(2)).await;
     let state = extension_sections(&health)["lag"].clone();

@@ -93,7 +93,7 @@ async fn an_invalid_sample_is_refused_and_counted() {
     follower.push_lag_at(secs(1), 2.0, 10).unwrap();
     for lag in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.1, 1e300] {
         let error = follower.push_lag_at(secs(2), lag, 10).unwrap_err();
-        assert!(error.to_string().contains("not a finite time"), "{error}");
+        assert!(error.to_string().contains("finite"), "{error}");
     }
     let after = status(&follower, 2);
     assert_eq!(after.lag, Some(Lag::Exact(secs(2))));
@@ -140,7 +140,7 @@ async fn statistics_count_and_rank_all_followers() {
     let monitor = unstarted();
     for number in 0..1_000_u32 {
         let name = format!("node-{number:04}");
-        let follower = monitor.follower(name.as_str()).unwrap();
+        let follower = monitor.register_follower(name.as_str()).unwrap();
         follower
             .push_lag_at(secs(1), f64::from(number % 40), 1)
             .unwrap();

@@ -13,15 +13,12 @@ const SAMPLES: u64 = 5_000;
 /// Each thread changes the level of a follower of its own at each sample. All have one leader.
 #[test]
 fn samples_and_alerts_of_many_threads_are_counted_exactly() {
-    let monitor = unstarted_with(LagOptions {
-        horizon: Some(Duration::ZERO),
-        ..LagOptions::default()
-    });
+    let monitor = unstarted_with(LagOptions::new().horizon(Duration::ZERO));
     let _unread = monitor.subscribe();
     thread::scope(|scope| {
         for number in 0..THREADS {
             let follower = monitor
-                .follower_of(&format!("node-{number}"), "leader")
+                .register_follower_of(&format!("node-{number}"), "leader")
                 .unwrap();
             scope.spawn(move || {
                 for sample in 1..=SAMPLES {
@@ -47,7 +44,7 @@ fn samples_and_alerts_of_many_threads_are_counted_exactly() {
     );
     let alerts = alert_log(&monitor);
     for event in [" lag:firing", " lag:resolved"] {
-        let count = alerts.iter().filter(|it| it.ends_with(event)).count();
+        let count = alerts.iter().filter(|alert| alert.ends_with(event)).count();
         assert_eq!(count as u64, THREADS, "{alerts:?}");
     }
 }
@@ -61,7 +58,7 @@ fn followers_can_be_registered_and_unregistered_while_others_push() {
             scope.spawn(move || {
                 for round in 0..300 {
                     let follower = monitor
-                        .follower_of(&format!("node-{number}"), "leader")
+                        .register_follower_of(&format!("node-{number}"), "leader")
                         .unwrap();
                     for _ in 0..5 {
                         follower.push_lag(40.0, round).unwrap();

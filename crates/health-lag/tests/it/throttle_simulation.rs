@@ -155,8 +155,8 @@ async fn the_lag_stays_near_the_limit_and_the_replica_stays_busy() {
         ("slow batches", 85, Scenario { writers: 200, batch_time: 400, ..BASE }),
         ("very slow batches", 60, Scenario { writers: 64, batch_time: 1_500, ..BASE }),
         ("a distant replica", 90, Scenario { writers: 16, latency: 100, ..BASE }),
-        ("slow apply", 85, Scenario { reports: |_, it| it.postgres_reports(), ..BASE }),
-        ("slow apply, 64 writers", 85, Scenario { writers: 64, reports: |_, it| it.postgres_reports(), ..BASE }),
+        ("slow apply", 85, Scenario { reports: |_, db| db.postgres_reports(), ..BASE }),
+        ("slow apply, 64 writers", 85, Scenario { writers: 64, reports: |_, db| db.postgres_reports(), ..BASE }),
         ("a report per second", 70, Scenario { reports: |time, _| time % 1_000 == 0, ..BASE }),
         ("that, and other traffic", 70, Scenario { background: 2, reports: |time, _| time % 1_000 == 0, ..BASE }),
     ];

@@ -9,7 +9,7 @@ use crate::{alert_log, secs, started, unstarted};
 #[tokio::test(start_paused = true)]
 async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
     let (_health, monitor) = started();
-    let follower = monitor.follower("b").unwrap();
+    let follower = monitor.register_follower("b").unwrap();
     for _ in 0..5 {
         follower.push_lag(1.0, 3).unwrap();
         sleep(secs(1)).await;
@@ -29,7 +29,7 @@ async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
 #[tokio::test(start_paused = true)]
 async fn without_the_task_missing_samples_are_noticed_when_the_status_is_read() {
     let monitor = unstarted();
-    let follower = monitor.follower("b").unwrap();
+    let follower = monitor.register_follower("b").unwrap();
     follower.push(Sample::new(1, 1)).unwrap();
     advance(secs(31)).await;
     assert_eq!(alert_log(&monitor), [""; 0]);

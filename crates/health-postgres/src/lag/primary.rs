@@ -19,7 +19,7 @@ use crate::connection::{ConnectionSource, Target, TextRow};
 /// left out, by the type of their slot. `reply_time` is read as JSON, as PostgreSQL has it from 12 on.
 const SQL: &str = concat!(
     "SELECT r.application_name, s.slot_name, \
-     pg_catalog.host(r.client_addr), r.state, r.write_lsn, r.flush_lsn, r.replay_lsn, \
+     pg_catalog.host(r.client_addr), r.state, r.write_lsn, r.replay_lsn, \
      r.sync_state, pg_catalog.to_jsonb(r) ->> 'reply_time', r.pid, \
      extract(epoch FROM r.replay_lag)::float8 \
      FROM pg_catalog.pg_stat_replication r \
@@ -45,7 +45,7 @@ pub enum NamedBy {
 /// A lag source for all standbys of a primary.
 ///
 /// Use it to monitor replication through a connection to the primary alone. It reads from `pg_stat_replication` what
-/// each standby has received (`write_lsn`), flushed (`flush_lsn`) and applied (`replay_lsn`).
+/// each standby has received (`write_lsn`) and applied (`replay_lsn`).
 ///
 /// The primary lists only connected standbys, so the source is told how many there should be. A listed standby that has
 /// not replied for a minute has no data: it may hang. Subscribers, and receivers that apply nothing (`pg_receivewal`,
@@ -144,18 +144,17 @@ impl PostgresPrimary {
                 )
                 .permanent(true));
             };
-            let Some(applied) = position(row, 6)? else {
+            let Some(applied) = position(row, 5)? else {
                 // `pg_receivewal` and the like apply nothing.
                 continue;
             };
             let received = position(row, 4)?;
             let mut sample = Ok(Sample::new(end, applied)
                 .received(received)
-                .flushed(position(row, 5)?)
-                .reported_lag(duration(row, 10)?)
+                .reported_lag(duration(row, 9)?)
                 .partial_entry(received == Some(end) && history.flush.is_partial(applied))
                 .epoch(timeline));
-            if let (Some(reply_time), Some(sender)) = (text(row, 8)?, text(row, 9)?) {
+            if let (Some(reply_time), Some(sender)) = (text(row, 7)?, text(row, 8)?) {
                 let earlier = earlier_replies.remove(sender);
                 let reply = earlier
                     .filter(|(earlier, _)| earlier == reply_time)
@@ -169,7 +168,7 @@ impl PostgresPrimary {
                 history.replies.insert(sender.to_owned(), reply);
             }
             let mut reading = FollowerReading::new(name, sample).detail("state", state);
-            if let Some(sync_state) = text(row, 7)? {
+            if let Some(sync_state) = text(row, 6)? {
                 reading = reading.detail("sync_state", sync_state);
             }
             readings = readings.follower(reading);
@@ -221,7 +220,6 @@ mod tests {
             "10.0.0.7",
             "streaming",
             "0/C0",
-            "0/B0",
             applied,
             "async",
             reply_time,
@@ -249,7 +247,7 @@ mod tests {
                 panic!("{readings:?}")
             };
             assert_eq!(reading.follower, name);
-            let expected = Sample::new(0x100, 0xA0).received(0xC0).flushed(0xB0);
+            let expected = Sample::new(0x100, 0xA0).received(0xC0);
             assert_eq!(*reading.sample.as_ref().unwrap(), expected.epoch(2));
             assert_eq!(reading.details["state"], "streaming");
         }

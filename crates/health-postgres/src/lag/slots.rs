@@ -48,7 +48,7 @@ const SQL: &str = concat!(
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
 /// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or
-/// if it is [expected](health_lag::Poller::expect) by name. Its details are `type`, `active`, `retained_bytes` (the log
+/// if it is [expected](health_lag::Poller::expect_follower) by name. Its details are `type`, `active`, `retained_bytes` (the log
 /// that is kept for the slot), and from PostgreSQL 13 on `wal_status` and, with `max_slot_wal_keep_size`, `safe_bytes`
 /// (how much more may be written before the slot loses its log; negative if it can lose it at any time).
 ///
@@ -62,7 +62,7 @@ const SQL: &str = concat!(
 ///
 /// let slots = PostgresSlots::connect("postgres://watcher:secret@db1/postgres", 1)?.logical_only();
 /// # let health = health_core::Health::new();
-/// let options = LagOptions { critical_backlog: Some(10 << 30), ..LagOptions::default() };
+/// let options = LagOptions::new().critical_backlog(10 << 30);
 /// let monitor = LagMonitor::with_options(&health, options)?;
 /// monitor.poll("db1", slots).start()?;
 /// # Ok(())

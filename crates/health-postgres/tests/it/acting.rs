@@ -43,10 +43,10 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
     let health = Health::new();
     let monitor = LagMonitor::new(&health).unwrap();
     let source = PostgresPrimary::connect(&admin_address(primary.port), 1).unwrap();
-    let poller = monitor.poll("db", source).expect("walreceiver");
+    let poller = monitor.poll("db", source).expect_follower("walreceiver");
     poller.start().unwrap();
     let source = PostgresStandby::connect("alone", &admin_address(standby.port)).unwrap();
-    let poller = monitor.poll("unknown", source).expect("alone");
+    let poller = monitor.poll("unknown", source).expect_follower("alone");
     poller.start().unwrap();
     health.start().unwrap();
 
@@ -169,6 +169,6 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
             .filter(|status| status.source_error.is_none() || status.silence < LIMIT)
     })
     .await;
-    fails_at_once("does not name it").await;
+    fails_at_once("does not list it").await;
     end(primary);
 }

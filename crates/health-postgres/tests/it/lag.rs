@@ -220,10 +220,7 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         let log = Log::default();
         let _capture = log.capture();
         let health = Health::new();
-        let options = LagOptions {
-            stalled: Some(SHORT),
-            ..LagOptions::default()
-        };
+        let options = LagOptions::new().stalled(SHORT);
         let lag = LagMonitor::with_options(&health, options).unwrap();
         let source = PostgresPrimary::connect(&admin_address(port), 1).unwrap();
         lag.poll("db1", source).start().unwrap();

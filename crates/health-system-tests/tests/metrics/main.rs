@@ -74,7 +74,10 @@ impl Node {
             .drain_delay(Duration::ZERO);
         let shutdown = shutdown.install().unwrap();
         let lag = LagMonitor::new(health).unwrap();
-        lag.follower("replica").unwrap().push_lag(1.5, 7).unwrap();
+        lag.register_follower("replica")
+            .unwrap()
+            .push_lag(1.5, 7)
+            .unwrap();
         health.start().unwrap();
         health.run_now("db").await.unwrap();
         let server = HealthServer::builder(health).bind("127.0.0.1:0").unwrap();

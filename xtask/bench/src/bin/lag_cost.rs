@@ -55,7 +55,7 @@ fn main() -> Result<()> {
         followers: count,
     } = Arguments::parse();
     let monitor = LagMonitor::new(&Health::new())?;
-    let register = |number| monitor.follower_of(&format!("node-{number:05}"), "leader");
+    let register = |number| monitor.register_follower_of(&format!("node-{number:05}"), "leader");
     let followers = (0..count).map(register).collect::<Result<Vec<_>, _>>()?;
 
     let mut now = Duration::ZERO;

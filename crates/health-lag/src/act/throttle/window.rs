@@ -142,11 +142,11 @@ impl History {
     fn push(&mut self, at: Duration, value: f64) {
         let age = |point: &(Duration, f64)| at.saturating_sub(point.0);
         let second_newest = self.points.iter().nth_back(1);
-        if second_newest.is_some_and(|it| age(it) < self.span / RESOLUTION) {
+        if second_newest.is_some_and(|point| age(point) < self.span / RESOLUTION) {
             self.points.pop_back();
         }
         self.points.push_back((at, value));
-        while self.points.get(1).is_some_and(|it| age(it) > self.span) {
+        while self.points.get(1).map(age) > Some(self.span) {
             self.points.pop_front();
         }
     }
@@ -195,7 +195,9 @@ mod tests {
     /// How many batches may start after these samples.
     fn room(steps: &[Step]) -> usize {
         let (window, written) = (window(steps), steps[steps.len() - 1].2);
-        (written..1_000).filter(|it| window.has_room(*it)).count()
+        (written..1_000)
+            .filter(|batch| window.has_room(*batch))
+            .count()
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The followers that a source names: registers them, pushes their samples, and removes them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::sync::{Arc, Mutex};
 
 use super::headcount::Headcount;
@@ -17,6 +18,7 @@ use crate::monitor::follower::Follower;
 use crate::monitor::shared::lock;
 use crate::monitor::tracker::PollTiming;
 use crate::name::valid_name;
+use crate::node::logging::unmonitored;
 
 /// The maximum number of followers of one source.
 const MAX_FOLLOWERS: usize = 10_000;
@@ -110,12 +112,11 @@ impl PolledFollowers {
     fn register(&self, name: &str) -> Result<Follower, LagError> {
         let name = valid_name(&format!("{}{name}", self.prefix));
         let registered = self.monitor.get(&name);
-        match registered.filter(|it| it.leader() == Some(&self.leader)) {
-            Some(_) if self.known.values().any(|it| it.follower.name() == name) => {
-                Err(LagError::Taken(name))
-            }
+        let is_taken = |known: &PolledFollower| known.follower.name() == name;
+        match registered.filter(|follower| follower.leader() == Some(&self.leader)) {
+            Some(_) if self.known.values().any(is_taken) => Err(LagError::Taken(name)),
             Some(follower) => Ok(follower),
-            None => self.monitor.follower_of(&name, &self.leader),
+            None => self.monitor.register_follower_of(&name, &self.leader),
         }
     }
 
@@ -149,7 +150,8 @@ impl PolledFollowers {
             self.headcount.required
         } else {
             // An absent follower that is expected by name raises its own alert.
-            named.values().filter(|it| it.is_empty()).count()
+            let absent = named.values().filter(|readings| readings.is_empty());
+            absent.count()
         };
         let count = named.len();
         let pushed = named.into_iter().filter_map(|(name, readings)| {
@@ -157,7 +159,10 @@ impl PolledFollowers {
             Some((name, reading))
         });
         state.followers = pushed.collect();
-        state.unmonitored = count - state.followers.len();
+        let refused = count - state.followers.len();
+        if refused > mem::replace(&mut state.unmonitored, refused) {
+            tracing::warn!(leader = %self.leader, "{}", unmonitored(refused));
+        }
         self.headcount.count(listed, excused, self.monitor.now());
         if let Some((position, epoch)) = readings.leader {
             (state.leader_position, state.epoch) = (Some(position), Some(epoch));
@@ -193,7 +198,7 @@ impl PolledFollowers {
         match &reading.sample {
             // The follower counts the samples that it refuses.
             Ok(sample) => drop(follower.push(*sample)),
-            Err(error) => follower.failed(error),
+            Err(error) => follower.push_error(error),
         }
         Some(reading)
     }
@@ -209,7 +214,7 @@ impl PolledFollowers {
     /// Reports a failed poll to all followers.
     pub(super) fn fail(&self, error: &SourceError) -> BTreeMap<String, FollowerReading> {
         let known = self.known.iter().map(|(name, known)| {
-            known.follower.failed(error);
+            known.follower.push_error(error);
             let reading = FollowerReading::new(name.clone(), Err(error.clone()));
             (name.clone(), reading)
         });
@@ -230,9 +235,15 @@ impl PolledFollowers {
     }
 
     fn report_alert(&self, event: AlertEvent) {
+        let (leader, count) = (&self.leader, &self.headcount);
         let message = match event {
-            AlertEvent::Firing => self.headcount.message(),
-            AlertEvent::Resolved => "too few followers, over".to_owned(),
+            AlertEvent::Firing => format!("{leader} has {}", count.message()),
+            AlertEvent::Resolved if count.is_met() => {
+                format!("{leader} has enough followers again")
+            }
+            AlertEvent::Resolved => {
+                format!("{leader} no longer raises an alert for missing followers")
+            }
         };
         self.monitor.shared.alerts().push(Alert {
             follower: self.leader.as_str().into(),
@@ -242,7 +253,7 @@ impl PolledFollowers {
             lag: None,
             backlog: None,
             at: clock::wall(),
-            message: format!("{}: {message}", self.leader),
+            message,
         });
     }
 }
@@ -251,9 +262,9 @@ impl PolledFollowers {
 fn worst(name: &str, readings: Vec<FollowerReading>) -> FollowerReading {
     let worst = readings.into_iter().min_by_key(|reading| {
         let sample = reading.sample.as_ref().ok();
-        sample.map(|it| (!it.stopped, it.applied))
+        sample.map(|sample| (!sample.stopped, sample.applied))
     });
-    let error = || SourceError::new("its leader does not name it");
+    let error = || SourceError::new("its leader does not list it");
     worst.unwrap_or_else(|| FollowerReading::new(name, Err(error())))
 }
 
@@ -282,7 +293,10 @@ mod tests {
         followers.expect("must");
         let names = || -> Vec<String> {
             let followers = monitor.followers();
-            followers.iter().map(|it| it.name().to_owned()).collect()
+            followers
+                .iter()
+                .map(|follower| follower.name().to_owned())
+                .collect()
         };
         for (readings, expected) in [
             (readings(&["a", "b"]), &["a", "b", "must"][..]),
@@ -294,10 +308,10 @@ mod tests {
             assert_eq!(names(), expected);
         }
         let status = |name: &str| monitor.get(name).unwrap().status().unwrap();
-        assert!(status("must").explain().contains("does not name it"));
+        assert!(status("must").explain().contains("does not list it"));
 
         // Names that become equal stay apart, and so do followers of other leaders.
-        monitor.follower_of("z", "db2").unwrap();
+        monitor.register_follower_of("z", "db2").unwrap();
         update(&mut followers, readings(&["c", "x y", "x_y", "z"]));
         assert_eq!(status("x_y").samples, 1);
         assert_eq!(status("z").samples, 0);
@@ -321,7 +335,7 @@ mod tests {
             (None, None),
         ] {
             let samples = [Ok(slow), other.ok_or(SourceError::new("silent"))];
-            let readings = samples.map(|it| FollowerReading::new("a", it));
+            let readings = samples.map(|sample| FollowerReading::new("a", sample));
             assert_eq!(worst("a", readings.into()).sample.ok(), expected);
         }
     }
@@ -332,7 +346,7 @@ mod tests {
         let mut followers = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
         let many = |from: usize| {
             let names: Vec<_> = (from..from + MAX_FOLLOWERS + 5)
-                .map(|it| it.to_string())
+                .map(|number| number.to_string())
                 .collect();
             readings(&names.iter().map(String::as_str).collect::<Vec<_>>())
         };

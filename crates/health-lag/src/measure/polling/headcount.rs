@@ -65,12 +65,16 @@ impl Headcount {
 
     pub(super) fn message(&self) -> String {
         let (listed, required) = (self.listed, self.required);
-        let message = format!("too few followers: {listed} of {required} required");
-        if self.left.is_empty() {
-            return message;
-        }
         let names: Vec<_> = self.left.iter().map(String::as_str).collect();
-        format!("{message}; {} left", names.join(", "))
+        let left = match names.join(", ") {
+            names if names.is_empty() => names,
+            names => format!("; {names} left"),
+        };
+        format!("too few followers ({listed} of {required} required{left})")
+    }
+
+    pub(super) fn is_met(&self) -> bool {
+        self.listed >= self.required
     }
 
     /// The level of the alert, once followers have been missing for `tolerance`.
@@ -105,7 +109,9 @@ mod tests {
         ] {
             let now = Duration::from_secs(second);
             headcount.count(listed, excused, now);
-            let actual = headcount.shortage(now, tolerance).map(|it| it.0);
+            let actual = headcount
+                .shortage(now, tolerance)
+                .map(|shortage| shortage.0);
             assert_eq!(actual, status, "{case}");
             let actual = headcount.alert_level(now, tolerance).is_some();
             assert_eq!(actual, alerts, "{case}");

@@ -16,8 +16,7 @@ pub(super) const SQL: &str = "SELECT pg_catalog.pg_last_wal_replay_lsn(), \
     extract(epoch FROM pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp())::float8, \
     extract(epoch FROM pg_catalog.current_setting('recovery_min_apply_delay', true)::interval)::float8; \
     SELECT pg_catalog.pg_last_wal_receive_lsn(), w.pid, w.status, w.latest_end_lsn, \
-    w.received_tli, coalesce(pg_catalog.to_jsonb(w) ->> 'flushed_lsn', \
-    pg_catalog.to_jsonb(w) ->> 'received_lsn'), \
+    w.received_tli, \
     extract(epoch FROM pg_catalog.clock_timestamp() - w.last_msg_receipt_time)::float8, \
     extract(epoch FROM pg_catalog.clock_timestamp() - w.latest_end_time)::float8, \
     extract(epoch FROM w.last_msg_receipt_time - w.last_msg_send_time)::float8 \
@@ -35,7 +34,6 @@ pub(super) struct StandbyState<'a> {
     pub(super) replay_age: Option<Duration>,
     applied: u64,
     received: u64,
-    flushed: Option<u64>,
     timeline: Option<u64>,
     /// What the process that replays the log waits for.
     wait_event: &'a str,
@@ -64,13 +62,12 @@ impl<'a> StandbyState<'a> {
             applied,
             // After a restore from an archive more is applied than was received.
             received: position(receiver, 0)?.unwrap_or(0).max(applied),
-            flushed: position(receiver, 5)?,
             timeline: number(receiver, 4)?,
             wait_event,
             link_error: link_error(receiver, silence)?,
             announced: position(receiver, 3)?.unwrap_or(0),
-            announced_age: duration(receiver, 7)?.unwrap_or_default(),
-            transit: duration(receiver, 8)?.unwrap_or_default(),
+            announced_age: duration(receiver, 6)?.unwrap_or_default(),
+            transit: duration(receiver, 7)?.unwrap_or_default(),
         })
     }
 
@@ -94,7 +91,6 @@ impl<'a> StandbyState<'a> {
         let has_all = waits_for_log && self.received == sample.leader;
         Ok(sample
             .received(self.received)
-            .flushed(self.flushed)
             .partial_entry(has_all && may_be_partial(self.applied, sample.leader))
             // The timeline of a disconnected standby is not known: it may have diverged.
             .waitable(self.link_error.is_none())
@@ -130,7 +126,7 @@ fn link_error(receiver: &TextRow, silence: Duration) -> Result<Option<String>, S
             "postgres hides its WAL receiver from this user; GRANT pg_monitor to the user",
         )
         .permanent(true)),
-        (_, Some("streaming")) if duration(receiver, 6)? > Some(silence) => Ok(Some(format!(
+        (_, Some("streaming")) if duration(receiver, 5)? > Some(silence) => Ok(Some(format!(
             "the standby has had no message from its primary for more than {silence:?}"
         ))),
         (_, Some("streaming")) => Ok(None),

@@ -71,7 +71,7 @@ async fn the_members_see_the_replication_lag_of_each_other() {
     };
     let (a, b) = (node("a"), node("b"));
     let monitor = LagMonitor::new(&a).unwrap();
-    let standby = monitor.follower("standby").unwrap();
+    let standby = monitor.register_follower("standby").unwrap();
     standby.push(Sample::new(100, 100)).unwrap();
     let _a = Cluster::join(&a, store.clone()).await.unwrap();
     let b = Cluster::join(&b, store).await.unwrap();

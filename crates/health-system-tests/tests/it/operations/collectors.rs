@@ -43,13 +43,13 @@ fn lag(health: &Health) -> (LagMonitor, String) {
     let monitor = LagMonitor::new(health).unwrap();
     let longest = ":".repeat(60);
     for (name, lag) in [("a-Z_0.9:1", 1.5), (&*longest, 1e9), ("..", 0.0)] {
-        let follower = monitor.follower(name).unwrap();
+        let follower = monitor.register_follower(name).unwrap();
         follower.push_lag(lag, 7).unwrap();
     }
-    monitor.follower("silent").unwrap();
+    monitor.register_follower("silent").unwrap();
     // Characters that could end a label are not allowed in names.
     for name in ["a\"b", "a\nb", "a\\b", "a}b", "é", "\u{2028}", "", HOSTILE] {
-        assert!(monitor.follower(name).is_err(), "{name:?}");
+        assert!(monitor.register_follower(name).is_err(), "{name:?}");
     }
     (monitor, longest)
 }

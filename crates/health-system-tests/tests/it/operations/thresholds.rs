@@ -39,7 +39,7 @@ fn expression(name: &str) -> String {
 #[tokio::test(start_paused = true)]
 async fn the_limits_of_a_lag_are_those_of_the_program() {
     let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
-    let follower = monitor.follower("b").unwrap();
+    let follower = monitor.register_follower("b").unwrap();
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(1)).await;
         follower.push_lag(0.0, 0).unwrap();
