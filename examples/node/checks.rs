@@ -14,7 +14,7 @@ use crate::remote;
 pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
     let mut checks = Vec::new();
     if !flags.without_own_checks {
-        checks = own()?;
+        checks = own();
     }
     checks.extend(
         flags
@@ -32,13 +32,13 @@ pub(crate) fn all(flags: &Flags) -> Result<Vec<Registration>, Box<dyn Error>> {
 }
 
 /// The checks of this process and machine.
-fn own() -> Result<Vec<Registration>, Box<dyn Error>> {
-    Ok(vec![
+fn own() -> Vec<Registration> {
+    vec![
         // Uses the memory limit of the container, if there is one.
         MemoryCheck::new().into(),
         DiskCheck::new(std::env::temp_dir()).into(),
         DescriptorCheck::new().into(),
-    ])
+    ]
 }
 
 fn file(flag: &CheckFlag) -> Registration {

@@ -11,7 +11,7 @@ pub(crate) fn require(is_valid: bool, problem: impl Into<String>) -> Validation 
 }
 
 /// Attaches a [`Validation`] to a registration.
-pub trait Validated {
+pub(crate) trait Validated {
     /// Makes `Health::register` fail if `validation` has found a problem.
     fn validated(self, validation: Validation) -> Registration;
 }

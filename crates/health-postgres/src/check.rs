@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{
     self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
-    StatusLimits, Validated, judge,
+    StatusLimits, judge,
 };
 use health_core::{Check, CheckContext, Outcome, Registration};
 

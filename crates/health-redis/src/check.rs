@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, Validated,
-    percent, to_f64, worst,
+    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, percent,
+    to_f64, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;

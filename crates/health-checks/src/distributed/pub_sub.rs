@@ -14,7 +14,7 @@ use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
 use crate::limits::StatusLimits;
-use crate::validation::{Validated, Validation, require};
+use crate::validation::require;
 
 const NAME: &str = "pub-sub";
 const TOPIC: &str = "health-probe";

@@ -21,7 +21,7 @@ use crate::limits::StatusLimits;
 use crate::net::connect::{connect, deadline, failed, timed_out};
 use crate::resolver::Resolver;
 use crate::tls::{self, Tls};
-use crate::validation::{Validated, Validation, require};
+use crate::validation::require;
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left

@@ -14,7 +14,7 @@ use crate::clock;
 use crate::endpoint::is_name;
 use crate::net::connect::{deadline, failed};
 use crate::tls::{Tls, missing_provider};
-use crate::validation::{Validated, Validation, require};
+use crate::validation::{Validation, require};
 
 const NAME: &str = "http";
 /// The headers that the client sets itself.

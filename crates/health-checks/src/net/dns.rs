@@ -11,7 +11,7 @@ use crate::clock;
 use crate::endpoint::{Quoted, is_name};
 use crate::limits::{StatusLimits, to_f64};
 use crate::resolver::Resolver;
-use crate::validation::{Validated, Validation, require};
+use crate::validation::require;
 
 const NAME: &str = "dns";
 /// The system's resolver requires a port; it does not matter here.

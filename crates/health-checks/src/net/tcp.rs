@@ -10,7 +10,6 @@ use super::connect::{connect, deadline, failed};
 use crate::clock;
 use crate::endpoint::Endpoint;
 use crate::resolver::Resolver;
-use crate::validation::Validated;
 
 const NAME: &str = "tcp";
 

@@ -62,7 +62,7 @@ pub use query::{Query, QueryResult};
 pub use {
     crate::limits::{FRACTIONS, StatusLimits, percent, to_f64},
     crate::resolver::Resolver,
-    crate::validation::{Validated, Validation},
+    crate::validation::Validation,
     connection::{IdleConnections, InFlight, QueryFuture, with_connection},
     credentials::{Credentials, describe_parameter},
     endpoints::connect_to_any,

@@ -214,7 +214,8 @@ fn parse_mount(line: &str) -> Option<CgroupMount> {
     })
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use std::collections::BTreeMap;
     use std::fmt::Write;

@@ -16,7 +16,6 @@ use crate::duration::HumanDuration;
 use crate::endpoint::Endpoint;
 use crate::limits::StatusLimits;
 use crate::resolver::Resolver;
-use crate::validation::{Validated, Validation};
 
 const NAME: &str = "ntp-drift";
 const PORT: u16 = 123;

@@ -81,13 +81,17 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        JobBuilder::new(name.into(), Some(period), move |worker, epoch, lease| {
-            round(Round {
-                worker: Arc::new(worker),
-                epoch,
-                lease,
-            })
-        })
+        JobBuilder::new(
+            name.into(),
+            Some(period),
+            move |worker, epoch, leadership| {
+                round(Round {
+                    worker: Arc::new(worker),
+                    epoch,
+                    leadership,
+                })
+            },
+        )
     }
 
     /// Creates a job that runs `work` for as long as this member is the leader.

@@ -101,7 +101,7 @@ impl Service {
             .listen_for_peers("127.0.0.1:0")
             .interval(INTERVAL)
             .lease(INTERVAL * 3);
-        let cluster = cluster.join(self.store.clone()).await.unwrap();
+        cluster.join(self.store.clone()).await.unwrap();
         let check = check_fn_with_state("db", passes.clone(), |it| async move { it.load(Relaxed) });
         let mut check = check.interval(INTERVAL).critical();
         if let Some(share) = self.budget {
