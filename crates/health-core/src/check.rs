@@ -43,7 +43,7 @@ pub trait Check: Send + Sync + 'static {
     /// Runs the check once.
     async fn check(&self, cx: &CheckContext) -> Outcome;
 
-    /// Validates the options of the check, once, when it is registered. Implement it so that your setters need not fail.
+    /// Validates the options of the check, once, before it is registered. Implement it so that your setters need not fail.
     ///
     /// # Errors
     ///

@@ -49,7 +49,7 @@ pub enum Error {
     #[error("check `{0}` gave no result in time")]
     NoResult(String),
     /// There is no runtime to run tasks on.
-    #[error("`Health::start` must be called within a tokio runtime")]
+    #[error("this call needs a tokio runtime")]
     NoRuntime,
 }
 
@@ -66,4 +66,6 @@ macro_rules! __debug_as_sentence {
     };
 }
 
-__debug_as_sentence!(Error);
+pub use __debug_as_sentence as debug_as_sentence;
+
+debug_as_sentence!(Error);

@@ -21,8 +21,8 @@ use crate::model::readiness::KeptReady;
 use crate::model::status::{Lifecycle, NodeStatus, Probe};
 use crate::reporter::{Reporter, ReporterSpec};
 
-pub use crate::__debug_as_sentence as debug_as_sentence;
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
+pub use crate::error::debug_as_sentence;
 pub use crate::extension::audit::AuditLog;
 pub use crate::extension::recovery::RequestStats;
 pub use crate::extension::registry::ExtensionState;
@@ -37,7 +37,7 @@ pub use crate::health::maintenance::MaintenanceRequest;
 pub use crate::integration::requests::{HealthResponse, RequestGuard, requests_finished};
 pub use crate::integration::task::TaskOutput;
 pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};
-pub use crate::isolation::{catch_panic, is_isolated};
+pub use crate::isolation::{catch_panic, is_isolated, panic_text};
 pub use crate::log::PendingLogs;
 pub use crate::model::change::{Change, Subject, Timeline};
 pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};

@@ -94,7 +94,7 @@ pub(crate) fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
 }
 
 /// The message of a panic, if it is text.
-pub(crate) fn panic_text(payload: &(dyn Any + Send)) -> String {
+pub fn panic_text(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().copied();
     text.or_else(|| payload.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("a panic without a text")

@@ -194,7 +194,7 @@ impl ShutdownBuilder {
 
     /// Installs the signal handlers and the watchdog, and attaches the metrics to the node.
     ///
-    /// Call it before slow initialisation, so that a signal during it is not lost.
+    /// Call it before slow initialization, so that a signal during it is not lost.
     ///
     /// # Errors
     ///
@@ -224,23 +224,16 @@ impl ShutdownBuilder {
                 deadline,
             });
         }
-        if let Some((phase, limit)) = self
-            .phase_deadlines
-            .iter()
-            .find(|(_, limit)| **limit > deadline)
-        {
-            return Err(Error::TooLong {
-                what: format!("phase `{phase}`"),
-                deadline: *limit,
-                whole: deadline,
-            });
-        }
-        if let Some((phase, _)) = self
-            .phase_deadlines
-            .iter()
-            .find(|(_, limit)| limit.is_zero())
-        {
-            return Err(Error::ZeroDeadline(*phase));
+        for (&phase, &limit) in &self.phase_deadlines {
+            if limit.is_zero() {
+                return Err(Error::ZeroDeadline(phase));
+            } else if limit > deadline {
+                return Err(Error::TooLong {
+                    what: format!("phase `{phase}`"),
+                    deadline: limit,
+                    whole: deadline,
+                });
+            }
         }
         let path = self.termination_log;
         let output = Output {
@@ -285,7 +278,8 @@ impl ShutdownBuilder {
         let handle = || Arc::downgrade(&inner);
         inner
             .health
-            .attach(extension::NAME, ShutdownExtension(handle()))?;
+            .attach(extension::NAME, ShutdownExtension(handle()))
+            .map_err(|_| Error::AlreadyInstalled)?;
         if let Some(signals) = self.signals
             && let Err(error) = signals::listen(signals, &inner)
         {

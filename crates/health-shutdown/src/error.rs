@@ -55,19 +55,22 @@ pub enum Error {
     /// The timeout of this worker is zero.
     #[error("the timeout of worker `{0}` is zero; allow the time that its longest job takes")]
     ZeroTimeout(String),
-    /// The node already has a shutdown, the name of a task is invalid or taken, or there is no tokio runtime.
+    /// The node already has a shutdown.
+    #[error("this node already has a `Shutdown`; clone that one instead of installing another")]
+    AlreadyInstalled,
+    /// The name of a task is invalid or taken, or there is no tokio runtime.
     #[error(transparent)]
     Health(#[from] health_core::Error),
     /// The signal handlers could not be installed.
     #[error("cannot install the signal handlers: {0}")]
-    Signals(#[source] io::Error),
+    Signals(io::Error),
     /// A watchdog thread could not be started.
     #[error("cannot start a watchdog thread: {0}")]
-    Watchdog(#[source] io::Error),
+    Watchdog(io::Error),
     /// The notification socket of systemd cannot be used.
     #[cfg(feature = "systemd")]
     #[error("cannot use the socket that systemd names in NOTIFY_SOCKET: {0}")]
-    Systemd(#[source] io::Error),
+    Systemd(io::Error),
 }
 
 health_core::integration::debug_as_sentence!(Error);

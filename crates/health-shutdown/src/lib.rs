@@ -106,7 +106,7 @@ pub use error::Error;
 pub use health_core::integration::{TaskOutput, Worker};
 pub use health_core::model::Phase;
 pub use report::{
-    EXIT_CRITICAL, EXIT_DEADLINE, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
+    EXIT_DEADLINE, EXIT_FAILED, EXIT_STEP, Reason, ShutdownReport, StepReport, StepResult,
 };
 pub use server::StopSignal;
 pub use shutdown::Shutdown;

@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 use crate::watchdog::Watchdog;
 
 /// The exit code of a shutdown that began because a startup task, a worker or a critical check failed.
-pub const EXIT_CRITICAL: u8 = 70;
+pub const EXIT_FAILED: u8 = 70;
 /// The exit code of a shutdown in which a step or server failed, or that began because of a panic.
 pub const EXIT_STEP: u8 = 71;
 /// The exit code of a shutdown that missed its deadline. The command `timeout` uses the same code.
@@ -378,7 +378,7 @@ impl ShutdownReport {
     pub fn exit_code(&self) -> u8 {
         let succeeded = |step: &StepReport| step.result.is_some_and(StepResult::is_success);
         if matches!(self.reason, Reason::Worker(_) | Reason::Startup(_)) {
-            EXIT_CRITICAL
+            EXIT_FAILED
         } else if self.overran {
             EXIT_DEADLINE
         } else if !self.steps.iter().all(succeeded)
@@ -386,7 +386,7 @@ impl ShutdownReport {
         {
             EXIT_STEP
         } else if matches!(self.reason, Reason::Critical(_)) {
-            EXIT_CRITICAL
+            EXIT_FAILED
         } else {
             0
         }

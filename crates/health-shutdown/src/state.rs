@@ -159,20 +159,11 @@ impl Inner {
             let waiting_for = (!run_called).then_some("`Shutdown::run` or `serve`");
             let drain_delay =
                 (!drain_delay.is_zero()).then_some(tracing::field::debug(drain_delay));
+            let message = format!("shutting down: {reason}");
             if reason.is_failure() {
-                tracing::error!(
-                    drain_delay,
-                    ?deadline,
-                    waiting_for,
-                    "shutting down: {reason}"
-                );
+                tracing::error!(drain_delay, ?deadline, waiting_for, "{message}");
             } else {
-                tracing::info!(
-                    drain_delay,
-                    ?deadline,
-                    waiting_for,
-                    "shutting down: {reason}"
-                );
+                tracing::info!(drain_delay, ?deadline, waiting_for, "{message}");
             }
         });
         let _ = self.begun.set(Arc::clone(&progress));

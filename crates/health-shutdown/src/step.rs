@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::panic::resume_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -128,13 +128,11 @@ impl Step {
     {
         Self::new(name, |cx| async {
             let (send, result) = tokio::sync::oneshot::channel();
-            let run = || send.send(run(cx).into_result());
+            let run = || send.send(catch_unwind(AssertUnwindSafe(|| run(cx).into_result())));
             std::thread::Builder::new()
                 .name("shutdown-step".to_owned())
                 .spawn(run)?;
-            // The sender is dropped by a panic.
-            let panicked = |_| resume_unwind(Box::new("the thread panicked"));
-            result.await.unwrap_or_else(panicked)
+            result.await?.unwrap_or_else(|panic| resume_unwind(panic))
         })
     }
 

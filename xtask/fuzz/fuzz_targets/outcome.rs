@@ -29,16 +29,16 @@ fuzz_target!(|text: &str| {
         );
         let report = health.report();
         let state = report.check("part").expect("it is registered");
-        assert!(state.message.len() <= MAX_MESSAGE, "{}", state.message);
+        assert!(state.message().len() <= MAX_MESSAGE, "{}", state.message());
         assert!(
-            !state.message.contains(char::is_control),
+            !state.message().contains(char::is_control),
             "{:?}",
-            state.message
+            state.message()
         );
-        let Some(details) = &state.details else {
+        let Some(details) = state.details() else {
             continue;
         };
-        let json = serde_json::to_string(details.as_ref()).expect("details are JSON");
+        let json = serde_json::to_string(details).expect("details are JSON");
         assert!(json.len() <= MAX_DETAILS, "{} bytes: {json}", json.len());
         // The object itself is the first level.
         let depth = details.values().map(depth).max().unwrap_or(0) + 1;

@@ -60,7 +60,7 @@ impl User {
         let commands = commands::all(&self.cluster.shared);
         let set = commands
             .iter()
-            .find(|command| command.name == "config-set")
+            .find(|command| command.name() == "config-set")
             .unwrap();
         let arguments =
             json!({"name": "number", "document": number.to_string(), "watch_ms": watch_ms});

@@ -86,11 +86,11 @@ impl Registration {
     ///
     /// let registration = check_fn("mail", |_| async { false }).wrap(NeverUnhealthy);
     /// ```
-    pub fn wrap<C: Check>(self, wrap: impl FnOnce(Arc<dyn Check>) -> C) -> Self {
-        Self {
-            check: Arc::new(wrap(self.check)),
-            ..self
-        }
+    pub fn wrap<C: Check>(mut self, wrap: impl FnOnce(Arc<dyn Check>) -> C) -> Self {
+        let check = wrap(self.check);
+        self.spec.problem = self.spec.problem.or(check.validate().err());
+        self.check = Arc::new(check);
+        self
     }
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::isolation::catch_panic;
+use crate::model::status::wire_names;
 
 /// The permissions of an operator. Each role includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -22,25 +23,14 @@ pub enum Role {
     /// May also change the configuration.
     Admin,
 }
-
-impl Role {
-    /// All roles, from the least to the most privileged.
-    pub const ALL: &[Self] = &[Self::Viewer, Self::Operator, Self::Admin];
-
-    /// Returns `viewer`, `operator` or `admin`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Viewer => "viewer",
-            Self::Operator => "operator",
-            Self::Admin => "admin",
-        }
-    }
-}
+wire_names!(Role { Viewer => "viewer", Operator => "operator", Admin => "admin" });
 
 /// The reason why a command was refused or has failed, in words for the operator.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[derive(Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct CommandError(String);
+
+crate::error::debug_as_sentence!(CommandError);
 
 impl CommandError {
     /// Creates an error with this reason.
@@ -65,14 +55,12 @@ type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send
 /// let command = Command::new("flush", Role::Operator, |operator, Flush { cache }| async move {
 ///     Ok(format!("{operator} has flushed {cache}"))
 /// });
-/// assert_eq!(command.name, "flush");
+/// assert_eq!(command.name(), "flush");
 /// ```
 #[derive(Clone)]
 pub struct Command {
-    /// The name, such as `step-down`.
-    pub name: &'static str,
-    /// The least role that may run the command. A command for viewers must change nothing.
-    pub role: Role,
+    name: &'static str,
+    role: Role,
     handler: Arc<dyn Fn(String, Value) -> Execution + Send + Sync>,
     is_urgent: Arc<dyn Fn(&Value) -> bool + Send + Sync>,
 }
@@ -104,6 +92,16 @@ impl Command {
             handler,
             is_urgent: Arc::new(|_| false),
         }
+    }
+
+    /// Returns the name, such as `step-down`.
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Returns the least role that may run the command. A command for viewers must change nothing.
+    pub fn role(&self) -> Role {
+        self.role
     }
 
     /// Lets the command run while the audit log fails, if `condition` holds for its arguments. It is then recorded

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use thiserror::Error;
 
-/// A guard can veto a shutdown that a critical failure would begin, but not one that a signal begins. Use one for a
+/// Vetoes a shutdown that a critical failure would begin, but not one that a signal begins. Use a guard for a
 /// disruption budget, or a switch for operators.
 ///
 /// A timeout and a panic are vetoes too. After a veto the node keeps running but is not ready, and the guard is asked
@@ -71,9 +71,11 @@ impl CriticalFailure {
 }
 
 /// The refusal of a [`Guard`], with the reason why the node must keep running.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[derive(Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Veto(String);
+
+crate::error::debug_as_sentence!(Veto);
 
 impl Veto {
     /// Creates a veto. The log shows its `reason`.

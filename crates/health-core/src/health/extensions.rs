@@ -97,7 +97,7 @@ pub fn extension_command(health: &Health, name: &str) -> Option<Command> {
     commands
         .into_iter()
         .flatten()
-        .find(|command| command.name == name)
+        .find(|command| command.name() == name)
 }
 
 /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only

@@ -1,11 +1,11 @@
 //! The phases of a shutdown.
 
-use std::fmt;
+use serde::Deserialize;
 
-use serde::{Deserialize, Serialize};
+use crate::model::status::wire_names;
 
 /// A phase of the shutdown. Each phase ends before the next one begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Phase {
@@ -26,37 +26,8 @@ pub enum Phase {
     /// Parts that must outlive all others stop, such as the health endpoint.
     Final,
 }
-
-impl Phase {
-    /// All phases, in order.
-    pub const ALL: &[Self] = &[
-        Self::Announce,
-        Self::DrainDelay,
-        Self::StopIntake,
-        Self::DrainInFlight,
-        Self::StopServices,
-        Self::Flush,
-        Self::CloseResources,
-        Self::Final,
-    ];
-
-    /// Returns the name in logs, reports and metrics, such as `stop_intake`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Announce => "announce",
-            Self::DrainDelay => "drain_delay",
-            Self::StopIntake => "stop_intake",
-            Self::DrainInFlight => "drain_in_flight",
-            Self::StopServices => "stop_services",
-            Self::Flush => "flush",
-            Self::CloseResources => "close_resources",
-            Self::Final => "final",
-        }
-    }
-}
-
-impl fmt::Display for Phase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
+wire_names!(Phase {
+    Announce => "announce", DrainDelay => "drain_delay", StopIntake => "stop_intake",
+    DrainInFlight => "drain_in_flight", StopServices => "stop_services", Flush => "flush",
+    CloseResources => "close_resources", Final => "final",
+});

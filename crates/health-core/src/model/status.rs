@@ -1,9 +1,5 @@
 //! The basic values: status, lifecycle, cause, impact, probe, kind, and their names in JSON.
 
-use std::fmt;
-
-use serde::{Serialize, Serializer};
-
 /// Gives a fieldless enum its wire names, `Display` and `Serialize`.
 macro_rules! wire_names {
     ($type:ty { $($variant:ident => $name:literal),+ $(,)? }) => {
@@ -17,19 +13,20 @@ macro_rules! wire_names {
             }
         }
 
-        impl fmt::Display for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str(self.as_str())
             }
         }
 
-        impl Serialize for $type {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.serialize_str(self.as_str())
             }
         }
     };
 }
+pub(crate) use wire_names;
 
 /// The status of a result, ordered by severity: `Healthy < Degraded < Unhealthy`.
 ///

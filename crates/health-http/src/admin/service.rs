@@ -78,7 +78,7 @@ impl AdminService {
         let arguments = read_arguments(request.into_body()).await;
         self.authorize(&operator, &command)?;
         let arguments = arguments?;
-        let result = if command.role == Role::Viewer {
+        let result = if command.role() == Role::Viewer {
             with_timeout(async {
                 let _permit = self.reading.acquire().await;
                 command.run(&operator.name, arguments).await
@@ -127,13 +127,13 @@ impl AdminService {
     }
 
     fn authorize(&self, operator: &Operator, command: &Command) -> Result<(), Rejection> {
-        if operator.role >= command.role {
+        if operator.role >= command.role() {
             return Ok(());
         }
-        let (who, what) = (&operator.name, command.name);
+        let (who, what) = (&operator.name, command.name());
         let reason = format!(
             "`{what}` requires the role {}; {who} has the role {}",
-            command.role.as_str(),
+            command.role().as_str(),
             operator.role.as_str()
         );
         let total = self
@@ -187,7 +187,7 @@ async fn run_audited(
     arguments: Value,
 ) -> Result<Value, CommandError> {
     let log = audit_log(health);
-    let what = health.redact(&describe(command.name, &arguments));
+    let what = health.redact(&describe(command.name(), &arguments));
     log.record(who, &what, "requested");
     let recorded = with_timeout(log.flush()).await;
     let result = match &recorded {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 
-use health_core::integration::is_isolated;
+use health_core::integration::{is_isolated, panic_text};
 
 use crate::report::Reason;
 use crate::state::Inner;
@@ -45,13 +45,9 @@ pub(crate) fn begin_on_thread(shutdown: &Arc<Inner>, reason: Reason) {
 }
 
 fn describe(panic: &PanicHookInfo<'_>) -> String {
-    let payload = panic.payload();
-    let literal = payload.downcast_ref::<&str>().copied();
-    let message = literal
-        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no message");
+    let message = panic_text(panic.payload());
     match panic.location() {
         Some(location) => format!("{message} ({location})"),
-        None => message.to_owned(),
+        None => message,
     }
 }
