@@ -43,7 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn block(document: &str, marker: &str) -> Result<String, Box<dyn Error>> {
     println!("cargo::rerun-if-changed=../../{document}");
     let text = fs::read_to_string(format!("../../{document}"))?;
-    let blocks = text.split("```").filter_map(|it| it.split_once('\n'));
+    let blocks = text.split("```").filter_map(|block| block.split_once('\n'));
     let mut rust = blocks.filter(|(language, _)| language.starts_with("rust"));
     let found = rust.find(|(_, code)| code.contains(marker));
     let (_, code) = found.ok_or_else(|| format!("{document} has no code with `{marker}`"))?;

@@ -59,7 +59,7 @@ fn run_inside(sh: &Shell, target: &Path, names: &[String]) -> Result<()> {
     // The scenarios must never reach a cluster of the user.
     let is_inside = sh
         .var("KUBECONFIG")
-        .is_ok_and(|it| it == "/run/kube/kubeconfig");
+        .is_ok_and(|path| path == "/run/kube/kubeconfig");
     ensure!(is_inside, "only xtask/kube.sh may pass --inside");
     for name in ["node", "cluster_node"] {
         let program = target.join("debug/examples").join(name);
@@ -67,7 +67,7 @@ fn run_inside(sh: &Shell, target: &Path, names: &[String]) -> Result<()> {
     }
     let mut failed = Vec::new();
     for &(name, scenario) in SCENARIOS {
-        if !names.is_empty() && !names.iter().any(|it| it == name) {
+        if !names.is_empty() && !names.iter().any(|arg| arg == name) {
             continue;
         }
         println!("\n== {name}");

@@ -46,7 +46,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     let workspace = workspace::load(sh)?;
     let home = &workspace.target.join("release-check");
     let mut crates = workspace.packages;
-    crates.retain(|it| it.is_published);
+    crates.retain(|package| package.is_published);
     sh.set_var("CARGO_TARGET_DIR", home.join("build"));
     // Skips the build of SQLite. Its build script must run, because it writes the bindings.
     sh.set_var("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
@@ -113,7 +113,7 @@ fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
 }
 
 fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
-    crates.iter().flat_map(|it| ["-p", &it.name])
+    crates.iter().flat_map(|package| ["-p", &package.name])
 }
 
 #[cfg(test)]

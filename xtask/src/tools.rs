@@ -58,7 +58,7 @@ impl Tool {
         let Self { name, requirements } = *self;
         let home = workspace::target(sh)?.join("tools");
         let stamp = home.join(format!("{name}.installed"));
-        if !sh.read_file(&stamp).is_ok_and(|it| it == requirements) {
+        if !sh.read_file(&stamp).is_ok_and(|text| text == requirements) {
             debian::ensure(sh, &[&debian::PYTHON])?;
             let python = home.join("bin/python3");
             if !python.exists() {

@@ -84,18 +84,24 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
     set(&good, None).await.unwrap();
     set(&bad, Some(600_000)).await.unwrap();
     for (health, text) in &mut members {
-        timeout(WAIT_LIMIT, text.wait_for(|it| it.as_ref() == Some(&bad)))
-            .await
-            .unwrap()
-            .unwrap();
+        timeout(
+            WAIT_LIMIT,
+            text.wait_for(|text| text.as_ref() == Some(&bad)),
+        )
+        .await
+        .unwrap()
+        .unwrap();
         // A dropped reporter fails.
         drop(health.register_reporter(ReporterSpec::new("worker")));
     }
     for (health, text) in &mut members {
-        timeout(WAIT_LIMIT, text.wait_for(|it| it.as_ref() == Some(&good)))
-            .await
-            .unwrap()
-            .unwrap();
+        timeout(
+            WAIT_LIMIT,
+            text.wait_for(|text| text.as_ref() == Some(&good)),
+        )
+        .await
+        .unwrap()
+        .unwrap();
         health.stop().await;
     }
 }

@@ -51,7 +51,9 @@ impl Routed {
 
     fn is_within(&self, limit: Duration) -> bool {
         let followers = self.monitor.followers_within(limit).unwrap();
-        followers.iter().any(|it| it.name() == self.follower)
+        followers
+            .iter()
+            .any(|follower| follower.name() == self.follower)
     }
 
     /// Waits until `followers_within` lists the follower.
@@ -72,7 +74,7 @@ impl Routed {
             let truth = written.elapsed();
             let status = follower.status().unwrap();
             assert!(
-                status.lag_at_most.is_none_or(|it| it >= truth),
+                status.lag_at_most.is_none_or(|bound| bound >= truth),
                 "{truth:?}: {status:?}"
             );
             (status.samples < before + 3).then_some(status)
@@ -152,7 +154,7 @@ impl Polled {
     pub async fn remarked(&self, words: &str) -> Sample {
         self.find(words, |readings| {
             let mut followers = readings.followers().iter();
-            let reading = followers.find(|it| it.follower == self.follower)?;
+            let reading = followers.find(|reading| reading.follower == self.follower)?;
             let has_words = reading.remark.as_ref()?.contains(words);
             reading.sample.clone().ok().filter(|_| has_words)
         })

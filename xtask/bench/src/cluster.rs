@@ -128,7 +128,7 @@ impl Cluster {
     pub(crate) fn wait_for_agreement(&self, epoch: u64) -> Result<Leader> {
         wait_for("a leader that all members know", || {
             let leader = self.leader_after(epoch)?;
-            let knows = |member| state(member).is_some_and(|it| it.epoch == Some(leader.epoch));
+            let knows = |member| state(member).is_some_and(|seen| seen.epoch == Some(leader.epoch));
             self.members.iter().all(knows).then_some(leader)
         })
     }
@@ -137,8 +137,8 @@ impl Cluster {
     fn leader_after(&self, epoch: u64) -> Option<Leader> {
         self.members.iter().enumerate().find_map(|(index, member)| {
             let state = state(member)?;
-            let epoch = state.epoch.filter(|it| *it > epoch)?;
-            let id = state.leader.filter(|it| *it == state.id)?;
+            let epoch = state.epoch.filter(|new| *new > epoch)?;
+            let id = state.leader.filter(|id| *id == state.id)?;
             Some(Leader { index, id, epoch })
         })
     }

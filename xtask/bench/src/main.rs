@@ -37,7 +37,7 @@ struct Arguments {
 }
 
 fn known_names() -> PossibleValuesParser {
-    let names = measure::ALL.iter().flat_map(|it| [it.0, it.1]);
+    let names = measure::ALL.iter().flat_map(|entry| [entry.0, entry.1]);
     PossibleValuesParser::new(names.collect::<BTreeSet<_>>())
 }
 
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     raise_descriptor_limit();
     let table = Table::new();
     for (group, name, run) in measure::ALL {
-        if names.is_empty() || names.iter().any(|it| it == group || it == name) {
+        if names.is_empty() || names.iter().any(|arg| arg == group || arg == name) {
             let begin = clock::now();
             table.attempt(name, || run(&table));
             eprintln!("`{name}` took {:.0?}", begin.elapsed());

@@ -49,7 +49,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| {
 
 fuzz_target!(|bytes: &[u8]| {
     // The document of the page is a constant.
-    let Some(request) = request(bytes).filter(|it| !it.uri().path().ends_with("/ui")) else {
+    let Some(request) = request(bytes).filter(|req| !req.uri().path().ends_with("/ui")) else {
         return;
     };
     answered(&NODE.open, &request);

@@ -65,11 +65,11 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
             our_dependencies(sh, &workspace.packages, named)?
         );
         let (before, mut added) = (resolve(sh, own)?, resolve(sh, &both)?);
-        added.retain(|it| !before.contains(it) && !HARMLESS.contains(&it.as_str()));
-        added.retain(|it| {
+        added.retain(|entry| !before.contains(entry) && !HARMLESS.contains(&entry.as_str()));
+        added.retain(|entry| {
             !may_change
                 .iter()
-                .any(|name| it.starts_with(&format!("{name}/")))
+                .any(|name| entry.starts_with(&format!("{name}/")))
         });
         ensure!(
             added.is_empty(),
@@ -89,15 +89,15 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
 /// All published libraries with their ordinary features, and those whose `crate/feature` ends with one of `named`.
 fn our_dependencies(sh: &Shell, packages: &[Package], named: &[&str]) -> Result<String> {
     let mut lines = String::new();
-    for package in packages.iter().filter(|it| it.is_published) {
+    for package in packages.iter().filter(|package| package.is_published) {
         let (name, path) = (&package.name, sh.current_dir().join(&package.folder));
         let mut features = package.features.clone();
         // Our `tls` only adds the settings of a client.
-        features.retain(|it| {
+        features.retain(|feature| {
             let is_named = named
                 .iter()
-                .any(|end| format!("{name}/{it}").ends_with(end));
-            is_named || it == "tls" || !is_sensitive(it)
+                .any(|end| format!("{name}/{feature}").ends_with(end));
+            is_named || feature == "tls" || !is_sensitive(feature)
         });
         if path.join("src/lib.rs").exists() {
             writeln!(
@@ -133,9 +133,9 @@ fn sensitive_features(tree: &str) -> BTreeSet<String> {
         if let (Some(features), Some(name)) = (words.next(), words.next())
             && !name.starts_with("health-")
         {
-            let features = features.split(',').filter(|it| is_sensitive(it));
+            let features = features.split(',').filter(|feature| is_sensitive(feature));
             // `aws_lc_rs` and `aws-lc-rs` are the same feature.
-            found.extend(features.map(|it| format!("{name}/{}", it.replace('_', "-"))));
+            found.extend(features.map(|feature| format!("{name}/{}", feature.replace('_', "-"))));
         }
     }
     found

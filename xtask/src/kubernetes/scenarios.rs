@@ -72,7 +72,7 @@ fn wrong_password(sh: &Shell) -> Result<()> {
         let requests = load::during(app.service()?, || {
             app.kubectl(&format!("set env deployment/node DATABASE_URL={WRONG_URL}"))?;
             let seen = watch_endpoints(&app)?;
-            ensure!(seen.iter().all(|it| *it == old), "endpoints: {seen:?}");
+            ensure!(seen.iter().all(|pods| *pods == old), "endpoints: {seen:?}");
             let log = app.kubectl("logs -l app=node --tail -1")?;
             ensure!(log.contains("password"), "no pod logs the cause");
             app.kubectl("rollout undo deployment/node")?;
@@ -106,7 +106,7 @@ fn database_outage(sh: &Shell) -> Result<()> {
         measure(CLUSTER, store, are_kept)?.expect_no_loss()?;
     }
     let check = format!("--check=postgres={URL}:critical");
-    measure(NODE, &[("--own-thread", &check)], |it| it.ends_with(&[0]))?.expect_loss()
+    measure(NODE, &[("--own-thread", &check)], |eps| eps.ends_with(&[0]))?.expect_loss()
 }
 
 /// The successive endpoints of the Service in the next 45 s, which outlast the thresholds of checks and probes.
@@ -137,7 +137,7 @@ fn hung_worker(sh: &Shell) -> Result<()> {
     let pod = eventually(|| {
         app.pods()?
             .into_iter()
-            .find(|it| !old.contains(it))
+            .find(|pod| !old.contains(pod))
             .context("no new pod")
     })?;
     let code = app.await_restart(&pod)?;
@@ -191,7 +191,7 @@ fn prometheus(sh: &Shell) -> Result<()> {
     let app = App::deploy(sh, NODE, &[])?;
     let program = cmd!(sh, "which prometheus").read()?;
     let files =
-        ["prometheus.kubernetes.yml", "alerts.yml"].map(|it| format!("docs/operations/{it}"));
+        ["prometheus.kubernetes.yml", "alerts.yml"].map(|file| format!("docs/operations/{file}"));
     cmd!(sh, "xtask/kube.sh image prometheus {program} {files...}").read()?;
     cmd!(sh, "kubectl create namespace monitoring").read()?;
     cmd!(sh, "kubectl apply -f docs/operations/prometheus.rbac.yaml").read()?;

@@ -40,10 +40,10 @@ pub(super) fn ensure(sh: &Shell) -> Result<()> {
     let (conda, debian) = (home.join("conda"), home.join("debian"));
     let mut path = vec![conda.join("bin")];
     path.extend(std::env::split_paths(&sh.var("PATH")?));
-    path.extend(["bin", "usr/bin", "usr/sbin", "usr/lib/cni"].map(|it| debian.join(it)));
+    path.extend(["bin", "usr/bin", "usr/sbin", "usr/lib/cni"].map(|dir| debian.join(dir)));
     path.extend(["/usr/lib/cni", "/opt/cni/bin"].map(PathBuf::from));
     let versions = sh.read_dir("/usr/lib/postgresql").unwrap_or_default();
-    path.extend(versions.iter().map(|it| it.join("bin")));
+    path.extend(versions.iter().map(|dir| dir.join("bin")));
     sh.set_var("PATH", std::env::join_paths(path)?);
 
     if let Some(packages) = &find_missing(sh, CONDA) {

@@ -11,8 +11,8 @@ pub(super) type Locked = BTreeSet<(String, Version)>;
 
 /// The dependencies that a user of `crates` gets from the registry.
 pub(super) fn external(crates: &[Package]) -> Vec<&Dependency> {
-    let all = crates.iter().flat_map(|it| &it.dependencies);
-    all.filter(|it| it.kind != "dev" && crates.iter().all(|ours| ours.name != it.name))
+    let all = crates.iter().flat_map(|package| &package.dependencies);
+    all.filter(|dep| dep.kind != "dev" && crates.iter().all(|ours| ours.name != dep.name))
         .collect()
 }
 
@@ -26,7 +26,7 @@ pub(super) fn find_locked(dependencies: &[&Dependency], lock_file: &str) -> Lock
         ))
     });
     packages
-        .filter(|package| dependencies.iter().any(|it| satisfies(package, it)))
+        .filter(|package| dependencies.iter().any(|dep| satisfies(package, dep)))
         .collect()
 }
 
@@ -36,7 +36,7 @@ pub(super) fn find_unchecked(dependencies: &[&Dependency], checked: &Locked) -> 
         let Dependency {
             name, requirement, ..
         } = dependency;
-        let Some((_, oldest)) = checked.iter().find(|it| satisfies(it, dependency)) else {
+        let Some((_, oldest)) = checked.iter().find(|pkg| satisfies(pkg, dependency)) else {
             return Some(format!("{name} {requirement}: no project uses it"));
         };
         minimum(dependency)
@@ -51,14 +51,14 @@ pub(super) fn find_unchecked(dependencies: &[&Dependency], checked: &Locked) -> 
 pub(super) fn lower(dependencies: &[&Dependency], locked: &Locked) -> Locked {
     dependencies
         .iter()
-        .filter(|it| locked.iter().any(|package| satisfies(package, it)))
-        .map(|it| (it.name.clone(), minimum(it)))
+        .filter(|dep| locked.iter().any(|package| satisfies(package, dep)))
+        .map(|dep| (dep.name.clone(), minimum(dep)))
         .collect()
 }
 
 fn minimum(dependency: &Dependency) -> Version {
     match dependency.requirement.comparators.first() {
-        Some(it) => Version::new(it.major, it.minor.unwrap_or(0), it.patch.unwrap_or(0)),
+        Some(req) => Version::new(req.major, req.minor.unwrap_or(0), req.patch.unwrap_or(0)),
         None => Version::new(0, 0, 0),
     }
 }

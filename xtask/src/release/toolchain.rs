@@ -17,7 +17,7 @@ impl Toolchain {
         let targets = [&[host.as_str()], targets].concat();
         let is_complete = |sysroot: &PathBuf| {
             let libraries = sysroot.join("lib/rustlib");
-            targets.iter().all(|it| libraries.join(it).exists())
+            targets.iter().all(|target| libraries.join(target).exists())
         };
 
         let release = format!("{version}.0");
@@ -36,7 +36,7 @@ impl Toolchain {
             "micromamba create -qy --no-deps -c conda-forge -p {sysroot}"
         )
         .arg(format!("rust={release}"))
-        .args(targets.iter().map(|it| format!("rust-std-{it}={release}")))
+        .args(targets.iter().map(|t| format!("rust-std-{t}={release}")))
         .run()
         .with_context(|| {
             let targets = targets.join(",");

@@ -67,7 +67,7 @@ pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
         unchecked.join("\n")
     );
     // One run shows the errors of all projects.
-    let results: Vec<_> = projects.iter().map(|it| it.check(sh, home)).collect();
+    let results: Vec<_> = projects.iter().map(|proj| proj.check(sh, home)).collect();
     results.into_iter().collect()
 }
 
@@ -84,8 +84,8 @@ pub(super) fn check_newest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
 fn basic_project<'a>(name: &'a str, crates: &'a [Package]) -> Project<'a> {
     let crates = crates
         .iter()
-        .filter(|it| BASIC_CRATES.contains(&it.name.as_str()))
-        .map(|it| with_features(it, |feature| !HEAVY_FEATURES.contains(&feature)))
+        .filter(|package| BASIC_CRATES.contains(&package.name.as_str()))
+        .map(|package| with_features(package, |feature| !HEAVY_FEATURES.contains(&feature)))
         .collect();
     Project {
         name,
@@ -100,12 +100,12 @@ fn projects_by_rust(crates: &[Package]) -> impl Iterator<Item = Project<'_>> {
     let mut groups = BTreeMap::<&str, Vec<_>>::new();
     for package in crates {
         let group = groups.entry(&package.rust_version).or_default();
-        group.push(with_features(package, |it| !later.contains_key(it)));
+        group.push(with_features(package, |name| !later.contains_key(name)));
         for (feature, rust) in RUST_OF_FEATURES {
-            if package.features.iter().any(|it| it == feature) {
+            if package.features.iter().any(|name| name == feature) {
                 let group = groups.entry(rust).or_default();
-                group.push(with_features(package, |it| {
-                    [feature, "cluster", "lag"].contains(&it)
+                group.push(with_features(package, |name| {
+                    [feature, "cluster", "lag"].contains(&name)
                 }));
             }
         }
@@ -121,7 +121,7 @@ fn with_features(package: &Package, is_enabled: impl Fn(&str) -> bool) -> (&str,
     let features = package.features.iter().map(String::as_str);
     (
         &package.name,
-        features.filter(|it| is_enabled(it)).collect(),
+        features.filter(|name| is_enabled(name)).collect(),
     )
 }
 

@@ -35,7 +35,7 @@ pub(super) fn check(packages: &[Package]) -> Vec<String> {
     let is_ours = |name: &str| packages.iter().any(|package| package.name == name);
     let mut violations = Vec::new();
     for package in packages {
-        for dependency in package.dependencies.iter().filter(|it| is_ours(&it.name)) {
+        for dependency in package.dependencies.iter().filter(|dep| is_ours(&dep.name)) {
             if let Some(remedy) = refusal(package, dependency) {
                 violations.push(format!(
                     "{}/Cargo.toml: {} must not depend on {} ({}); {remedy}",

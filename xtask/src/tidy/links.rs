@@ -25,7 +25,7 @@ pub(super) fn check(files: &Files) -> Vec<String> {
 }
 
 fn is_markdown(path: &str) -> bool {
-    Path::new(path).extension().is_some_and(|it| it == "md")
+    Path::new(path).extension().is_some_and(|ext| ext == "md")
 }
 
 fn has_target(files: &Files, from: &str, link: &str) -> bool {
@@ -36,10 +36,10 @@ fn has_target(files: &Files, from: &str, link: &str) -> bool {
     };
     target.is_some_and(|target| match files.get(&target) {
         Some(text) if is_markdown(&target) && !anchor.is_empty() => {
-            markdown::anchors(text).any(|it| it == anchor)
+            markdown::anchors(text).any(|found| found == anchor)
         }
         Some(_) => true,
-        None => files.keys().any(|it| Path::new(it).starts_with(&target)),
+        None => files.keys().any(|key| Path::new(key).starts_with(&target)),
     })
 }
 

@@ -27,7 +27,7 @@ pub(super) fn anchors(text: &str) -> impl Iterator<Item = String> {
     prose(text).filter_map(|(_, line)| {
         let title = line.strip_prefix('#')?.trim_start_matches('#').trim();
         let mut anchor = title.to_lowercase().replace(' ', "-");
-        anchor.retain(|it| it.is_alphanumeric() || it == '-' || it == '_');
+        anchor.retain(|c| c.is_alphanumeric() || c == '-' || c == '_');
         Some(anchor)
     })
 }

@@ -40,7 +40,9 @@ async fn diesel_gets_the_check_and_the_lag_sources() {
         ),
         Polled::new("backup", PostgresSlots::new(connect(&primary), 1)),
     ] {
-        source.sample("a position", |it| it.applied > 0).await;
+        source
+            .sample("a position", |sample| sample.applied > 0)
+            .await;
     }
     end(standby);
     end(primary);

@@ -264,7 +264,7 @@ fn conditions_and_levels_of_synthetic_traces() {
         "catch_up_in_secs",
     ];
     assert!(
-        nothing.iter().all(|it| ahead[4][*it].is_empty()),
+        nothing.iter().all(|column| ahead[4][*column].is_empty()),
         "{:?}",
         ahead[4]
     );

@@ -95,7 +95,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
         let restarted = replicas
             .iter()
             .zip(members.chars())
-            .filter(|(it, _)| it.shutdown.is_announced());
+            .filter(|(replica, _)| replica.shutdown.is_announced());
         assert_eq!(
             restarted.map(|(_, kind)| kind).collect::<String>(),
             "E".repeat(expected),
@@ -136,7 +136,7 @@ async fn only_an_outlier_loses_weight_and_traffic_does_not_change_the_summary() 
         let weights: Vec<_> = replicas
             .iter()
             .rev()
-            .map(|it| it.cluster.weight())
+            .map(|replica| replica.cluster.weight())
             .collect();
         assert_eq!(weights, [vec![weight; slow], vec![100; 9 - slow]].concat());
     }

@@ -49,7 +49,7 @@ fn parse(text: &str, common: &[&str]) -> Samples {
             let labels = labels.trim_end_matches('}').split_terminator(',');
             let (found, labels): (Vec<_>, _) = labels
                 .map(String::from)
-                .partition(|it| common.contains(&&**it));
+                .partition(|label| common.contains(&&**label));
             assert_eq!(found, common, "{line}");
             samples.insert(series(kind, name, labels), value.parse().unwrap());
         }
@@ -113,7 +113,7 @@ impl Node {
         let exported = export();
         for part in ["node", "check", "http", "shutdown", "lag", "cluster"] {
             let prefix = format!(" health_{part}_");
-            assert!(exported.keys().any(|it| it.contains(&prefix)), "{part}");
+            assert!(exported.keys().any(|name| name.contains(&prefix)), "{part}");
         }
     }
 

@@ -38,11 +38,11 @@ fn latest(bodies: &Receiver<String>) -> Samples {
             ("gauge", &metric["gauge"])
         };
         for point in items(&data["dataPoints"]) {
-            let label = |it: &Value| {
+            let label = |attribute: &Value| {
                 format!(
                     "{}={}",
-                    it["key"].as_str().unwrap(),
-                    it["value"]["stringValue"]
+                    attribute["key"].as_str().unwrap(),
+                    attribute["value"]["stringValue"]
                 )
             };
             let labels = items(&point["attributes"]).iter().map(label).collect();

@@ -20,7 +20,7 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     let link = free_address()?;
     let mut primary = postgres::start(directories[0].path())?;
     let mut standby = postgres::start_standby(directories[1].path(), &primary, link)?;
-    let addresses = [primary.address, standby.address, link].map(|it| it.to_string());
+    let addresses = [primary.address, standby.address, link].map(|address| address.to_string());
     let output = build::run(Command::new(program).args(addresses).arg(&plot));
     standby.end(Signal::QUIT)?;
     primary.end(Signal::QUIT)?;

@@ -43,7 +43,12 @@ async fn join_all(server: &Server) -> [(Health, Cluster); 3] {
 /// The members that an incident names.
 fn named(cluster: &Cluster, check: &str) -> Option<String> {
     let mut incidents = cluster.state().incidents.into_iter();
-    Some(incidents.find(|it| it.check == check)?.members.join(" "))
+    Some(
+        incidents
+            .find(|incident| incident.check == check)?
+            .members
+            .join(" "),
+    )
 }
 
 #[tokio::test]
@@ -78,7 +83,7 @@ async fn all_members_name_a_diverged_one_until_it_agrees_again() {
             }
             members
                 .iter()
-                .all(|(_, it)| named(it, Incident::DIGEST).as_deref() == expected)
+                .all(|(_, member)| named(member, Incident::DIGEST).as_deref() == expected)
         })
         .await;
     }
@@ -104,7 +109,12 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
             .unwrap();
         memory
     });
-    let leader = || members.iter().map(|(_, it)| it).find(|it| it.is_leader());
+    let leader = || {
+        members
+            .iter()
+            .map(|(_, member)| member)
+            .find(|member| member.is_leader())
+    };
     until_async("the action", || runs.load(Ordering::Relaxed) > 0).await;
     assert!(store(&server).get(keys::COOLDOWNS).await.unwrap().is_some());
     if let Some(leader) = leader() {

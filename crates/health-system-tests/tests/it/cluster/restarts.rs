@@ -102,7 +102,9 @@ impl Service {
             .interval(INTERVAL)
             .lease(INTERVAL * 3);
         cluster.join(self.store.clone()).await.unwrap();
-        let check = check_fn_with_state("db", passes.clone(), |it| async move { it.load(Relaxed) });
+        let check = check_fn_with_state("db", passes.clone(), |passes| async move {
+            passes.load(Relaxed)
+        });
         let mut check = check.interval(INTERVAL).critical();
         if let Some(share) = self.budget {
             check = check.within(Budget::new(share));
@@ -150,7 +152,10 @@ impl Service {
     }
 
     fn restarted(&self) -> usize {
-        self.replicas.iter().filter(|it| it.has_restarted).count()
+        self.replicas
+            .iter()
+            .filter(|replica| replica.has_restarted)
+            .count()
     }
 }
 

@@ -13,7 +13,10 @@ const GUIDE: &str = include_str!("../../../../../docs/shutdown.md");
 
 #[test]
 fn each_platform_leaves_time_to_flush_after_a_server_that_hangs() {
-    let rows: Vec<_> = GUIDE.lines().filter(|it| it.contains(" | SIG")).collect();
+    let rows: Vec<_> = GUIDE
+        .lines()
+        .filter(|line| line.contains(" | SIG"))
+        .collect();
     assert_eq!(rows.len(), 7, "the header and six platforms");
     thread::scope(|scope| {
         for row in rows.into_iter().skip(1) {
@@ -23,7 +26,7 @@ fn each_platform_leaves_time_to_flush_after_a_server_that_hangs() {
 }
 
 fn stop_as_in(row: &str) {
-    let cells: Vec<_> = row.split('|').map(|it| it.replace(' ', "")).collect();
+    let cells: Vec<_> = row.split('|').map(|cell| cell.replace(' ', "")).collect();
     let [_, _, signal, kill_after, deadline, delay, ..] = &cells[..] else {
         panic!("{row}");
     };

@@ -105,7 +105,7 @@ fn conditions_and_alerts_are_joined() {
     let both = "predicted_breach:resolved|stalled:firing";
     assert!(reported.contains(&both), "{reported:?}");
     for row in &stop {
-        for alert in row["alerts"].split('|').filter(|it| !it.is_empty()) {
+        for alert in row["alerts"].split('|').filter(|alert| !alert.is_empty()) {
             let (kind, event) = alert.split_once(':').unwrap();
             assert!(["lag", "stalled", "predicted_breach"].contains(&kind));
             assert!(["firing", "resolved"].contains(&event));

@@ -58,8 +58,8 @@ async fn a_standby_whose_replay_is_paused_is_stalled() {
             node.wait_until("/metrics", |_, body| {
                 let mut series = body
                     .lines()
-                    .filter(|it| it.contains(r#"condition="stalled""#));
-                series.any(|it| it.contains(follower) && it.ends_with(&format!(" {stalled}")))
+                    .filter(|line| line.contains(r#"condition="stalled""#));
+                series.any(|line| line.contains(follower) && line.ends_with(&format!(" {stalled}")))
             });
         }
         node.wait_for("/health/checks/lag", code);

@@ -59,7 +59,10 @@ fn served_by_c(front: &str) -> usize {
         assert!(response.contains(" 200 "), "{response}");
         response
     });
-    responses.iter().filter(|it| it.ends_with('c')).count()
+    responses
+        .iter()
+        .filter(|response| response.ends_with('c'))
+        .count()
 }
 
 #[test]

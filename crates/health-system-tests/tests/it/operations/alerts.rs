@@ -37,9 +37,9 @@ impl Tests {
     fn of(&self, alert: &str) -> Vec<Group> {
         let mut groups = self.tests.clone();
         for group in &mut groups {
-            group.alert_rule_test.retain(|it| it.alertname == alert);
+            group.alert_rule_test.retain(|case| case.alertname == alert);
         }
-        groups.retain(|it| !it.alert_rule_test.is_empty());
+        groups.retain(|group| !group.alert_rule_test.is_empty());
         groups
     }
 }
@@ -49,7 +49,7 @@ pub(super) fn rules() -> Vec<Value> {
     let file: Value = serde_saphyr::from_str(File::read("alerts.yml").text()).unwrap();
     let groups = file["groups"].as_array().unwrap().iter();
     let rules: Vec<Value> = groups
-        .flat_map(|it| it["rules"].as_array().unwrap().clone())
+        .flat_map(|group| group["rules"].as_array().unwrap().clone())
         .collect();
     assert!(rules.len() > 10);
     rules
@@ -69,18 +69,18 @@ fn every_alert_has_tests_that_fire_and_that_do_not() {
             groups.iter().any(|group| {
                 let cases = &mut group.alert_rule_test.iter();
                 // A test without an alert is only meaningful with series that the rule uses.
-                let metric = |it: &Series| it.series.split('{').next().unwrap().to_owned();
+                let metric = |input: &Series| input.series.split('{').next().unwrap().to_owned();
                 group
                     .input_series
                     .iter()
-                    .any(|it| expression.contains(&metric(it)))
-                    && cases.any(|it| it.exp_alerts.is_empty() != fires)
+                    .any(|input| expression.contains(&metric(input)))
+                    && cases.any(|case| case.exp_alerts.is_empty() != fires)
             })
         };
         assert!(has(true), "{} never fires in a test", name(rule));
         assert!(has(false), "{} is never silent in a test", name(rule));
     }
-    for case in tests.tests.iter().flat_map(|it| &it.alert_rule_test) {
+    for case in tests.tests.iter().flat_map(|group| &group.alert_rule_test) {
         let known = rules.iter().any(|rule| name(rule) == case.alertname);
         assert!(known, "there is no {}", case.alertname);
     }
@@ -91,7 +91,7 @@ fn every_alert_has_annotations_and_a_severity() {
     for rule in &rules() {
         for text in ["summary", "description"] {
             let text = rule["annotations"][text].as_str();
-            assert!(text.is_some_and(|it| !it.is_empty()), "{}", name(rule));
+            assert!(text.is_some_and(|text| !text.is_empty()), "{}", name(rule));
         }
         let severity = rule["labels"]["severity"].as_str();
         assert!(

@@ -22,29 +22,30 @@ fn an_empty_node_is_healthy() {
     let mut prometheus = Prometheus::at(&server.local_addr().to_string(), &directory);
 
     // After every rule has been evaluated on a scrape.
-    prometheus.wait("its figures", |it| {
-        it.query(r#"health_probe_passing{probe="ready"} == 1"#)
+    prometheus.wait("its figures", |server| {
+        server
+            .query(r#"health_probe_passing{probe="ready"} == 1"#)
             .is_some()
     });
     for rule in alerts::rules() {
         let name = alerts::name(&rule);
         // There is no blackbox exporter.
         if name != "HealthProbeFailing" {
-            prometheus.wait(name, |it| it.fires(name, None) == Some(false));
+            prometheus.wait(name, |server| server.fires(name, None) == Some(false));
         }
         let expression = rule["expr"].as_str().unwrap();
         if !expression.contains("health-ready") {
-            prometheus.wait(expression, |it| it.query(expression).is_none());
+            prometheus.wait(expression, |server| server.query(expression).is_none());
         }
     }
 
     for panel in panels() {
         let no_value = &panel["fieldConfig"]["defaults"]["noValue"];
-        let is_number = ["stat", "gauge"].iter().any(|it| panel["type"] == *it);
+        let is_number = ["stat", "gauge"].iter().any(|kind| panel["type"] == *kind);
         for expression in queries(&panel) {
             // The query is valid.
-            prometheus.wait(&expression, |it| {
-                let has_data = it.query(&expression).is_some();
+            prometheus.wait(&expression, |server| {
+                let has_data = server.query(&expression).is_some();
                 has_data || !is_number || no_value.is_string()
             });
         }
@@ -54,6 +55,6 @@ fn an_empty_node_is_healthy() {
 fn queries(panel: &Value) -> Vec<String> {
     let targets = panel["targets"].as_array().into_iter().flatten();
     targets
-        .map(|it| filled(it["expr"].as_str().unwrap()))
+        .map(|target| filled(target["expr"].as_str().unwrap()))
         .collect()
 }

@@ -91,30 +91,34 @@ fn prometheus_alerts_for_what_the_exporter_sees() {
     };
     for node in nodes {
         let query = success(node, 1);
-        prometheus.wait(&query, |it| it.query(&query).is_some());
+        prometheus.wait(&query, |server| server.query(&query).is_some());
     }
     let failing = "HealthProbeFailing";
-    prometheus.wait("no alert", |it| it.fires(failing, None) == Some(false));
+    prometheus.wait("no alert", |server| {
+        server.fires(failing, None) == Some(false)
+    });
 
     // The node still runs, and is scraped.
     pair.directory.remove("db-a");
     let query = success(nodes[0], 0);
-    prometheus.wait(&query, |it| it.query(&query).is_some());
-    prometheus.wait(failing, |it| it.fires(failing, None) == Some(true));
+    prometheus.wait(&query, |server| server.query(&query).is_some());
+    prometheus.wait(failing, |server| server.fires(failing, None) == Some(true));
     let alert =
         |node: &str| format!(r#"ALERTS{{alertname="{failing}", instance="http://{node}/ready"}}"#);
     let (one, other) = (alert(nodes[0]), alert(nodes[1]));
-    prometheus.wait("of one node", |it| {
-        it.query(&one).is_some() && it.query(&other).is_none()
+    prometheus.wait("of one node", |server| {
+        server.query(&one).is_some() && server.query(&other).is_none()
     });
 
     pair.directory.write("db-a");
-    prometheus.wait("its end", |it| it.fires(failing, None) == Some(false));
+    prometheus.wait("its end", |server| {
+        server.fires(failing, None) == Some(false)
+    });
 
     // Without the exporter there are no probe results.
     drop(exporter);
-    prometheus.wait("of the other node too", |it| {
-        it.fires(failing, None) == Some(true) && it.query(&other).is_some()
+    prometheus.wait("of the other node too", |server| {
+        server.fires(failing, None) == Some(true) && server.query(&other).is_some()
     });
 }
 
@@ -153,5 +157,5 @@ fn prometheus_and_the_exporter_use_the_token() {
     let config = given(config(&[host(&node)], &address));
     let mut prometheus = Prometheus::start(config, 1, &directory);
     let info = "health_node_info";
-    prometheus.wait(info, |it| it.query(info).is_some());
+    prometheus.wait(info, |server| server.query(info).is_some());
 }

@@ -20,7 +20,7 @@ pub(super) fn block(marker: &str) -> &'static str {
         include_str!("../../../../../docs/cluster-operations.md")
     );
     let mut blocks = guide.split("```").skip(1).step_by(2);
-    let block = blocks.find(|it| it.contains(marker)).unwrap();
+    let block = blocks.find(|block| block.contains(marker)).unwrap();
     block.split_once('\n').unwrap().1
 }
 
@@ -76,7 +76,8 @@ impl Members {
             members.addresses.iter().all(|address| {
                 let state = cluster_state(address);
                 let members = state["members"].as_array().into_iter().flatten();
-                state["leader"].is_string() && members.filter(|it| it["ready"] == true).count() == 3
+                state["leader"].is_string()
+                    && members.filter(|member| member["ready"] == true).count() == 3
             })
         });
         members

@@ -102,7 +102,10 @@ fn promtool_finds_no_fault_with_the_text() {
         "jobs_total{of=\"a} 1 # EOF\\n\\\"\\\\{le=\\\"1\\\"}\r\u{2028}é\"} 2.5",
     ] {
         // Not `lines`, which removes a carriage return.
-        assert!(text.split('\n').any(|it| it == line), "{line}: {text}");
+        assert!(
+            text.split('\n').any(|found| found == line),
+            "{line}: {text}"
+        );
     }
     let (good, output) = run("promtool", &["check", "metrics"], &format!("{text}\n"));
     assert!(good && output.trim().is_empty(), "{output}\n{text}");

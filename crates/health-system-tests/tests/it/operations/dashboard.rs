@@ -44,8 +44,8 @@ fn every_panel_has_data_of_two_nodes() {
         for target in panel["targets"].as_array().into_iter().flatten() {
             let expression = filled(target["expr"].as_str().unwrap());
             assert!(!expression.contains('$'), "{expression}");
-            prometheus.wait(&format!("{}: {expression}", panel["title"]), |it| {
-                it.query(&expression).is_some()
+            prometheus.wait(&format!("{}: {expression}", panel["title"]), |server| {
+                server.query(&expression).is_some()
             });
             queries += 1;
         }
@@ -64,9 +64,9 @@ fn every_panel_has_data_of_two_nodes() {
         } else {
             1
         };
-        prometheus.wait(&query, |it| {
-            let values = it.label_values(label, matching);
-            values.is_some_and(|it| it.len() >= least)
+        prometheus.wait(&query, |server| {
+            let values = server.label_values(label, matching);
+            values.is_some_and(|values| values.len() >= least)
         });
     }
 
@@ -74,17 +74,17 @@ fn every_panel_has_data_of_two_nodes() {
     let annotations = dashboard["annotations"]["list"].as_array().unwrap();
     let restarts: Vec<String> = annotations
         .iter()
-        .map(|it| filled(it["expr"].as_str().unwrap()))
+        .map(|mark| filled(mark["expr"].as_str().unwrap()))
         .collect();
     for query in &restarts {
-        prometheus.wait(query, |it| it.query(query).is_none());
+        prometheus.wait(query, |server| server.query(query).is_none());
     }
     let listen = host(&second).to_owned();
     drop(second);
     let _again = Node::start_as(&["--listen", &listen, "--node-id", "b"]);
     for query in &restarts {
-        prometheus.wait(query, |it| {
-            let marks = it.query(query).unwrap_or_default();
+        prometheus.wait(query, |server| {
+            let marks = server.query(query).unwrap_or_default();
             marks.len() == 1 && marks[0]["metric"]["instance"] == listen
         });
     }
@@ -107,7 +107,7 @@ fn units_are_those_of_the_metrics() {
                 &["short"]
             };
             assert!(
-                expected.iter().any(|it| unit == it),
+                expected.iter().any(|known| unit == known),
                 "{}: {unit}",
                 panel["title"]
             );
@@ -190,7 +190,7 @@ fn assert_described(panel: &Value) {
         // The range must fit the scrape interval.
         let is_rate = ["rate(", "increase("]
             .iter()
-            .any(|it| expression.contains(it));
+            .any(|part| expression.contains(part));
         assert_eq!(
             is_rate,
             expression.contains("[$__rate_interval]"),

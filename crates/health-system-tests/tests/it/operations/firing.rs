@@ -16,13 +16,13 @@ use crate::process::{Directory, Node};
 fn selectors(expression: &str) -> Vec<&str> {
     let begins = expression.match_indices("health_").map(|(at, _)| at);
     begins
-        .filter(|at| !expression[..*at].ends_with(|it: char| it.is_alphanumeric() || it == '_'))
+        .filter(|at| !expression[..*at].ends_with(|c: char| c.is_alphanumeric() || c == '_'))
         .map(|at| {
             let rest = &expression[at..];
-            let name = rest.find(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+            let name = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
             let name = name.unwrap_or(rest.len());
             let labels = rest[name..].starts_with('{').then(|| rest.find('}'));
-            &rest[..labels.flatten().map_or(name, |it| it + 1)]
+            &rest[..labels.flatten().map_or(name, |end| end + 1)]
         })
         .collect()
 }
@@ -34,7 +34,8 @@ fn alternatives(selector: &str) -> Vec<String> {
     };
     let (values, after) = after.split_once('"').unwrap();
     let each = values.split('|');
-    each.map(|it| format!("{before}=\"{it}\"{after}")).collect()
+    each.map(|value| format!("{before}=\"{value}\"{after}"))
+        .collect()
 }
 
 /// The selector without the status of a check, because only the current status has a series. The statuses must
@@ -45,8 +46,8 @@ fn any_status(selector: &str) -> String {
             let after = after.trim_start_matches(['~', '"']);
             let (statuses, after) = after.split_once('"').unwrap();
             let known = |status| {
-                let mut all = CheckStatus::ALL.iter().map(|it| it.as_str());
-                status == "disabled" || all.any(|it| it == status)
+                let mut all = CheckStatus::ALL.iter().map(|status| status.as_str());
+                status == "disabled" || all.any(|known| known == status)
             };
             assert!(statuses.split('|').all(known), "{selector}");
             format!("{before}{after}")
@@ -59,8 +60,10 @@ fn any_status(selector: &str) -> String {
 fn labels(rule: &Value) -> Vec<String> {
     let texts = rule["annotations"].to_string();
     let names = texts.split("$labels.").skip(1);
-    let names = names.map(|it| it.split(|it: char| !it.is_ascii_alphanumeric() && it != '_'));
-    names.map(|mut it| it.next().unwrap().to_owned()).collect()
+    let names = names.map(|rest| rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
+    names
+        .map(|mut words| words.next().unwrap().to_owned())
+        .collect()
 }
 
 /// Neither program registers a collector.
@@ -93,7 +96,7 @@ fn every_alert_has_its_series_and_labels() {
         let selectors = selectors(&expression);
         for selector in &selectors {
             for selector in alternatives(&any_status(selector)) {
-                prometheus.wait(&selector, |it| it.query(&selector).is_some());
+                prometheus.wait(&selector, |server| server.query(&selector).is_some());
                 selected += 1;
             }
         }
@@ -103,10 +106,10 @@ fn every_alert_has_its_series_and_labels() {
             && (before.is_empty() || before.trim_end().ends_with('('))
         {
             let first = any_status(first);
-            prometheus.wait(&first, |it| {
-                let series = it.query(&first).unwrap_or_default();
+            prometheus.wait(&first, |server| {
+                let series = server.query(&first).unwrap_or_default();
                 let named = labels(&rule);
-                let missing = |it: &Value| named.iter().any(|name| it["metric"][name].is_null());
+                let missing = |one: &Value| named.iter().any(|name| one["metric"][name].is_null());
                 !series.is_empty() && !series.iter().any(missing)
             });
         }
@@ -149,31 +152,32 @@ fn an_alert_fires_and_resolves() {
     ]);
     node.wait_for("/ready", 200);
     let mut prometheus = Prometheus::of(&node, &directory);
-    prometheus.wait("the check's figures", |it| {
-        it.query(r#"health_check_status{check="db",status="healthy"} == 1"#)
+    prometheus.wait("the check's figures", |server| {
+        server
+            .query(r#"health_check_status{check="db",status="healthy"} == 1"#)
             .is_some()
     });
     let critical = "HealthCriticalCheckFailing";
-    prometheus.wait("no alert", |it| {
-        it.fires(critical, Some("db")) == Some(false)
+    prometheus.wait("no alert", |server| {
+        server.fires(critical, Some("db")) == Some(false)
     });
 
     directory.remove("db");
-    prometheus.wait("the alert on the check", |it| {
-        it.fires(critical, Some("db")) == Some(true)
+    prometheus.wait("the alert on the check", |server| {
+        server.fires(critical, Some("db")) == Some(true)
     });
     let unready = "HealthNodeNotReady";
-    prometheus.wait(unready, |it| it.fires(unready, None) == Some(true));
+    prometheus.wait(unready, |server| server.fires(unready, None) == Some(true));
 
     directory.write("db");
-    prometheus.wait("its end", |it| {
-        it.fires(critical, Some("db")) == Some(false)
+    prometheus.wait("its end", |server| {
+        server.fires(critical, Some("db")) == Some(false)
     });
-    prometheus.wait(unready, |it| it.fires(unready, None) == Some(false));
+    prometheus.wait(unready, |server| server.fires(unready, None) == Some(false));
 
     drop(node);
-    prometheus.wait("a node that is gone", |it| {
-        it.fires("HealthNodeDown", None) == Some(true)
+    prometheus.wait("a node that is gone", |server| {
+        server.fires("HealthNodeDown", None) == Some(true)
     });
 }
 
@@ -189,7 +193,7 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
         "HealthCheckNotHealthy",
     ];
     for alert in alerts {
-        prometheus.wait(alert, |it| it.fires(alert, None) == Some(true));
+        prometheus.wait(alert, |server| server.fires(alert, None) == Some(true));
     }
     let address = stopped.address.clone();
     drop(stopped);
@@ -202,6 +206,6 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
         "0",
     ]);
     for alert in alerts {
-        prometheus.wait(alert, |it| it.fires(alert, None) == Some(false));
+        prometheus.wait(alert, |server| server.fires(alert, None) == Some(false));
     }
 }

@@ -59,7 +59,13 @@ fn server(socket: &Path, name: &str) -> Option<(String, String)> {
     stream.write_all(b"show stat\n").ok()?;
     let mut table = String::new();
     stream.read_to_string(&mut table).ok()?;
-    let column = |name: &str| table.lines().next()?.split(',').position(|it| it == name);
+    let column = |name: &str| {
+        table
+            .lines()
+            .next()?
+            .split(',')
+            .position(|title| title == name)
+    };
     let (status, code) = (column("status")?, column("check_code")?);
     let line = table
         .lines()

@@ -19,7 +19,9 @@ fn manifests() -> Vec<Value> {
 }
 
 fn manifest(kind: &str) -> Value {
-    let found = manifests().into_iter().find(|it| it["kind"] == kind);
+    let found = manifests()
+        .into_iter()
+        .find(|manifest| manifest["kind"] == kind);
     found.unwrap_or_else(|| panic!("there is no {kind}"))
 }
 
@@ -52,7 +54,7 @@ fn the_manifests_match_the_defaults_of_the_program() {
     let container = &pod["containers"][0];
     let flag = |name: &str| {
         let mut arguments = container["args"].as_array().unwrap().iter();
-        let value = arguments.find_map(|it| it.as_str()?.strip_prefix(name));
+        let value = arguments.find_map(|argument| argument.as_str()?.strip_prefix(name));
         value.unwrap_or_else(|| panic!("there is no {name}"))
     };
     let port = &container["ports"][0];
@@ -94,7 +96,10 @@ fn the_pod_listens_on_ipv4_and_ipv6() {
     let container = &manifest("Deployment")["spec"]["template"]["spec"]["containers"][0];
     let arguments: Vec<String> = serde_json::from_value(container["args"].clone()).unwrap();
     let port = format!(":{}", container["ports"][0]["containerPort"]);
-    let any_port: Vec<_> = arguments.iter().map(|it| it.replace(&port, ":0")).collect();
+    let any_port: Vec<_> = arguments
+        .iter()
+        .map(|argument| argument.replace(&port, ":0"))
+        .collect();
     let any_port: Vec<_> = any_port.iter().map(String::as_str).collect();
     let node = Node::start_as(&any_port);
     let (_, port) = node.address.rsplit_once(':').unwrap();
@@ -185,9 +190,9 @@ fn prometheus_finds_the_pods_of_the_manifest() {
     let config = File::read("prometheus.kubernetes.yml")
         .with("kubernetes_sd_configs:\n      - role: pod", &files);
     let mut prometheus = Prometheus::start(config, 1, &directory);
-    prometheus.wait("the node's figures, and nothing else", |it| {
+    prometheus.wait("the node's figures, and nothing else", |server| {
         let info = r#"health_node_info{namespace="shop", pod="node-1"}"#;
-        let up = it.query(r#"up{job="health"}"#);
-        it.query(info).is_some() && up.is_some_and(|it| it.len() == 1)
+        let up = server.query(r#"up{job="health"}"#);
+        server.query(info).is_some() && up.is_some_and(|up| up.len() == 1)
     });
 }

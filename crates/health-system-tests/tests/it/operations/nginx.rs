@@ -103,8 +103,12 @@ fn nginx_does_not_repeat_requests_that_are_not_idempotent() {
     ];
     let codes: Vec<String> = (0..20).map(|_| run("curl", &code, "").1).collect();
     // The node rejects these methods.
-    assert!(codes.iter().all(|it| ["503", "405"].contains(&it.as_str())));
-    let lost = codes.iter().filter(|it| *it == "503").count();
+    assert!(
+        codes
+            .iter()
+            .all(|code| ["503", "405"].contains(&code.as_str()))
+    );
+    let lost = codes.iter().filter(|code| *code == "503").count();
     assert!(lost > 1);
     assert_eq!(service.take(), lost);
 }

@@ -48,9 +48,9 @@ impl Prometheus {
         let arguments = arguments.map(String::as_str);
         let program = Program::start(directory, "prometheus", &arguments);
         let mut prometheus = Self { program, address };
-        prometheus.wait("a scrape of each", |it| {
-            let up = it.query(r#"up{job="health"} == 1"#);
-            up.is_some_and(|it| it.len() == targets)
+        prometheus.wait("a scrape of each", |server| {
+            let up = server.query(r#"up{job="health"} == 1"#);
+            up.is_some_and(|up| up.len() == targets)
         });
         prometheus
     }
@@ -64,14 +64,17 @@ impl Prometheus {
 /// `prometheus.yml` with these nodes, and a blackbox exporter.
 pub(super) fn config(targets: &[&str], prober: &str) -> File {
     let each = |format: &dyn Fn(&str) -> String| {
-        let targets: Vec<String> = targets.iter().map(|it| format(it)).collect();
+        let targets: Vec<String> = targets.iter().map(|target| format(target)).collect();
         targets.join(", ")
     };
     File::read("prometheus.yml")
-        .with(r#""127.0.0.1:8080""#, &each(&|it| format!("{it:?}")))
+        .with(
+            r#""127.0.0.1:8080""#,
+            &each(&|target| format!("{target:?}")),
+        )
         .with(
             r#""http://127.0.0.1:8080/ready""#,
-            &each(&|it| format!("\"http://{it}/ready\"")),
+            &each(&|target| format!("\"http://{target}/ready\"")),
         )
         .with("127.0.0.1:9115", prober)
 }
@@ -109,16 +112,16 @@ impl Answers<'_> {
     pub(super) fn fires(&self, alert: &str, check: Option<&str>) -> Option<bool> {
         let data = self.data("alerts")?;
         let alerts = data["alerts"].as_array()?;
-        for it in alerts {
-            let texts = it["annotations"].to_string();
+        for active in alerts {
+            let texts = active["annotations"].to_string();
             // Signs of a failed template or a missing label.
             for wrong in ["<error", "<no value>"] {
-                assert!(!texts.contains(wrong), "{it}");
+                assert!(!texts.contains(wrong), "{active}");
             }
         }
-        Some(alerts.iter().any(|it| {
-            let labels = &it["labels"];
-            it["state"] == "firing"
+        Some(alerts.iter().any(|active| {
+            let labels = &active["labels"];
+            active["state"] == "firing"
                 && labels["alertname"] == alert
                 && check.is_none_or(|check| labels["check"] == check)
         }))

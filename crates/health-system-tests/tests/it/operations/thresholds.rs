@@ -18,17 +18,17 @@ fn seconds(time: Duration) -> Value {
 /// The steps of a panel's thresholds, without the first, which is the colour below all others.
 fn steps(title: &str) -> Vec<Value> {
     let mut panels = dashboard::panels().into_iter();
-    let panel = panels.find(|it| it["title"] == title);
+    let panel = panels.find(|panel| panel["title"] == title);
     let panel = panel.unwrap_or_else(|| panic!("there is no panel {title:?}"));
     let steps = &panel["fieldConfig"]["defaults"]["thresholds"]["steps"];
     let steps = steps.as_array().unwrap().iter();
-    steps.skip(1).map(|it| it["value"].clone()).collect()
+    steps.skip(1).map(|step| step["value"].clone()).collect()
 }
 
 /// The rule of an alert.
 fn alert(name: &str) -> Value {
     let mut rules = alerts::rules().into_iter();
-    let found = rules.find(|it| alerts::name(it) == name);
+    let found = rules.find(|rule| alerts::name(rule) == name);
     found.unwrap_or_else(|| panic!("there is no {name}"))
 }
 
@@ -78,7 +78,7 @@ fn a_shutdown_that_overruns_was_reported_as_slow() {
     let deadline = shutdown_defaults().deadline;
     let scrapes = File::read("prometheus.yml");
     let mut lines = scrapes.text().lines();
-    let interval = lines.find_map(|it| it.trim().strip_prefix("scrape_interval: "));
+    let interval = lines.find_map(|line| line.trim().strip_prefix("scrape_interval: "));
     let interval = duration(interval.unwrap()).unwrap();
     let slow = deadline.checked_sub(interval).unwrap();
     let limit = format!(">= {}", slow.as_secs());

@@ -271,7 +271,7 @@ impl Browser {
             let nodes = rule["nodes"].as_array().unwrap();
             let nodes = nodes
                 .iter()
-                .map(|it| format!("\n  {}: {}", it["html"], it["failureSummary"]));
+                .map(|node| format!("\n  {}: {}", node["html"], node["failureSummary"]));
             format!(
                 "{}: {}{}",
                 rule["id"],
@@ -297,8 +297,9 @@ fn axe() -> PathBuf {
         let libraries = std::fs::read_dir(above.join("tools/lib"))
             .into_iter()
             .flatten();
-        libraries.flatten().map(|it| {
-            it.path()
+        libraries.flatten().map(|entry| {
+            entry
+                .path()
                 .join("site-packages/axe_playwright_python/axe.min.js")
         })
     });

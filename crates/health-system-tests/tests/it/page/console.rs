@@ -42,7 +42,7 @@ fn requests_go_to_the_node_only() {
         assert!(
             messages
                 .iter()
-                .any(|it| it.contains("Content Security Policy")),
+                .any(|message| message.contains("Content Security Policy")),
             "{messages:?}"
         );
     });

@@ -28,7 +28,7 @@ async fn tab_through(browser: &Browser) -> usize {
     for _ in 0..2 * all {
         browser.press(Key::Tab).await;
         let stop = browser.eval(STOP).await;
-        let Some(number) = stop[0].as_str().map(|it| it.parse::<u64>().unwrap()) else {
+        let Some(number) = stop[0].as_str().map(|text| text.parse::<u64>().unwrap()) else {
             break;
         };
         assert_eq!(stop[1], true, "not visible: {stop}");

@@ -112,7 +112,7 @@ fn a_key_changes_only_the_rows_that_it_filters() {
         "--interval",
         "1h",
     ]);
-    let all: Vec<String> = (1..=1000).map(|it| format!("noop-{it}")).collect();
+    let all: Vec<String> = (1..=1000).map(|number| format!("noop-{number}")).collect();
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser.until("checks.size === 1001").await;
@@ -134,12 +134,15 @@ fn a_key_changes_only_the_rows_that_it_filters() {
             let shown = browser.eval(VISIBLE).await;
             let mut expected: Vec<String> = all
                 .iter()
-                .filter(|it| it.contains(&typed))
+                .filter(|name| name.contains(&typed))
                 .cloned()
                 .collect();
             expected.sort();
             assert_eq!(names(&shown), expected, "{typed}");
-            let changed = before.iter().filter(|it| !expected.contains(it)).count() as u64;
+            let changed = before
+                .iter()
+                .filter(|name| !expected.contains(name))
+                .count() as u64;
             // The rows that are hidden, `worker`, and the title and the state of their group.
             assert!(
                 mutations <= changed + 4,

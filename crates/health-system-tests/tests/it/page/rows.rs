@@ -67,12 +67,15 @@ fn runs_age_and_times_are_those_of_the_api() {
 
         // The past results: their number by status.
         for pair in shown["results"].as_array().unwrap() {
-            let expected = entries.iter().filter(|it| it["status"] == pair[0]).count();
+            let expected = entries
+                .iter()
+                .filter(|entry| entry["status"] == pair[0])
+                .count();
             assert_eq!(pair[1], expected, "{pair}");
         }
         let failures = entries
             .iter()
-            .filter(|it| it["status"] != "healthy")
+            .filter(|entry| entry["status"] != "healthy")
             .count();
         let label = format!(
             "of the last {} runs {failures} were not healthy",
@@ -88,10 +91,13 @@ fn runs_age_and_times_are_those_of_the_api() {
             .collect();
         let latencies: Vec<f64> = entries
             .iter()
-            .map(|it| it["latency"].as_f64().unwrap())
+            .map(|entry| entry["latency"].as_f64().unwrap())
             .collect();
         let max = latencies.iter().copied().fold(1_000.0, f64::max);
-        let expected: Vec<f64> = latencies.iter().map(|it| 17.0 - 16.0 * it / max).collect();
+        let expected: Vec<f64> = latencies
+            .iter()
+            .map(|latency| 17.0 - 16.0 * latency / max)
+            .collect();
         assert_eq!(heights.len(), expected.len());
         for (height, expected) in heights.iter().zip(&expected) {
             assert!(

@@ -82,8 +82,8 @@ async fn main() -> Result<()> {
 
 async fn compare(servers: &Servers, plot: &str) -> Result<()> {
     let summary = |trace: &Trace| {
-        let peak = trace.iter().map(|it| it.1).fold(0.0, f64::max);
-        (peak / LIMIT.as_secs_f64(), trace.last().map(|it| it.0))
+        let peak = trace.iter().map(|point| point.1).fold(0.0, f64::max);
+        (peak / LIMIT.as_secs_f64(), trace.last().map(|last| last.0))
     };
     for scenario in &SCENARIOS {
         let usual = servers.backfill(scenario, Rule::Usual).await?;

@@ -17,8 +17,8 @@ pub(crate) fn draw(
     halved: Range<f64>,
 ) -> Result<()> {
     let points = || usual.iter().chain(throttle);
-    let end = points().map(|it| it.0).fold(0.0, f64::max);
-    let top = points().map(|it| it.1).fold(limit, f64::max) * 1.15;
+    let end = points().map(|point| point.0).fold(0.0, f64::max);
+    let top = points().map(|point| point.1).fold(limit, f64::max) * 1.15;
 
     let area = SVGBackend::new(path, (800, 400)).into_drawing_area();
     area.fill(&WHITE)?;
