@@ -125,7 +125,9 @@ async fn a_thread_may_block() {
     assert_eq!(run(step).await.result, Some(StepResult::Done));
 
     let step = Step::thread("panics", |_| assert!(std::thread::panicking()));
-    assert_eq!(run(step).await.result, Some(StepResult::Panicked));
+    let report = run(step).await;
+    assert_eq!(report.result, Some(StepResult::Panicked));
+    assert!(format!("{report:?}").contains("assertion failed"));
 
     let (_sender, never) = std::sync::mpsc::channel::<()>();
     let step = Step::thread("hangs", move |_| assert!(never.recv().is_ok()));
