@@ -61,7 +61,11 @@ impl Requests {
 
 impl fmt::Display for Requests {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lost: Vec<_> = self.0.iter().filter_map(|res| res.as_ref().err()).collect();
+        let lost: Vec<_> = self
+            .0
+            .iter()
+            .filter_map(|result| result.as_ref().err())
+            .collect();
         write!(f, "lost {} of {} requests", lost.len(), self.0.len())?;
         lost.first()
             .map_or(Ok(()), |err| write!(f, "; first: {err}"))

@@ -106,7 +106,10 @@ fn database_outage(sh: &Shell) -> Result<()> {
         measure(CLUSTER, store, are_kept)?.expect_no_loss()?;
     }
     let check = format!("--check=postgres={URL}:critical");
-    measure(NODE, &[("--own-thread", &check)], |eps| eps.ends_with(&[0]))?.expect_loss()
+    measure(NODE, &[("--own-thread", &check)], |counts| {
+        counts.ends_with(&[0])
+    })?
+    .expect_loss()
 }
 
 /// The successive endpoints of the Service in the next 45 s, which outlast the thresholds of checks and probes.

@@ -36,7 +36,10 @@ pub(super) fn find_unchecked(dependencies: &[&Dependency], checked: &Locked) -> 
         let Dependency {
             name, requirement, ..
         } = dependency;
-        let Some((_, oldest)) = checked.iter().find(|pkg| satisfies(pkg, dependency)) else {
+        let Some((_, oldest)) = checked
+            .iter()
+            .find(|package| satisfies(package, dependency))
+        else {
             return Some(format!("{name} {requirement}: no project uses it"));
         };
         minimum(dependency)

@@ -36,7 +36,11 @@ impl Toolchain {
             "micromamba create -qy --no-deps -c conda-forge -p {sysroot}"
         )
         .arg(format!("rust={release}"))
-        .args(targets.iter().map(|t| format!("rust-std-{t}={release}")))
+        .args(
+            targets
+                .iter()
+                .map(|target| format!("rust-std-{target}={release}")),
+        )
         .run()
         .with_context(|| {
             let targets = targets.join(",");

@@ -67,7 +67,10 @@ pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
         unchecked.join("\n")
     );
     // One run shows the errors of all projects.
-    let results: Vec<_> = projects.iter().map(|proj| proj.check(sh, home)).collect();
+    let results: Vec<_> = projects
+        .iter()
+        .map(|project| project.check(sh, home))
+        .collect();
     results.into_iter().collect()
 }
 

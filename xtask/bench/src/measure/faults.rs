@@ -85,7 +85,10 @@ fn saturate_pool(table: &Table, program: &Path) -> Result<()> {
 fn freeze_follower(table: &Table, program: &Path) -> Result<()> {
     let directory = build::temporary_directory()?;
     let servers = etcd::start(directory.path())?;
-    let endpoints: Vec<_> = servers.iter().map(|srv| srv.address.to_string()).collect();
+    let endpoints: Vec<_> = servers
+        .iter()
+        .map(|server| server.address.to_string())
+        .collect();
     let cluster = Cluster::new(program).start(&format!("etcd://{}", endpoints.join(",")), 5)?;
     let leader = cluster.wait_for_agreement(0)?;
     servers
