@@ -104,7 +104,8 @@ impl Replay {
         let _clock = self.runtime.enter();
         // Reading the status raises the alerts that are due before this row.
         let status = self.follower.status();
-        let had_no_data = status.is_some_and(|status| status.conditions.has(Condition::NoData));
+        let had_no_data =
+            status.is_some_and(|status| status.conditions.contains(Condition::NoData));
         self.follower.push(Sample::new(row.leader, row.applied))?;
         self.last = at;
         self.origin.get_or_insert(row.time);
@@ -117,11 +118,11 @@ impl Replay {
             return fields;
         };
         let shown = Condition::ALL.iter().copied().filter(|&condition| {
-            status.conditions.has(condition) || (had_no_data && condition == Condition::NoData)
+            status.conditions.contains(condition) || (had_no_data && condition == Condition::NoData)
         });
         fields.push(seconds(status.lag_duration()));
-        fields.push(status.level.name().to_owned());
-        fields.push(joined(shown.map(Condition::name)));
+        fields.push(status.level.as_str().to_owned());
+        fields.push(joined(shown.map(Condition::as_str)));
         for horizon in &self.horizons {
             let forecast = self.follower.forecast(horizon.time);
             fields.push(seconds(forecast.map(|forecast| forecast.lag)));
@@ -130,9 +131,9 @@ impl Replay {
         }
         fields.push(seconds(likely(status.breach)));
         fields.push(seconds(likely(status.catch_up)));
-        let alerts = self.monitor.clear_alerts().into_iter();
+        let alerts = self.monitor.take_alerts().into_iter();
         fields.push(joined(alerts.map(|alert| {
-            format!("{}:{}", alert.kind.name(), alert.event.name())
+            format!("{}:{}", alert.kind.as_str(), alert.event.as_str())
         })));
         fields
     }

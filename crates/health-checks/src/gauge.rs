@@ -269,14 +269,15 @@ impl<N: Number> Rules<N> {
     }
 }
 
-/// What the closure of a [`gauge()`] returns: a [`Number`], an `Option` of one, or a `Result`.
+/// A value that the closure of a [`gauge()`] can return: a [`Number`], an `Option` of one, or a `Result` of either.
+///
+/// This trait is sealed.
 #[diagnostic::on_unimplemented(
     message = "a gauge cannot read `{Self}`",
     note = "a gauge reads an integer, a float, a `Duration`, an `Option` of these, or a `Result` with a `BoxError`",
     note = "`?` converts any other error: write `Ok(function()?)` in place of `function()`"
 )]
-/// A value that the closure of a [`gauge()`] can return: a [`Number`], an `Option` of one, or a `Result` of either.
-pub trait Reading {
+pub trait Reading: sealed::SealedReading {
     /// The type of the number.
     type Number: Number;
 
@@ -285,6 +286,7 @@ pub trait Reading {
     /// # Errors
     ///
     /// Returns the error of the measurement, which fails the check.
+    #[doc(hidden)]
     fn into_result(self) -> Result<Option<Self::Number>, BoxError>;
 }
 
@@ -319,7 +321,13 @@ impl<R: Reading> Reading for Result<R, BoxError> {
 pub trait Number: sealed::Sealed + Copy + PartialOrd + Send + Sync + 'static {}
 
 mod sealed {
-    use health_core::Outcome;
+    use health_core::{BoxError, Outcome};
+
+    pub trait SealedReading {}
+
+    impl<N: super::Number> SealedReading for N {}
+    impl<N: super::Number> SealedReading for Option<N> {}
+    impl<R: super::Reading> SealedReading for Result<R, BoxError> {}
 
     pub trait Sealed {
         const IS_INTEGER: bool;

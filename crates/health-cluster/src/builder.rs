@@ -83,16 +83,23 @@ pub enum JoinError {
     Size,
     /// The peer listener cannot start on this address.
     #[error("cannot listen for peers on {0}: {1}")]
-    Listen(String, #[source] io::Error),
+    Listen(String, io::Error),
     /// The operating system cannot provide the random number that identifies this process.
     #[error("cannot get a random number from the operating system: {0}")]
-    Random(#[source] io::Error),
+    Random(io::Error),
     /// The node already has a check or an extension named `cluster`, usually because it has already joined.
     #[error("cannot join the cluster: {0}")]
-    Health(#[from] health_core::Error),
+    Health(health_core::Error),
 }
 
 debug_as_sentence!(JoinError);
+
+// `#[from]` would also make the cause the source, and error reports would print it twice.
+impl From<health_core::Error> for JoinError {
+    fn from(error: health_core::Error) -> Self {
+        Self::Health(error)
+    }
+}
 
 impl Cluster {
     /// Joins the cluster in `store` with the default options.

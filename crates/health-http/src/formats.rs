@@ -74,14 +74,14 @@ struct Definition {
 
 impl Format {
     /// Returns the name that selects this format in `?format=`, such as `actuator`.
-    pub const fn name(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         self.definition().name
     }
 
     /// The format with this name in `?format=`.
     pub(crate) fn named(name: &str) -> Option<Self> {
         let mut formats = Self::ALL.iter().copied();
-        formats.find(|format| format.name() == name)
+        formats.find(|format| format.as_str() == name)
     }
 
     pub(crate) const fn content_type(self) -> &'static str {

@@ -43,7 +43,7 @@ impl AlertKind {
 
     /// Returns the name that metrics and JSON use: `lag`, `stalled`, `no_data`, `follower_ahead`, `predicted_breach` or
     /// `too_few_followers`.
-    pub fn name(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Lag => "lag",
             Self::Stalled => "stalled",
@@ -73,7 +73,7 @@ impl AlertEvent {
     pub(crate) const ALL: &[Self] = &[Self::Firing, Self::Resolved];
 
     /// Returns the name that metrics and JSON use: `firing` or `resolved`.
-    pub fn name(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Firing => "firing",
             Self::Resolved => "resolved",

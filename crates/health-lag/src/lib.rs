@@ -158,8 +158,6 @@ pub use act::wait::{UnprovableLag, WaitError};
 pub use act::wait_for::Position;
 pub use alert::level::{Condition, Conditions, Level};
 pub use alert::{Alert, AlertEvent, AlertKind};
-#[doc(no_inline)]
-pub use async_trait::async_trait;
 #[cfg(feature = "deserialize")]
 pub use config::PollConfig;
 pub use error::LagError;
@@ -172,3 +170,5 @@ pub use monitor::statistics::Statistics;
 pub use monitor::status::FollowerStatus;
 pub use options::LagOptions;
 pub use predict::forecast::{Crossing, Forecast};
+#[doc(no_inline)]
+pub use {async_trait::async_trait, serde_json, tokio::sync::broadcast};

@@ -121,7 +121,7 @@ impl LagMonitor {
 
     /// Returns the follower with this name, or `None` if it is not registered. Use it to get a handle on a polled
     /// follower, for example to [wait for a write](Follower::wait_for).
-    pub fn get(&self, name: &str) -> Option<Follower> {
+    pub fn follower(&self, name: &str) -> Option<Follower> {
         let entry = lock(&self.shared.registry).followers.get(name).cloned();
         entry.map(|entry| self.handle(entry))
     }
@@ -150,7 +150,7 @@ impl LagMonitor {
         let states = followers.iter().filter_map(|follower| {
             follower.inspect_at(now, |tracker| {
                 let state = tracker.state.state();
-                let has_data = !state.conditions.has(Condition::NoData);
+                let has_data = !state.conditions.contains(Condition::NoData);
                 (state, tracker.lag().filter(|_| has_data).map(Lag::duration))
             })
         });
@@ -177,7 +177,7 @@ impl LagMonitor {
     /// The check, the metrics, the log, subscribers and cooldowns are not affected, so a firing alert still resolves
     /// later.
     #[allow(clippy::must_use_candidate, reason = "it is called for its effect")]
-    pub fn clear_alerts(&self) -> Vec<Arc<Alert>> {
+    pub fn take_alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().recent.drain(..).collect()
     }
 

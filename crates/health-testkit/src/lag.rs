@@ -68,7 +68,7 @@ impl Routed {
     /// cannot apply.
     pub async fn assert_lacks_write(&self) {
         let written = tokio::time::Instant::now();
-        let follower = self.monitor.get(&self.follower).unwrap();
+        let follower = self.monitor.follower(&self.follower).unwrap();
         let before = follower.status().unwrap().samples;
         eventually("three samples", || {
             let truth = written.elapsed();

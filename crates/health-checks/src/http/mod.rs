@@ -20,4 +20,5 @@ mod redirect;
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;
 /// The version of reqwest that [`HttpCheck::with_client`] takes.
+#[doc(no_inline)]
 pub use reqwest;

@@ -35,10 +35,10 @@ pub struct Mdns(watch::Receiver<Instances>);
 
 /// The error returned when [`Mdns::announce`] cannot announce the node.
 #[derive(Error)]
-#[error("cannot announce the mDNS service {service:?}: {source}")]
+#[error("cannot announce the mDNS service {service:?}: {error}")]
 pub struct MdnsError {
     service: String,
-    source: BoxError,
+    error: BoxError,
 }
 
 debug_as_sentence!(MdnsError);
@@ -51,9 +51,9 @@ impl Mdns {
     ///
     /// Fails if `service` is not 1 to 15 letters, digits and hyphens, or if the responder cannot start.
     pub fn announce(health: &Health, service: &str) -> Result<Self, MdnsError> {
-        Self::start(health, service).map_err(|source| MdnsError {
+        Self::start(health, service).map_err(|error| MdnsError {
             service: service.to_owned(),
-            source,
+            error,
         })
     }
 

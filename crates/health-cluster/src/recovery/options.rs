@@ -44,13 +44,20 @@ pub enum RecoveryError {
     Duplicate(String),
     /// The listener for HAProxy's agent checks cannot start on this address.
     #[error("cannot listen for agent checks on {0}: {1}")]
-    Listen(String, #[source] io::Error),
+    Listen(String, io::Error),
     /// The check is not registered, or another extension is named `recovery`.
     #[error("cannot register the recovery action: {0}")]
-    Health(#[from] health_core::Error),
+    Health(health_core::Error),
 }
 
 debug_as_sentence!(RecoveryError);
+
+// `#[from]` would also make the cause the source, and error reports would print it twice.
+impl From<health_core::Error> for RecoveryError {
+    fn from(error: health_core::Error) -> Self {
+        Self::Health(error)
+    }
+}
 
 impl Recovery {
     /// Creates a recovery that runs `action` on a member whose requests fail while those of the others succeed.

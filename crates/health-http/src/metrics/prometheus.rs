@@ -25,7 +25,7 @@ use crate::response;
 /// use health_http::HealthCollector;
 ///
 /// let registry = prometheus::Registry::new();
-/// registry.register(Box::new(HealthCollector::new(&Health::new())?))?;
+/// registry.register(Box::new(HealthCollector::new(&Health::new())))?;
 /// # Ok::<(), prometheus::Error>(())
 /// ```
 #[derive(Debug)]
@@ -36,11 +36,7 @@ pub struct HealthCollector {
 
 impl HealthCollector {
     /// Creates a collector for the metrics of `health`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the `prometheus` crate rejects the name of a built-in metric.
-    pub fn new(health: &Health) -> Result<Self, Error> {
+    pub fn new(health: &Health) -> Self {
         // A registry uses descriptions only to detect conflicts of names, so they need no labels.
         let describe = |metric: Metric| {
             Desc::new(
@@ -50,13 +46,12 @@ impl HealthCollector {
                 HashMap::new(),
             )
         };
-        Ok(Self {
+        // `describe` fails only for an invalid name or an empty help text, and both are constants of this crate.
+        let metrics = built_in_metrics(health).into_iter();
+        Self {
             health: health.clone(),
-            descriptions: built_in_metrics(health)
-                .into_iter()
-                .map(describe)
-                .collect::<Result<_, _>>()?,
-        })
+            descriptions: metrics.flat_map(describe).collect(),
+        }
     }
 }
 
@@ -117,7 +112,7 @@ pub(crate) struct MetricsEndpoint {
 impl MetricsEndpoint {
     pub(crate) fn new(health: &Health, added: Vec<Registry>) -> Result<Self, Error> {
         let own = Registry::new();
-        own.register(Box::new(HealthCollector::new(health)?))?;
+        own.register(Box::new(HealthCollector::new(health)))?;
         let registries = [own].into_iter().chain(added).collect();
         Ok(Self { registries })
     }

@@ -62,13 +62,13 @@ pub enum BindError {
         address: String,
     },
     /// The operating system reported another error.
-    #[error("cannot listen on {address}: {source}")]
+    #[error("cannot listen on {address}: {error}")]
     #[non_exhaustive]
     Io {
         /// The address that could not be bound.
         address: String,
         /// The error of the operating system.
-        source: io::Error,
+        error: io::Error,
     },
 }
 
@@ -81,13 +81,13 @@ debug_as_sentence!(BindError);
 debug_as_sentence!(ServeError);
 
 impl BindError {
-    pub(crate) fn from_io(address: &impl ToString, source: io::Error) -> Self {
+    pub(crate) fn from_io(address: &impl ToString, error: io::Error) -> Self {
         let address = address.to_string();
-        match source.kind() {
+        match error.kind() {
             io::ErrorKind::AddrInUse => Self::InUse { address },
             io::ErrorKind::PermissionDenied => Self::Denied { address },
             io::ErrorKind::AddrNotAvailable => Self::NotLocal { address },
-            _ => Self::Io { address, source },
+            _ => Self::Io { address, error },
         }
     }
 }

@@ -206,5 +206,7 @@ async fn probing_a_node_that_was_not_started_warns_once_without_waiting_for_the_
 }
 
 fn format_names() -> impl Iterator<Item = &'static str> {
-    health_http::Format::ALL.iter().map(|format| format.name())
+    health_http::Format::ALL
+        .iter()
+        .map(|format| format.as_str())
 }

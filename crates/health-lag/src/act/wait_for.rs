@@ -33,6 +33,16 @@ impl Position {
         let epoch = Some(epoch);
         Self { offset, epoch }
     }
+
+    /// Returns the offset in the leader's log.
+    pub fn offset(self) -> u64 {
+        self.offset
+    }
+
+    /// Returns the epoch, or `None` if the position was converted from a plain `u64`.
+    pub fn epoch(self) -> Option<u64> {
+        self.epoch
+    }
 }
 
 impl From<u64> for Position {
@@ -134,8 +144,8 @@ impl Follower {
         // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
         let is_trusted = status.source_error.is_none()
             && status.evidence != Some(Evidence::Copying)
-            && !status.conditions.has(Condition::NoData)
-            && !status.conditions.has(Condition::FollowerAhead);
+            && !status.conditions.contains(Condition::NoData)
+            && !status.conditions.contains(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {
             return wait(status.to_string());
         };
@@ -163,7 +173,7 @@ impl Follower {
 
 /// Whether the follower is unlikely to apply anything soon. It may stand still for `patience`.
 fn is_unavailable(status: &FollowerStatus, patience: Duration) -> bool {
-    let has = |condition| status.conditions.has(condition);
+    let has = |condition| status.conditions.contains(condition);
     // Only samples show a standstill; the time since the last one does not.
     let no_progress = status.no_progress.unwrap_or_default();
     let standstill = no_progress.saturating_sub(status.silence);

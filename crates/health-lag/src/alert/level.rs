@@ -38,7 +38,7 @@ pub enum Level {
 
 impl Level {
     /// Returns the name that metrics and JSON use: `normal`, `warning` or `critical`.
-    pub fn name(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Normal => "normal",
             Self::Warning => "warning",
@@ -89,7 +89,7 @@ impl Condition {
     ];
 
     /// Returns the name that metrics and JSON use: `stalled`, `no_data`, `follower_ahead` or `reset`.
-    pub fn name(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Stalled => "stalled",
             Self::NoData => "no_data",
@@ -113,7 +113,7 @@ impl Condition {
 /// # let health = health_core::Health::new();
 /// let follower = LagMonitor::new(&health)?.register_follower("standby-1")?;
 /// follower.push(Sample::new(700, 700).stopped(true))?;
-/// assert!(follower.status().unwrap().conditions.has(Condition::Stalled));
+/// assert!(follower.status().unwrap().conditions.contains(Condition::Stalled));
 /// # Ok::<(), health_lag::LagError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -128,7 +128,7 @@ impl Conditions {
     }
 
     /// Returns whether `condition` holds.
-    pub fn has(self, condition: Condition) -> bool {
+    pub fn contains(self, condition: Condition) -> bool {
         self.0 & condition.bit() != 0
     }
 
@@ -140,7 +140,7 @@ impl Conditions {
     /// Iterates over the conditions that hold.
     pub fn iter(self) -> impl Iterator<Item = Condition> {
         let all = Condition::ALL.iter().copied();
-        all.filter(move |condition| self.has(*condition))
+        all.filter(move |condition| self.contains(*condition))
     }
 }
 
@@ -237,7 +237,7 @@ impl StateTracker {
         };
 
         let is_known = observation.evidence != Evidence::Incomplete && !observation.is_ahead;
-        let was_lost = self.state.conditions.has(Condition::NoData);
+        let was_lost = self.state.conditions.contains(Condition::NoData);
         let reached = Level::of(observation, policy, 1.0);
         let level = match self.state.level {
             _ if observation.reset => reached,
@@ -274,13 +274,9 @@ impl StateTracker {
         if has_moved || observation.applied < self.applied {
             self.applied = observation.applied;
         }
-        self.no_progress = if !observation.is_behind {
-            None
-        } else if has_moved {
-            Some(observation.at)
-        } else {
-            self.no_progress.or(Some(observation.at))
-        };
+        let ongoing = self.no_progress.filter(|_| !has_moved);
+        let since = ongoing.unwrap_or(observation.at);
+        self.no_progress = observation.is_behind.then_some(since);
     }
 
     /// Checks whether samples are missing at `now`.
@@ -358,7 +354,7 @@ mod tests {
         fn conditions(&self) -> String {
             let conditions = self.tracker.state().conditions.iter();
             conditions
-                .map(Condition::name)
+                .map(Condition::as_str)
                 .collect::<Vec<_>>()
                 .join("|")
         }

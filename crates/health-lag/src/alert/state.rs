@@ -131,7 +131,7 @@ mod tests {
             let condition = condition(letter);
             let now = Duration::from_secs(second);
             let event = alert.update(kind, condition, now, now, COOLDOWN);
-            words.extend(event.map(|event| format!("{second}:{}", event.name())));
+            words.extend(event.map(|event| format!("{second}:{}", event.as_str())));
         }
         words.join(" ")
     }

@@ -28,18 +28,23 @@ pub struct Sample {
     /// The position up to which the follower has applied.
     pub applied: u64,
     /// The position up to which the follower has received, if it is known.
+    #[doc(hidden)]
     pub received: Option<u64>,
     /// How much of its log the leader keeps for the follower.
     pub(crate) retained: Option<u64>,
     /// The lag as the server reports it.
+    #[doc(hidden)]
     pub reported_lag: Option<Duration>,
     /// Whether the positions give only a lower bound of the lag.
+    #[doc(hidden)]
     pub unproven: bool,
     /// Whether the server reports that the follower has stopped receiving or applying the log.
+    #[doc(hidden)]
     pub stopped: bool,
     /// Only the start of one entry lies between `applied` and `leader`.
     pub(crate) partial_entry: bool,
     /// Whether a read from the follower sees each write whose position is at most `applied`.
+    #[doc(hidden)]
     pub waitable: bool,
     /// How far the follower has applied without a hole, if it applies out of order.
     #[doc(hidden)]
@@ -47,11 +52,13 @@ pub struct Sample {
     /// How large the lag may be although the positions do not show it.
     pub(crate) possible_lag: Duration,
     /// The interval at which the follower reports its position; zero if the position is always current.
+    #[doc(hidden)]
     pub report_interval: Duration,
     /// The follower still copies data from before its position.
     #[doc(hidden)]
     pub copying: bool,
     /// The history to which the positions belong, such as a timeline, a term or a replication ID.
+    #[doc(hidden)]
     pub epoch: u64,
     pub(crate) started: Option<Instant>,
 }

@@ -71,7 +71,7 @@ impl FollowerStatus {
     /// A typical result is `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
     /// `Display` prints the same after the follower's name.
     pub fn explain(&self) -> String {
-        let has = |condition| self.conditions.has(condition);
+        let has = |condition| self.conditions.contains(condition);
         let (because, silence) = (self.because(), DisplayDuration(self.silence));
         if self.samples == 0 && has(Condition::NoData) {
             return format!("no sample yet after {silence}{because}");
@@ -207,16 +207,13 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
         Level::Critical => (policy.critical, policy.critical_backlog),
         Level::Warning | Level::Normal => (policy.warning, policy.warning_backlog),
     };
-    let (level, lag) = (level.name(), status.lag_duration().unwrap_or_default());
+    let (level, lag) = (level.as_str(), status.lag_duration().unwrap_or_default());
+    let (distance, shown_limit) = (status.distance(), DisplayDuration(limit));
     match status.backlog.zip(backlog_limit) {
         Some((backlog, most)) if float(backlog) / float(most) > lag.div_duration_f64(limit) => {
             format!("has a backlog of {backlog} ({level} at {most})")
         }
-        _ => format!(
-            "{} ({level} at {})",
-            status.distance(),
-            DisplayDuration(limit)
-        ),
+        _ => format!("{distance} ({level} at {shown_limit})"),
     }
 }
 
@@ -238,7 +235,7 @@ pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
 
 /// The message of an alert that ends because its follower has left the monitor.
 pub(crate) fn left(kind: AlertKind, status: &FollowerStatus) -> String {
-    let (follower, kind) = (&status.follower, kind.name());
+    let (follower, kind) = (&status.follower, kind.as_str());
     format!("{follower} is no longer monitored, so its `{kind}` alert has ended")
 }
 

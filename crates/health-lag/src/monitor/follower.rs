@@ -106,13 +106,8 @@ impl Follower {
             (None, None, Some(last)) => Started::After(last.at),
             (None, None, None) => Started::Unknown,
         };
-        let changes = tracker.observe(
-            started,
-            at,
-            measurement,
-            &mut lock(leader),
-            &self.entry.policy,
-        );
+        let policy = &self.entry.policy;
+        let changes = tracker.observe(started, at, measurement, &mut lock(leader), policy);
         self.shared.samples.fetch_add(1, Ordering::Relaxed);
         self.shared.report(&self.entry, tracker, &changes, at);
         drop(state);

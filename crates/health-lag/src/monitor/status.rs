@@ -187,7 +187,7 @@ impl FollowerStatus {
 
     /// Whether the last sample is out of date.
     pub(crate) fn is_lost(&self) -> bool {
-        self.conditions.has(Condition::NoData) || self.source_error.is_some()
+        self.conditions.contains(Condition::NoData) || self.source_error.is_some()
     }
 
     /// Returns the lag or its lower bound, for display. The result is `None` whenever [`lag`](Self::lag) is.

@@ -347,7 +347,8 @@ impl FollowerTracker {
     /// The lag at the last sample. That of a follower ahead of its leader is not known: it has applied
     /// entries that the leader never wrote.
     pub(crate) fn lag(&self) -> Option<Lag> {
-        let is_ahead = self.state.state().conditions.has(Condition::FollowerAhead);
+        let conditions = self.state.state().conditions;
+        let is_ahead = conditions.contains(Condition::FollowerAhead);
         self.last.filter(|_| !is_ahead).map(|last| last.lag)
     }
 
@@ -375,7 +376,7 @@ impl FollowerTracker {
 
 /// The level of the alert of this kind; `None` if its condition does not hold.
 fn condition(kind: AlertKind, state: FollowerState, is_breach_predicted: bool) -> Option<Level> {
-    let has = |condition| state.conditions.has(condition);
+    let has = |condition| state.conditions.contains(condition);
     let level = match kind {
         AlertKind::Lag => state.level,
         AlertKind::Stalled if has(Condition::Stalled) => Level::Critical,
@@ -514,7 +515,8 @@ mod tests {
                 let lag = secs(100 + growth * second);
                 (second, Measurement::Lag { lag, entries })
             }));
-            let actual = tracker.state.state().conditions.has(Condition::Stalled);
+            let conditions = tracker.state.state().conditions;
+            let actual = conditions.contains(Condition::Stalled);
             assert_eq!(actual, is_stalled, "{growth} s/s, {entries} entries");
         }
     }

@@ -80,7 +80,7 @@ pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStat
 
 /// What the status of a follower means for the health of the node.
 pub(crate) fn health_status(status: &FollowerStatus) -> Status {
-    let has = |condition| status.conditions.has(condition);
+    let has = |condition| status.conditions.contains(condition);
     let is_broken =
         has(Condition::Stalled) || has(Condition::NoData) || has(Condition::FollowerAhead);
     if status.lag.is_none() || status.level == Level::Critical || is_broken {
@@ -113,11 +113,10 @@ fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
         0 | 1 => worst,
         _ => format!("{worst}; {failing} of {total} followers are not healthy"),
     };
-    let outcome = Outcome::new(status, message);
     let outcome = match follower {
-        Some(follower) => outcome.with_details(follower),
+        Some(follower) => Outcome::new(status, message).with_details(follower),
         // Clients recognise a lag check by this key.
-        None => outcome.detail("lag", Value::Null),
+        None => Outcome::new(status, message).detail("lag", Value::Null),
     };
     outcome
         .detail("followers", total)

@@ -27,7 +27,7 @@ pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
 
 /// The lag, unless the follower has no data.
 fn current_lag(status: &FollowerStatus) -> Option<Duration> {
-    let has_data = !status.conditions.has(Condition::NoData);
+    let has_data = !status.conditions.contains(Condition::NoData);
     status.lag_duration().filter(|_| has_data)
 }
 
@@ -49,8 +49,8 @@ fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
     };
     let conditions = statuses.iter().flat_map(|status| {
         Condition::ALL.iter().map(|&condition| {
-            let holds = status.conditions.has(condition);
-            ([&*status.follower, condition.name()], f64::from(holds))
+            let holds = status.conditions.contains(condition);
+            ([&*status.follower, condition.as_str()], f64::from(holds))
         })
     });
     let forecasts = statuses.iter().filter_map(|status| {
@@ -106,15 +106,15 @@ fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
 fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
     let statistics = monitor.statistics();
     let levels = [
-        ([Level::Normal.name()], float(statistics.normal)),
-        ([Level::Warning.name()], float(statistics.warning)),
-        ([Level::Critical.name()], float(statistics.critical)),
+        ([Level::Normal.as_str()], float(statistics.normal)),
+        ([Level::Warning.as_str()], float(statistics.warning)),
+        ([Level::Critical.as_str()], float(statistics.critical)),
         (["unknown"], float(statistics.unknown)),
     ];
     let events = AlertKind::ALL.iter().flat_map(|&kind| {
         AlertEvent::ALL.iter().map(move |&event| {
             let count = monitor.shared.alerts().count(kind, event);
-            ([kind.name(), event.name()], float(count))
+            ([kind.as_str(), event.as_str()], float(count))
         })
     });
     vec![

@@ -33,7 +33,8 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
 
 /// The forecasts for the chart, in even steps up to the horizon; `None` if the lag is unknown.
 fn forecasts(monitor: &LagMonitor, status: &FollowerStatus) -> Option<Vec<Forecast>> {
-    let (follower, horizon) = (monitor.get(&status.follower)?, status.predicted?.horizon);
+    let follower = monitor.follower(&status.follower)?;
+    let horizon = status.predicted?.horizon;
     let steps = (1..=STEPS).map(|step| horizon * step / STEPS);
     steps.map(|horizon| follower.forecast(horizon)).collect()
 }

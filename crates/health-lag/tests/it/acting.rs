@@ -210,7 +210,7 @@ async fn a_shutdown_ends_the_throttle_first_and_reads_last() {
 #[tokio::test(start_paused = true)]
 async fn wait_for_needs_the_position_in_the_same_epoch() {
     let (_health, monitor, source, polling) = polled().await;
-    let follower = monitor.get("a").unwrap();
+    let follower = monitor.follower("a").unwrap();
     assert_timeout(follower.wait_for(101, MOMENT).await, "applied 100 of 101");
     source.set(&[("a", Sample::new(200, 101))]);
     follower.wait_for(101, MOMENT).await.unwrap();
@@ -240,7 +240,7 @@ async fn polling_is_fast_only_while_a_call_needs_it() {
         .expect_follower("a")
         .interval(secs(20));
     let polling = poller.start().unwrap();
-    let follower = monitor.get("a").unwrap();
+    let follower = monitor.follower("a").unwrap();
     let wait = || follower.wait_for(101, secs(1));
     let _ = tokio::join!(wait(), wait(), wait());
     sleep(MOMENT).await;
@@ -316,7 +316,7 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
         source.set(&[("a", sample), ("b", idle())]);
         sleep(secs(60)).await;
         assert_eq!(within(&monitor.select()), readable, "{sample:?}");
-        let result = monitor.get("a").unwrap().wait_for(100, MOMENT).await;
+        let result = monitor.follower("a").unwrap().wait_for(100, MOMENT).await;
         assert_eq!(result.is_ok(), has_write, "{sample:?}");
         assert_eq!(alert_log(&monitor), [""; 0]);
         assert_eq!(
@@ -365,7 +365,7 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
     ];
     for (fault, seconds, reason, has_earlier_writes) in faults {
         let (_health, monitor, source, _) = polled().await;
-        let follower = monitor.get("a").unwrap();
+        let follower = monitor.follower("a").unwrap();
         fault(&source);
         sleep(secs(seconds) + MOMENT).await;
         assert_unavailable(follower.wait_for(150, Duration::ZERO).await, reason);
@@ -384,7 +384,7 @@ async fn wait_for_fails_at_once_while_the_follower_is_unavailable() {
 #[tokio::test(start_paused = true)]
 async fn wait_for_gives_up_after_10_s_without_progress_although_that_is_no_stall() {
     let (_health, monitor, source, _) = polled().await;
-    let follower = monitor.get("a").unwrap();
+    let follower = monitor.follower("a").unwrap();
     source.set(&[("a", Sample::new(200, 100))]);
     assert_unavailable(follower.wait_for(150, secs(60)).await, "no progress for 10");
     assert!(follower.status().unwrap().conditions.is_empty());
@@ -393,7 +393,7 @@ async fn wait_for_gives_up_after_10_s_without_progress_although_that_is_no_stall
 #[tokio::test(start_paused = true)]
 async fn wait_for_outlasts_a_failed_poll_and_a_short_pause() {
     let (_health, monitor, source, mut polling) = polled().await;
-    let follower = monitor.get("a").unwrap();
+    let follower = monitor.follower("a").unwrap();
     source.fail(SourceError::new("reset"));
     while polling.next().await.unwrap().error.is_none() {}
     source.set(&[("a", Sample::new(150, 150))]);
@@ -444,7 +444,7 @@ async fn a_follower_that_leaves_while_the_number_is_met_is_a_log_line() {
     let log = Log::default();
     let _capture = log.capture();
     let (health, monitor, source, _) = polled().await;
-    let (mut throttle, old) = (monitor.throttle(LIMIT), monitor.get("b").unwrap());
+    let (mut throttle, old) = (monitor.throttle(LIMIT), monitor.follower("b").unwrap());
     // Then a dead connection that is still listed ends. Two connections with one name are two followers.
     for followers in [
         &["a", "b", "c"][..],
@@ -496,7 +496,7 @@ async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
 #[tokio::test(start_paused = true)]
 async fn a_short_failover_holds_the_throttle_raises_no_alert_and_keeps_handles_working() {
     let (health, monitor, source, _) = polled().await;
-    let follower = monitor.get("b").unwrap();
+    let follower = monitor.follower("b").unwrap();
     let mut throttle = monitor.throttle(LIMIT).timeout(secs(6));
     source.lead(1, &[]);
     sleep(LIMIT).await;
@@ -553,7 +553,7 @@ async fn wait_for_awaits_the_next_report_of_a_consumer() {
         sleep(secs(3)).await;
         source.set(&[("a", confirmed(200))]);
     };
-    let follower = monitor.get("a").unwrap();
+    let follower = monitor.follower("a").unwrap();
     tokio::join!(follower.wait_for(150, secs(5)), report)
         .0
         .unwrap();

@@ -52,7 +52,7 @@ async fn clearing_the_list_hides_nothing_from_the_check_the_log_or_a_subscriber(
     let (health, monitor) = started();
     let mut alerts = monitor.subscribe();
     alarm(&monitor, 1);
-    assert_eq!(monitor.clear_alerts().len(), 1);
+    assert_eq!(monitor.take_alerts().len(), 1);
     sleep(secs(2)).await;
     assert_eq!(alert_log(&monitor), [""; 0]);
     assert_eq!(alerts.try_recv().unwrap().event, AlertEvent::Firing);

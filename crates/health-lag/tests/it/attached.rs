@@ -106,7 +106,10 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
     first.stop().await;
     sleep(secs(3)).await;
     assert_eq!(status().await, CheckStatus::Healthy);
-    assert_eq!(monitor.get("my_standby").unwrap().leader(), Some("db2"));
+    assert_eq!(
+        monitor.follower("my_standby").unwrap().leader(),
+        Some("db2")
+    );
 }
 
 #[test]

@@ -40,7 +40,7 @@ async fn a_custom_source_is_measured_and_can_be_waited_for() {
     };
     monitor.poll("orders", queue).start().unwrap();
     sleep(secs(8)).await;
-    let billing = monitor.get("billing").unwrap();
+    let billing = monitor.follower("billing").unwrap();
     assert_eq!(billing.status().unwrap().level, Level::Warning);
 
     consumed.store(u64::MAX, Ordering::Relaxed);

@@ -17,7 +17,7 @@ async fn a_follower_inherits_the_options_that_it_does_not_set() {
     let [a, b] = ["a", "b"].map(|name| status(&monitor.register_follower(name).unwrap(), 0));
     assert_eq!((a.warning, a.critical), (secs(2), secs(99)));
     assert_eq!((b.warning, b.critical), (secs(2), secs(20)));
-    let [a, b] = ["a", "b"].map(|name| conditions(&status(&monitor.get(name).unwrap(), 99)));
+    let [a, b] = ["a", "b"].map(|name| conditions(&status(&monitor.follower(name).unwrap(), 99)));
     assert_eq!((a, b), (vec![], vec!["no_data"]));
 }
 

@@ -121,7 +121,7 @@ fn status(follower: &Follower, second: u64) -> FollowerStatus {
 
 /// The names of the conditions.
 fn conditions(status: &FollowerStatus) -> Vec<&'static str> {
-    status.conditions.iter().map(Condition::name).collect()
+    status.conditions.iter().map(Condition::as_str).collect()
 }
 
 /// The list of alerts, as `follower kind:event`.
@@ -131,8 +131,8 @@ fn alert_log(monitor: &LagMonitor) -> Vec<String> {
         format!(
             "{} {}:{}",
             alert.follower,
-            alert.kind.name(),
-            alert.event.name()
+            alert.kind.as_str(),
+            alert.event.as_str()
         )
     });
     words.collect()

@@ -39,7 +39,7 @@ async fn each_follower_has_its_metrics() {
         follower.push_lag(lag, 7).unwrap();
     }
     monitor.register_follower("aa").unwrap();
-    let _ = monitor.get("a").unwrap().push_lag(f64::NAN, 1);
+    let _ = monitor.follower("a").unwrap().push_lag(f64::NAN, 1);
     let text = scrape(&health);
     for line in [
         "health_lag_seconds{follower=\"a\"} 1.5",
@@ -73,9 +73,13 @@ async fn each_follower_has_its_metrics() {
 
     assert_eq!(extension_state(&health).lag, Some(Duration::from_secs(40)));
 
-    monitor.get("b").unwrap().unregister();
+    monitor.follower("b").unwrap().unregister();
     tokio::time::advance(Duration::from_secs(40)).await;
-    monitor.get("a").unwrap().push(Sample::new(1, 1)).unwrap();
+    monitor
+        .follower("a")
+        .unwrap()
+        .push(Sample::new(1, 1))
+        .unwrap();
     let text = scrape(&health);
     assert!(!text.contains("follower=\"b\""), "{text}");
     assert!(text.contains("health_lag_seconds{follower=\"a\"} 0"));
@@ -94,7 +98,12 @@ async fn the_forecast_is_exported() {
     let grow = async |seconds: u32| {
         for _ in 0..seconds {
             tokio::time::advance(Duration::from_secs(1)).await;
-            let lag = monitor.get("a").unwrap().status().unwrap().lag_duration();
+            let lag = monitor
+                .follower("a")
+                .unwrap()
+                .status()
+                .unwrap()
+                .lag_duration();
             let lag = lag.map_or(0.0, |lag| lag.as_secs_f64()) + 0.5;
             follower.push_lag(lag, 1).unwrap();
         }

@@ -47,7 +47,11 @@ impl MonitoredFollower {
     }
 
     pub(crate) fn status(&self) -> FollowerStatus {
-        self.monitor.get(&self.follower).unwrap().status().unwrap()
+        self.monitor
+            .follower(&self.follower)
+            .unwrap()
+            .status()
+            .unwrap()
     }
 
     pub(crate) async fn becomes(
@@ -78,5 +82,5 @@ pub(crate) fn is_normal(status: &FollowerStatus) -> bool {
 }
 
 pub(crate) fn has(condition: Condition) -> impl Fn(&FollowerStatus) -> bool {
-    move |status| status.conditions.has(condition)
+    move |status| status.conditions.contains(condition)
 }

@@ -132,7 +132,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
         let error = state.error.as_ref().map(SourceError::message);
         assert_eq!(error, expected);
         assert_eq!(state.followers["a"].sample.is_err(), expected.is_some());
-        let status = monitor.get("a").unwrap().status().unwrap();
+        let status = monitor.follower("a").unwrap().status().unwrap();
         assert_eq!(status.samples, samples);
         let shown = format!("{state:?}");
         assert!(!shown.contains("sw0rdfish"), "{shown}");
@@ -163,8 +163,8 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
             .unwrap();
         sleep(Duration::from_millis(1_500)).await;
         let has_data = |name| {
-            let status = monitor.get(name).unwrap().status().unwrap();
-            !status.conditions.has(Condition::NoData)
+            let status = monitor.follower(name).unwrap().status().unwrap();
+            !status.conditions.contains(Condition::NoData)
         };
         assert!(has_data("a") && has_data("never"));
         sleep(secs(11)).await;

@@ -64,7 +64,7 @@ async fn the_pause_is_a_stall_and_there_is_no_other() {
             "{}",
             row.time
         );
-        if conditions.has(Condition::Stalled) {
+        if conditions.contains(Condition::Stalled) {
             stalled.push(row.time);
         }
     }

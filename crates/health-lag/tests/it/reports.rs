@@ -94,7 +94,7 @@ async fn a_consumer_that_stops_has_a_warning_after_15_s_and_is_stalled_after_30_
                 waited < 16_100 || status.level >= Level::Warning,
                 "seed {seed}: {status}"
             );
-            let is_stalled = status.conditions.has(Condition::Stalled);
+            let is_stalled = status.conditions.contains(Condition::Stalled);
             assert!(waited < 31_100 || is_stalled, "seed {seed}: {status}");
         }
     }

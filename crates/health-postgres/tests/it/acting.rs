@@ -24,14 +24,16 @@ fn node(source: impl LagSource) -> (Health, LagMonitor) {
 /// Waits until the follower has a current sample.
 async fn connected(monitor: &LagMonitor, name: &str) -> Follower {
     eventually(name, || {
-        let status = monitor.get(name).and_then(|follower| follower.status());
+        let status = monitor
+            .follower(name)
+            .and_then(|follower| follower.status());
         let has_sample = status
             .as_ref()
             .is_some_and(|status| status.lag.is_some() && status.source_error.is_none());
         (!has_sample).then_some(status)
     })
     .await;
-    monitor.get(name).unwrap()
+    monitor.follower(name).unwrap()
 }
 
 #[tokio::test]

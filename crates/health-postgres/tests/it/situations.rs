@@ -350,7 +350,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
     let mut replacement = start_streaming_standby(&primary).await;
     connected(&primary, 3).await;
     end(retired);
-    eventually("the departure", || old.monitor.get("retired")).await;
+    eventually("the departure", || old.monitor.follower("retired")).await;
     both_report(Healthy, "caught up").await;
     assert_eq!(alerts(), [""; 0]);
 

@@ -119,6 +119,6 @@ impl Node {
 
     fn remove_check_and_follower(&self, health: &Health) {
         health.unregister("db").unwrap();
-        self.lag.get("replica").unwrap().unregister();
+        self.lag.follower("replica").unwrap().unregister();
     }
 }

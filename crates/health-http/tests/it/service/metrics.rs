@@ -124,7 +124,7 @@ async fn the_requests_to_all_services_of_a_node_are_collected() {
 async fn registries_are_served_too_without_a_metric_twice() {
     let health = Health::builder().node_id("a\"b\\c\nd").version("").build();
     let registry = Registry::new();
-    let another_node = HealthCollector::new(&Health::new()).unwrap();
+    let another_node = HealthCollector::new(&Health::new());
     registry.register(Box::new(another_node)).unwrap();
     let orders = IntCounter::new("orders_total", "Orders.").unwrap();
     orders.inc();
@@ -144,7 +144,7 @@ async fn registries_are_served_too_without_a_metric_twice() {
 async fn an_extension_that_is_attached_later_adds_its_valid_series() {
     let (health, service) = node();
     let registry = Registry::new();
-    let collector = HealthCollector::new(&health).unwrap();
+    let collector = HealthCollector::new(&health);
     registry.register(Box::new(collector)).unwrap();
     health.attach("standby", Standby).unwrap();
     let collected = TextEncoder::new().encode_to_string(&registry.gather());

@@ -111,7 +111,7 @@ impl PolledFollowers {
     /// Registers a follower, or reuses a registered one of the same name and leader.
     fn register(&self, name: &str) -> Result<Follower, LagError> {
         let name = valid_name(&format!("{}{name}", self.prefix));
-        let registered = self.monitor.get(&name);
+        let registered = self.monitor.follower(&name);
         let is_taken = |known: &PolledFollower| known.follower.name() == name;
         match registered.filter(|follower| follower.leader() == Some(&self.leader)) {
             Some(_) if self.known.values().any(is_taken) => Err(LagError::Taken(name)),
@@ -307,7 +307,7 @@ mod tests {
             update(&mut followers, readings);
             assert_eq!(names(), expected);
         }
-        let status = |name: &str| monitor.get(name).unwrap().status().unwrap();
+        let status = |name: &str| monitor.follower(name).unwrap().status().unwrap();
         assert!(status("must").explain().contains("does not list it"));
 
         // Names that become equal stay apart, and so do followers of other leaders.
@@ -375,7 +375,12 @@ mod tests {
             update(&mut followers, Readings::new().leader(position, 0));
         }
         update(&mut followers, Readings::new().follower(reading(200, 150)));
-        let lag = monitor.get("a").unwrap().status().unwrap().lag_duration();
+        let lag = monitor
+            .follower("a")
+            .unwrap()
+            .status()
+            .unwrap()
+            .lag_duration();
         let lag = lag.unwrap().as_secs_f64();
         assert!((9.0..=10.0).contains(&lag), "{lag}");
     }

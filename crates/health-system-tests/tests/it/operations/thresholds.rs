@@ -44,7 +44,12 @@ async fn the_limits_of_a_lag_are_those_of_the_program() {
         tokio::time::advance(Duration::from_secs(1)).await;
         follower.push_lag(0.0, 0).unwrap();
     }
-    while !follower.status().unwrap().conditions.has(Condition::NoData) {
+    while !follower
+        .status()
+        .unwrap()
+        .conditions
+        .contains(Condition::NoData)
+    {
         tokio::time::advance(Duration::from_secs(1)).await;
     }
     let status = follower.status().unwrap();
